@@ -46,6 +46,7 @@ def report(
     from ksched.report import compare, find_metric, open_results, write_report
     from ksched.report.cache import is_cacheable, store_summary
     from ksched.report.charts.figure import COLUMN_WIDTH, check_width
+    from ksched.report.data.measurements import Measurements
     from ksched.report.export.published import compare_with
     from ksched.report.page.terminal import divergence_lines
 
@@ -53,7 +54,8 @@ def report(
     check_width(inches)
     own = [find_metric(reference, where="--metric") for reference in metric or ()]
     with Console(stderr=True).status("reading results"):
-        comparison = compare(open_results(directory), baseline=baseline, metrics=own)
+        measurements = Measurements(open_results(directory))
+        comparison = compare(measurements.results, baseline=baseline, metrics=own)
         _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
     printed = _print_table(comparison, verbose, None if baseline is None else [])
@@ -70,6 +72,7 @@ def report(
             figures=figures,
             figure_width=inches,
         )
+    measurements.save()
     if beside is not None:
         Console().print(f"\npublished: {beside.sentence()} {beside.left_out()}".rstrip(), highlight=False)
     _print_page(page)
@@ -93,6 +96,7 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
     from ksched.inspection.divergence import divergences
     from ksched.report import compare, write_report
     from ksched.report.cache import is_cacheable, load_summary, store_summary
+    from ksched.report.data.measurements import Measurements
     from ksched.report.page.terminal import divergence_lines
 
     directory = sweep.directory
@@ -103,11 +107,12 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         if before.width == _width(Console()):
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
-            _print_table(compare(results), verbose)
+            _print_table(compare(Measurements(results).results), verbose)
         _print_page(directory / "report" / "index.html")
         return
     with Console(stderr=True).status("reading results"):
-        comparison = compare(results)
+        measurements = Measurements(results)
+        comparison = compare(measurements.results)
     printed = _print_table(comparison, verbose, [])
     with Console(stderr=True).status("finding where the policies diverge"):
         lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
@@ -115,6 +120,7 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         Console().print(line, width=printed.width)
     with Console(stderr=True).status("writing the report"):
         page = write_report(directory, comparison=comparison, figures=has_figures if figures is None else figures)
+    measurements.save()
     _print_page(page)
     _raise_failed_metrics(comparison)
     # This summary leaves out the warnings that were printed before it, which a later command has to show.

@@ -6,6 +6,7 @@
     DIR/runs/<run_id>/{run.json, *.parquet}         a finished run
     DIR/runs/<run_id>.failed/{run.json, traceback.txt}
     DIR/timing/<run_id>.json                        wall clock; no part of identity or of byte comparisons
+    DIR/measurements.cache                          what the last report measured of each run; may be deleted
     DIR/locks/<run_id>                              claims; the kernel drops the lock of a process that dies
     DIR/partial/                                    what is being written; what a dead process left means nothing
     DIR/tables/                                     all runs as one partitioned Parquet data set (links into runs/)

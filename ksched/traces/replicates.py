@@ -19,6 +19,7 @@ from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.resampling import Unit, describe_parts
 from ksched.traces.edit.tables import pods_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.known_files import dump_paths
 from ksched.traces.named_workloads import NamedWorkload, named_workload_of
 from ksched.traces.sources import load_trace, provide_files, workload_named
 from ksched.traces.times import arrival_times, first_submission, observed_end
@@ -157,7 +158,7 @@ def build_trace(source: str, edits: str, data: Path | None) -> Trace:
     workload = workload_named(source)
     cell = _only_cell(edits)
     # Other edits may name files, and there is no limit to their number.
-    if workload is None or cell is None:
+    if workload is None or cell is None or dump_paths(source):
         return _edited_trace(source, edits, data)
     _, digest = provide_files(workload.data_set, data)
     number, cells = cell

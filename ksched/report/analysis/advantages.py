@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from functools import partial
 from statistics import fmean
 
 from ksched.common.nouns import first_of
 from ksched.report.data.given_cluster import has_only_autoscaler_taints
+from ksched.report.data.measurements import kept
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, RunTables
 from ksched.report.metrics.placement import preferences_met, untolerated_taints
 
@@ -128,7 +130,7 @@ def _missed(runs: Sequence[Run], score: str) -> float:
     """Return the percentage of pods whose node goes against a preference, over the first replay of each trace."""
     metric = _MEASURES[score]
     firsts = {run.axes.get("trace", ""): run for run in reversed(runs)}
-    values = [metric.function(RunTables(run).replay) for run in firsts.values()]
+    values = [kept(run, ("missed", score), partial(metric.function, RunTables(run).replay)) for run in firsts.values()]
     known = [value for value in values if isinstance(value, float) and not math.isnan(value)]
     if not known:
         return 0.0

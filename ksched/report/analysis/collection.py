@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import astuple, dataclass, field
+from functools import cache, partial
 from typing import Any
 
 import numpy as np
@@ -28,11 +29,12 @@ from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.analysis.work import Work, WorkMeter
 from ksched.report.data.job_classes import Rows
+from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
 from ksched.report.data.windows import ALL_WINDOWS, whole_replay
 from ksched.report.metrics.outcomes import waiting_share, was_placed
-from ksched.report.metrics.registry import Metric
+from ksched.report.metrics.registry import Metric, unaltered_names
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""
@@ -48,6 +50,8 @@ _PERIODS = 50
 class Collected:
     """The values retained from one pass over all runs."""
 
+    shipped: frozenset[str] = frozenset()
+    """The metrics whose values may be kept for a later report."""
     values: dict[Cell, dict[str, dict[str, float]]] = field(default_factory=dict)
     """cell -> metric -> part -> value."""
     common: dict[Cell, dict[str, dict[str, tuple[float, float]]]] = field(default_factory=dict)
@@ -74,7 +78,7 @@ class Collected:
     profiles: dict[str, list[WorkloadProfile]] = field(default_factory=dict)
     replicate_kinds: dict[str, str] = field(default_factory=dict)
     tables: dict[str, RunTables] = field(default_factory=dict)
-    """Run id -> tables, of the first runs up to RETAINED_PODS."""
+    """Run id -> tables, of some runs up to RETAINED_PODS."""
     failures: dict[str, PluginError] = field(default_factory=dict)
     """Metrics that failed on some run, with the first failure; they are left out everywhere."""
 
@@ -94,9 +98,9 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
 
     Without ``diagnose``, skip what only a report needs: censoring, overlaps, fingerprints and profiles.
     """
-    collected = Collected()
+    collected = Collected(unaltered_names(known.values()))
     placing = set()
-    pods_read = 0
+    retained = _retained_runs(grid)
     for workload in grid.workloads:
         collected.fingerprints[workload] = ()
         for pairs in grid.replays(workload):
@@ -107,15 +111,13 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
             for policy in (policy for policy in grid.policies if policy in runs):
                 stored = RunTables(runs[policy])
                 for pair, cells in pairs.items():
-                    tables = (stored if pair == first else stored.of_window(cells[policy])).measured
+                    tables = _measured(stored if pair == first else stored.of_window(cells[policy]))
                     if policy == grid.baseline:
                         references[pair] = tables
                     key = (workload, pair, policy)
                     _collect_pair(collected, key, tables, references.get(pair), grid.baseline, known)
                     if diagnose and pair != ALL_WINDOWS:
-                        collected.censoring.append(_censoring(policy, workload, pair, tables))
-                        if policy != grid.baseline and pair in references:
-                            collected.overlap.append(_overlap(key, tables, references[pair]))
+                        _diagnose_pair(collected, key, tables, references.get(pair))
                 collected.overall[workload, first, policy] = _over_all_jobs(collected, stored, known)
                 if first == ALL_WINDOWS and workload in grid.resampled and stored.run.pending_time_meaningful:
                     collected.times_by_period[workload, policy] = sum_by_period(stored.measured.job_records)
@@ -124,22 +126,58 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                     collected.period_waits[workload, policy] = period_waits(stored.replay, periods)
                 collected.loads.add(workload, policy, first, stored, known.values())
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
-                pods_read += len(stored.pods) + _RUN_OVERHEAD
-                if pods_read <= RETAINED_PODS:
+                if stored.run.run_id in retained:
                     collected.tables[stored.run.run_id] = stored
                 if policy == grid.baseline and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
-                    collected.waiting_shares.append(waiting_share(stored.replay))
-                if placed_nothing(stored):
+                    share = kept(stored.run, "waiting share", partial(waiting_share, stored.replay))
+                    collected.waiting_shares.append(share)
+                if kept(stored.run, "placed nothing", partial(placed_nothing, stored)):
                     collected.refusals.setdefault((policy, workload), Refusals()).add(stored)
                 else:
                     placing.add((policy, workload))
             if diagnose and references and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
-                collected.fingerprints[workload] += (fingerprint(references[first]),)
-                collected.profiles.setdefault(workload, []).append(workload_profile(references[first]))
+                _describe_workload(collected, workload, references[first])
             for policy, work in meter.measure().items():
                 collected.work.setdefault((policy, workload), {})[first] = work
     collected.refusals = {key: found for key, found in collected.refusals.items() if key not in placing}
     return collected
+
+
+def _retained_runs(grid: Grid) -> set[str]:
+    """Choose the runs whose tables stay in memory. The charts read little of those that were measured before."""
+    runs = {}
+    for workload in grid.workloads:
+        for pairs in grid.replays(workload):
+            runs.update({run.run_id: run for run in next(iter(pairs.values())).values()})
+    retained = set()
+    pods = 0
+    for run in sorted(runs.values(), key=was_measured):
+        pods += run.counts.get("pods", 0) + _RUN_OVERHEAD
+        if pods <= RETAINED_PODS:
+            retained.add(run.run_id)
+    return retained
+
+
+def _measured(tables: RunTables) -> RunTables:
+    """Return ``tables.measured``, without reading the jobs if all of them are known to be measured."""
+    if kept(tables.run, "measures all jobs", lambda: tables.measured is tables):
+        return tables
+    return tables.measured
+
+
+def _diagnose_pair(collected: Collected, key: Cell, tables: RunTables, reference: RunTables | None) -> None:
+    workload, pair, policy = key
+    collected.censoring.append(kept(tables.run, ("censoring", key), lambda: _censoring(policy, workload, pair, tables)))
+    if reference is not None and reference is not tables:
+        overlap = kept(tables.run, ("overlap", key, reference.run), lambda: _overlap(key, tables, reference))
+        collected.overlap.append(overlap)
+
+
+def _describe_workload(collected: Collected, workload: str, reference: RunTables) -> None:
+    digests = kept(reference.run, "fingerprint", lambda: astuple(fingerprint(reference)))
+    collected.fingerprints[workload] += (Fingerprint(*digests),)
+    profile = kept(reference.run, "workload profile", lambda: workload_profile(reference))
+    collected.profiles.setdefault(workload, []).append(WorkloadProfile(*profile))
 
 
 def _collect_pair(
@@ -174,7 +212,10 @@ def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]
         if name in collected.failures:
             continue
         try:
-            found[name] = metric(tables)
+            if name in collected.shipped:
+                found[name] = kept(tables.run, ("metric", name), partial(metric, tables))
+            else:
+                found[name] = metric(tables)
         except PluginError as error:
             collected.failures[name] = error
     return found
@@ -184,8 +225,13 @@ def _over_all_jobs(
     collected: Collected, tables: RunTables, known: Mapping[str, Metric]
 ) -> dict[tuple[str, str], Overall]:
     while True:
+        names = [name for name in known if name not in collected.failures]
+        shipped = {name: known[name] for name in names if name in collected.shipped}
         try:
-            return over_all_jobs((one for name, one in known.items() if name not in collected.failures), tables)
+            values = kept(tables.run, ("overall", *shipped), partial(over_all_jobs, shipped.values(), tables))
+            if own := [known[name] for name in names if name not in shipped]:
+                values |= over_all_jobs(own, tables)
+            return {key: Overall(*value) for key, value in values.items()}
         except PluginError:
             before = len(collected.failures)
             _values(collected, tables.replay.of_window(whole_replay(tables.run)), known)
@@ -217,24 +263,29 @@ def _collect_common(
     collected: Collected, key: Cell, tables: RunTables, reference: RunTables, baseline: str, known: Mapping[str, Metric]
 ) -> None:
     workload, pair, policy = key
-    own, other = _aligned(tables.replicas, reference.replicas)
     whole = {tables: collected.values[key], reference: collected.values[workload, pair, baseline]}
-    limited: dict[tuple[str, bool], tuple[RunTables, RunTables]] = {}
+    aligned = cache(lambda: _aligned(tables.replicas, reference.replicas))
+    on_common = cache(lambda column, whole_jobs: _on_common(tables, reference, *aligned(), column, whole_jobs))
+
+    def measure(metric: Metric) -> tuple[tuple[int, int], dict[str, tuple[float, float]]]:
+        limited = on_common(metric.common, metric.whole_jobs)
+        sides = (limited[0], tables, reference)
+        common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
+        value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited)
+        return (common, max(each)), {part: (value[part], base[part]) for part in value if part in base}
+
     for metric in known.values():
         if metric.common is None or metric.name in collected.failures:
             continue
-        cache_key = (metric.common, metric.whole_jobs)
-        if cache_key not in limited:
-            limited[cache_key] = _on_common(tables, reference, own, other, *cache_key)
-            sides = (limited[cache_key][0], tables, reference)
-            common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
-            collected.common_pods.setdefault((workload, policy, *cache_key), {})[pair] = (common, max(each))
         try:
-            value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited[cache_key])
+            if metric.name in collected.shipped:
+                counts, both = kept(tables.run, ("common", metric.name, reference.run), partial(measure, metric))
+            else:
+                counts, both = measure(metric)
         except PluginError as error:
             collected.failures[metric.name] = error
             continue
-        both = {part: (value[part], base[part]) for part in value if part in base}
+        collected.common_pods.setdefault((workload, policy, metric.common, metric.whole_jobs), {})[pair] = counts
         collected.common.setdefault(key, {})[metric.name] = both
 
 

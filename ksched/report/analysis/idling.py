@@ -9,6 +9,7 @@ beyond the end of a period is missing from the test.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import numpy as np
@@ -18,6 +19,7 @@ from ksched.accounting.states import INTERRUPTED
 from ksched.question import PROVISIONED
 from ksched.report.analysis.work import PACE, Shortfall
 from ksched.report.data.batches import batch_end_us
+from ksched.report.data.measurements import kept
 from ksched.report.data.nodes_in_use import arrival_periods, time_within, workload_stays
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import RunTables
@@ -82,12 +84,13 @@ class Loads:
             return
         if run.run.replicate.get("kind") == SEPARATE_PERIOD:
             self._has_separate_periods.add(workload)
-        if batch_end_us(run) is not None:
+        if kept(run.run, "end of the batch", partial(batch_end_us, run)) is not None:
             self._batches.add((workload, policy, seed))
         for covers in {metric.covers for metric in metrics} - {"jobs"}:
             # The total of a whole run covers all of its work, which ksched.report.analysis.work compares.
             if covers != "total" or run.run.is_window_of_replay:
-                self._by_seed.setdefault((workload, policy, covers), {})[seed] = _load(run, covers)
+                load = kept(run.run, ("load", covers), partial(_load, run, covers))
+                self._by_seed.setdefault((workload, policy, covers), {})[seed] = _Load(*load)
 
     def shortfall(self, workload: str, metric: Metric, part: str, values: dict[str, float]) -> Shortfall | None:
         """Return how far the first of two policies idled, if that may explain its better value; otherwise None."""

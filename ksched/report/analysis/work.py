@@ -5,8 +5,10 @@ Reports, objectives, searches and scorecards all apply that through :func:`short
 
 from __future__ import annotations
 
+import hashlib
 import math
 from collections.abc import Mapping
+from functools import cache, cached_property, partial
 from statistics import fmean
 from typing import Any, NamedTuple
 
@@ -15,8 +17,9 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.accounting.arrays import floats, ints, is_in
-from ksched.report.analysis.rules import Quotas, Rules, Violation, broken_rule, combined, quotas_of, rules_of
+from ksched.report.analysis.rules import Moves, Quotas, Rules, Violation, broken_rule, combined, quotas_of, rules_of
 from ksched.report.data.job_classes import seconds
+from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import REPLICA_KEY, Run, RunTables, last_attempts
 from ksched.report.metrics.registry import RESOURCE_NAMES
@@ -31,6 +34,7 @@ MIN_UPTIME = 0.5
 PACE = "pace"
 """The measure of a policy whose lead in a mean over its run comes from a longer run."""
 _EPSILON = 1e-12
+_DURATIONS = ["nominal_s", "lifetime"]
 _MEASURES = {
     "survivors": "jobs not lost",
     "jobs": "jobs",
@@ -163,6 +167,45 @@ def _mean(runs: list[Work]) -> Work:
     return Work(cut_off=any(run.cut_off for run in runs), resource=runs[0].resource, **means)
 
 
+class _MeteredRun:
+    """A few numbers for each replica of a run. If an earlier report has measured it, they are read on demand."""
+
+    def __init__(self, tables: RunTables) -> None:
+        self.run = tables.run
+        if not was_measured(self.run):
+            self.replicas = _replica_numbers(tables)
+        self.durations_digest = kept(self.run, "durations", self._hash_durations)
+
+    @cached_property
+    def replicas(self) -> pd.DataFrame:
+        return _replica_numbers(RunTables(self.run))
+
+    def _hash_durations(self) -> str:
+        columns = [self.replicas.index, *(self.replicas[name] for name in _DURATIONS)]
+        return hashlib.sha256(b"".join(np.asarray(column).tobytes() for column in columns)).hexdigest()
+
+
+def _replica_numbers(run: RunTables) -> pd.DataFrame:
+    replicas = run.replicas
+    lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
+    running = replicas["state"] == states.STILL_RUNNING
+    deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
+    never_ran = run.optional("never_ran")
+    columns = {
+        **{name: replicas[name] for name in ("nominal_s", "useful_s", "wait_s", *REQUEST.values())},
+        "job": pd.factorize(replicas["job"])[0],
+        "lifetime": lifetime,
+        "completed": replicas["state"] == states.COMPLETED,
+        "lost": replicas["state"].isin(states.LOST),
+        "running": running,
+        "unstarted": replicas["state"] == states.NEVER_STARTED,
+        "served": (running | deleted_in_service) & last_attempts(run, run.held_node, False),
+        "never_ran": replicas["job"].isin(() if never_ran is None else never_ran["job"]),
+    }
+    keys = pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy()
+    return pd.DataFrame({name: np.asarray(values) for name, values in columns.items()}, keys)
+
+
 class WorkMeter:
     """Measures the runs of one workload and seed together, so that a replica weighs the same under every policy.
 
@@ -170,47 +213,43 @@ class WorkMeter:
     """
 
     def __init__(self) -> None:
-        self._replicas: dict[str, pd.DataFrame] = {}
-        self._timed: dict[str, bool] = {}
+        self._runs: dict[str, _MeteredRun] = {}
         self._rules: dict[str, Rules] = {}
         self._quotas: Quotas | None = None
         self._capacity: dict[str, float] = {}
 
     def add(self, policy: str, run: RunTables) -> None:
         """Keep a few numbers for each replica of a policy's run."""
-        replicas, timed = run.replicas, run.run.pending_time_meaningful
-        lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
-        running = replicas["state"] == states.STILL_RUNNING
-        deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
-        never_ran = run.optional("never_ran")
-        columns = {
-            **{name: replicas[name] for name in ("nominal_s", "useful_s", "wait_s", *REQUEST.values())},
-            "job": pd.factorize(replicas["job"])[0],
-            "lifetime": lifetime,
-            "completed": replicas["state"] == states.COMPLETED,
-            "lost": replicas["state"].isin(states.LOST),
-            "running": running,
-            "unstarted": replicas["state"] == states.NEVER_STARTED,
-            "served": (running | deleted_in_service) & last_attempts(run, run.held_node, False),
-            "never_ran": replicas["job"].isin(() if never_ran is None else never_ran["job"]),
-        }
-        keys = pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy()
-        self._replicas[policy] = pd.DataFrame({name: np.asarray(values) for name, values in columns.items()}, keys)
-        self._timed[policy] = timed
-        if not self._rules:
+        if not self._runs:
             self._quotas = quotas_of(run)
-        self._rules[policy] = rules_of(run, self._quotas)
-        self._capacity = mean_capacity(run) | self._capacity
+        self._runs[policy] = _MeteredRun(run)
+        baseline = next(iter(self._runs.values())).run
+        rules = Rules(*kept(run.run, ("rules", baseline), partial(rules_of, run, self._quotas)))
+        violations = tuple(Violation(*violation) for violation in rules.violations)
+        self._rules[policy] = rules._replace(violations=violations, moves=Moves(*rules.moves))
+        self._capacity = kept(run.run, "capacity", partial(mean_capacity, run)) | self._capacity
 
     def measure(self) -> dict[str, Work]:
         """Return the work of each policy."""
-        # Results of earlier versions record a run time only under the policies that completed the replica.
-        durations = pd.concat(one[["nominal_s", "lifetime"]] for one in self._replicas.values()).groupby(level=0).max()
-        scarce = self._scarce_resource()
-        work = {
-            policy: self._delivered(one, durations.loc[one.index]) if self._timed[policy] else _placed(one, scarce)
-            for policy, one in self._replicas.items()
-        }
+        # One run stands for all that have the same durations; if possible, one that is in memory.
+        in_memory_last = sorted(self._runs.values(), key=lambda one: not was_measured(one.run))
+        distinct = {one.durations_digest: one for one in in_memory_last}
+        scarce = cache(self._scarce_resource)
+
+        @cache
+        def durations() -> pd.DataFrame:
+            # Results of earlier versions record a run time only under the policies that completed the replica.
+            return pd.concat(one.replicas[_DURATIONS] for one in distinct.values()).groupby(level=0).max()
+
+        def delivered(one: _MeteredRun) -> Work:
+            return self._delivered(one.replicas, durations().loc[one.replicas.index])
+
+        work = {}
+        for policy, one in self._runs.items():
+            if one.run.pending_time_meaningful:
+                work[policy] = Work(*kept(one.run, ("work", sorted(distinct), self._capacity), partial(delivered, one)))
+            else:
+                work[policy] = _placed(one.replicas, scarce())
         return {policy: one._replace(rules=self._rules[policy]) for policy, one in work.items()}
 
     def _delivered(self, replicas: pd.DataFrame, durations: pd.DataFrame) -> Work:
@@ -239,7 +278,7 @@ class WorkMeter:
 
     def _scarce_resource(self) -> str:
         """Choose GPUs if some policy left a request for them unplaced, otherwise the resource most in demand."""
-        runs = list(self._replicas.values())
+        runs = [one.replicas for one in self._runs.values()]
         if "gpu" in self._capacity and any(one["gpu_milli"][~one["served"]].any() for one in runs):
             return "gpu"
         return max(self._capacity, key=lambda r: runs[0][REQUEST[r]].sum() / self._capacity[r], default="cpu")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from statistics import fmean
 from typing import Any
 
@@ -15,10 +16,11 @@ from ksched.report.analysis.reasons import NO_INTERVAL, Reason
 from ksched.report.analysis.variants import corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Column, Difference, Evidence, Significance
+from ksched.report.data.measurements import kept
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import pool_windows
-from ksched.report.metrics.registry import part_of
+from ksched.report.metrics.registry import part_of, unaltered_names
 from ksched.report.page.numbers import Change, has_typical, shown_change
 from ksched.report.statistics import trace_bootstrap
 from ksched.result_directory.layout import PLACED_AGAIN
@@ -174,6 +176,7 @@ def bound_of(comparison: Comparison, workload: str, column: Column) -> float:
         return math.nan
     rows = comparison.per_replay
     rows = rows[(rows["workload"] == workload) & (rows["metric"] == column.metric) & rows["value"].notna()]
+    is_shipped = bool(unaltered_names([metric]))
     means = []
     for policy, runs in comparison.runs[workload].items():
         if (policy, workload) in comparison.refusals:
@@ -182,7 +185,11 @@ def bound_of(comparison: Comparison, workload: str, column: Column) -> float:
         if metric.covers != "jobs" and gaps_beside(comparison, policy, workload, column):
             continue
         defined = set(rows["run_id"][rows["policy"] == policy])
-        values = [metric.bound.function(comparison.tables(run)) for run in runs if run.run_id in defined]
+        values = []
+        for run in runs:
+            if run.run_id in defined:
+                measure = partial(metric.bound.function, comparison.tables(run))
+                values.append(kept(run, ("bound", metric.name), measure) if is_shipped else measure())
         if values:
             means.append(fmean(part_of(value, column.part) for value in values))
     return math.nan if any(map(math.isnan, means)) else min(means, default=math.nan)

@@ -137,7 +137,7 @@ def _add_bound(figure: Figure, comparison: Comparison, workload: str, end_us: in
     def curve(run: RunTables, edges: Floats) -> tuple[Floats, ...]:
         return (_bin_means(fewest_nodes(run.replay), edges),)
 
-    bounds = series.binned(comparison, workload, "pods", [""], curve, until=lambda ends: end_us)
+    bounds = series.binned(comparison, workload, "pods", ["Fewest nodes"], curve, until=lambda ends: end_us)
     bound = bounds[bounds["policy"] == comparison.baseline].groupby("x")["value"].mean().reset_index()
     bound["x"] /= time_unit(float(bound["x"].max()))[0]
     figure.spec["layer"].insert(0, _layer(bound, "area", {"color": NEUTRAL, "opacity": 0.2}))

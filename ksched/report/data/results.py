@@ -39,6 +39,7 @@ from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
 
 if TYPE_CHECKING:
+    from ksched.report.data.measurements import RunMeasurements
     from ksched.runs.run_spec import RunOutput, RunSpec
 
 STOP_FILE = "until.json"
@@ -93,6 +94,7 @@ class Run:
     facts: Mapping[str, Any] = field(default_factory=dict, repr=False)
     experiment: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """The experiment file that the results were opened with."""
+    _measurements: RunMeasurements | None = field(default=None, repr=False, compare=False, kw_only=True)
 
     @property
     def label(self) -> str:

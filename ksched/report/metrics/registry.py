@@ -293,6 +293,12 @@ def is_shipped(metric: Metric) -> bool:
     return shipped is not None and shipped.function is metric.function
 
 
+def unaltered_names(metrics: Iterable[Metric]) -> frozenset[str]:
+    """Name the metrics that are ksched's in every attribute, and so run none of the user's code."""
+    shipped = shipped_metrics()
+    return frozenset(one.name for one in metrics if one == shipped.get(one.name))
+
+
 def _with_known_parts(shipped: Metric) -> Metric:
     """Mark a shipped metric that is one number. Its annotation is checked by mypy, unlike that of a user's metric."""
     if shipped.function.__annotations__.get("return") == "float":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
 import numpy as np
 import numpy.typing as npt
@@ -10,6 +11,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import end_seconds, seconds
+from ksched.report.data.measurements import kept
 from ksched.report.data.occupancy import integral, state_series
 from ksched.report.data.results import RunTables
 
@@ -42,7 +44,10 @@ def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
     resources = list(dict.fromkeys(r for t in everything for r in t.resources))
     count = points(comparison, len(resources))
     axes = {r: _axis([t for t in everything if r in t.resources], r, count) for r in resources}
-    by_run = {policy: [_run_curves(comparison.tables(run), axes) for run in runs] for policy, runs in by_policy.items()}
+    by_run = {
+        policy: [kept(run, ("progress", axes), partial(_run_curves, comparison.tables(run), axes)) for run in runs]
+        for policy, runs in by_policy.items()
+    }
     for resource, axis in axes.items():
         empty = empty_fragmentation(next(iter(tables.values())), resource)
         for policy, several in tables.items():
@@ -201,7 +206,10 @@ def binned(
     curves: Callable[[RunTables, Floats], tuple[Floats, ...]],
     until: Callable[[list[int]], int],
 ) -> pd.DataFrame:
-    """Bin the runs that have ``table``, up to the time that ``until`` picks from their ends."""
+    """Bin the runs that have ``table``, up to the time that ``until`` picks from their ends.
+
+    The curves are kept under the names of the table and the panels, so no other chart may have the same ones.
+    """
     runs = {
         policy: [run for run in group if run.pending_time_meaningful and run.counts.get(table)]
         for policy, group in comparison.runs[workload].items()
@@ -210,9 +218,10 @@ def binned(
     if not end_us:
         return pd.DataFrame(columns=["policy", "panel", "x", "value", "lo", "hi"])
     edges = np.linspace(0, end_us / 1e6, points(comparison, len(panels)) + 1)
+    key = ("curves", table, *panels, edges)
     rows = []
     for policy, group in runs.items():
-        found = [curves(comparison.tables(run), edges) for run in group]
+        found = [kept(run, key, partial(curves, comparison.tables(run), edges)) for run in group]
         for number, panel in enumerate(panels if found else ()):
             seeds = pd.DataFrame(np.stack([values[number] for values in found]))
             summary = {"value": seeds.mean(), "lo": seeds.min(), "hi": seeds.max()}

@@ -7,11 +7,18 @@ import pandas as pd
 from ksched.question import NODES_IN_USE
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.sparse_nodes import NEARLY_EMPTY, sparse_node_time
+from ksched.report.data.measurements import kept
+from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import Scale
 from ksched.report.page.tables import Cell, Matrix, Section
 
 _MOST_POLICIES = 12
 _NODES = Scale(1.0, 1, "")
+
+
+def _sparse_nodes(tables: RunTables) -> pd.DataFrame:
+    rows = kept(tables.run, "sparse nodes", lambda: sparse_node_time(tables).to_dict("records"))
+    return pd.DataFrame(rows)
 
 
 def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | None:
@@ -20,7 +27,7 @@ def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | Non
         return None
     frames = []
     for policy, runs in list(comparison.runs[workload].items())[:_MOST_POLICIES]:
-        parts = pd.concat([sparse_node_time(comparison.tables(run)) for run in runs])
+        parts = pd.concat([_sparse_nodes(comparison.tables(run)) for run in runs])
         if len(parts):
             frames.append(parts.groupby(["by", "group"], sort=False, as_index=False).mean().assign(policy=policy))
     if not frames:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any
 
 import numpy as np
@@ -15,7 +16,8 @@ from ksched.report.answer.differences import differs_visibly
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
 from ksched.report.data.job_classes import Floats
-from ksched.report.data.results import RunTables
+from ksched.report.data.measurements import kept
+from ksched.report.data.results import Run, RunTables
 from ksched.report.metrics.outcomes import job_seconds, job_wait_seconds, pending_seconds
 from ksched.report.page.numbers import Scale, capitalised, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section
@@ -98,6 +100,37 @@ def _completed(run: RunTables) -> tuple[Floats, int]:
     return np.sort(job_seconds(run)), len(job_seconds(run))
 
 
+class _RunTimes:
+    """One kind of times in one run. They are read only for a measurement that was not kept."""
+
+    def __init__(self, comparison: Comparison, run: Run, times: Callable[[RunTables], tuple[Floats, int]]) -> None:
+        self._comparison = comparison
+        self._run = run
+        self._times = times
+
+    @cached_property
+    def _seconds_and_total(self) -> tuple[Floats, int]:
+        return self._times(self._comparison.tables(self._run).measured)
+
+    def span(self) -> tuple[float, float] | None:
+        """Return the ends of an axis; None without times. It omits the first half percent, which could fill it."""
+
+        def measure() -> tuple[float, float] | None:
+            seconds, _ = self._seconds_and_total
+            return (float(np.quantile(seconds, 0.005)), float(seconds[-1])) if len(seconds) else None
+
+        return kept(self._run, ("span", self._times.__name__), measure)
+
+    def shares(self, grid: Floats) -> Floats:
+        """Return the share of the pods or jobs up to each time."""
+
+        def measure() -> Floats:
+            seconds, total = self._seconds_and_total
+            return np.searchsorted(seconds, grid * (1 + 1e-12), side="right") / max(1, total)
+
+        return kept(self._run, ("shares", self._times.__name__, grid), measure)
+
+
 def _distribution(
     comparison: Comparison, workload: str, times: Callable[[RunTables], tuple[Floats, int]]
 ) -> pd.DataFrame:
@@ -107,21 +140,19 @@ def _distribution(
     below 100%.
     """
     found = {
-        policy: [times(comparison.tables(run).measured) for run in runs if run.pending_time_meaningful]
+        policy: [_RunTimes(comparison, run, times) for run in runs if run.pending_time_meaningful]
         for policy, runs in comparison.runs[workload].items()
     }
-    known = [seconds for several in found.values() for seconds, _ in several if len(seconds)]
-    longest = max((float(seconds[-1]) for seconds in known), default=0.0)
+    spans = [span for several in found.values() for run in several if (span := run.span())]
+    longest = max((end for _, end in spans), default=0.0)
     if longest <= SHORTEST_S:
         return pd.DataFrame()
-    # The left end of the axis is where the first half percent is, so that the tail does not fill it.
-    shortest = min(float(np.quantile(seconds, 0.005)) for seconds in known)
+    shortest = min(begin for begin, _ in spans)
     grid = np.geomspace(min(max(shortest, SHORTEST_S), longest / 10), longest, 2 * points(comparison, 1))
     rows = []
     for policy, several in found.items():
         if several:
-            counts = [np.searchsorted(s, grid * (1 + 1e-12), side="right") / max(1, n) for s, n in several]
-            shares = 100 * np.stack(counts)
+            shares = 100 * np.stack([run.shares(grid) for run in several])
             values = {"share": shares.mean(axis=0), "lo": shares.min(axis=0), "hi": shares.max(axis=0)}
             rows.append(pd.DataFrame({"policy": policy, "seconds": grid, **values}))
     return pd.concat(rows, ignore_index=True)

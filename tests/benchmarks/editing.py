@@ -1,0 +1,107 @@
+"""What the author of a score waits for, in CPU time, with README's ``ssd.py``. It needs the files of ``azure-ssd``.
+
+python tests/benchmarks/editing.py compare FOLDER   # a comparison after an edit, against its replays
+python tests/benchmarks/editing.py check FOLDER     # ksched plugins check --trace
+python tests/benchmarks/editing.py effects FOLDER   # replays with and without counting the plugins' effects (Linux)
+
+FOLDER keeps the runs for the next measurement. The exit status is 1 if a ratio exceeds its limit.
+"""
+
+from __future__ import annotations
+
+import argparse
+import multiprocessing
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import nullcontext
+from pathlib import Path
+from statistics import median
+from unittest.mock import patch
+
+from ksched.cli.plugin_trial import trial_run
+from ksched.experiments import load_experiment
+from ksched.result_directory.layout import ResultDirectory
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.simulation import simulate
+from ksched.study.planner import Planner
+from measuring import cpu_seconds
+
+ROOT = Path(__file__).resolve().parents[2]
+POLICY = Path("ssd.py")
+MOST_AFTER_EDIT = 1.4
+MOST_WITH_EFFECTS = 1.05
+PAIRS = 5
+
+
+def command_seconds(arguments: str) -> float:
+    """Run a command of ksched, and return its CPU time with that of its children."""
+    before = os.times()
+    subprocess.run([sys.executable, "-m", "ksched", *arguments.split()], check=True)
+    after = os.times()
+    return after.children_user + after.children_system - before.children_user - before.children_system
+
+
+def compare() -> bool:
+    command = f"compare azure-ssd --policy {POLICY} -j 1 -o results"
+    command_seconds(command)
+    results = ResultDirectory(Path("results"))
+    earlier = set(results.run_ids())
+    # A weight that no earlier measurement in this folder has had.
+    POLICY.write_text(POLICY.read_text().replace("memory=0.3", f"memory={0.3 + len(earlier) / 1000}"))
+    total = command_seconds(command)
+    replays = [results.timing(run_id)["cpu_s"] for run_id in set(results.run_ids()) - earlier]
+    assert len(replays) == 8
+    print(f"after an edit: {total:.1f} s, {total / sum(replays):.2f} times the {sum(replays):.1f} s of its replays")
+    return total <= MOST_AFTER_EDIT * sum(replays)
+
+
+def check() -> bool:
+    command = f"plugins check {POLICY} --trace azure-ssd"
+    command_seconds(command)
+    print(f"with a cached workload: {median(command_seconds(command) for _ in range(3)):.1f} s")
+    return True
+
+
+def replay_seconds(spec: RunSpec, counts: bool) -> float:
+    with nullcontext() if counts else patch("ksched.runs.simulation.count_effects"):
+        return cpu_seconds(lambda: simulate(spec, lambda done, total: None))
+
+
+def effects() -> bool:
+    # Two processes on one core share the drift of its speed.
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    specs = {
+        "azure-ssd": trial_run(f"{POLICY}:Ssd", "Ssd", {}, Path("azure-ssd"), None),
+        "quickstart": Planner(load_experiment(ROOT / "experiments/quickstart/experiment.yaml")).plan().selected[0],
+    }
+    medians = []
+    for name, spec in specs.items():
+        replay_seconds(spec, True)  # imports the plugins and loads the trace
+        ratios = []
+        with ProcessPoolExecutor(2, multiprocessing.get_context("fork")) as pool:
+            for _ in range(PAIRS):
+                counted, plain = pool.map(replay_seconds, [spec, spec], [True, False])
+                ratios.append(counted / plain)
+        medians.append(median(ratios))
+        print(f"{name}: {medians[-1]:.3f} times a replay of {plain:.2f} s ({min(ratios):.3f} to {max(ratios):.3f})")
+    return max(medians) <= MOST_WITH_EFFECTS
+
+
+def main() -> None:
+    measurements = {"compare": compare, "check": check, "effects": effects}
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("measurement", choices=measurements)
+    parser.add_argument("folder", type=Path)
+    arguments = parser.parse_args()
+    arguments.folder.mkdir(parents=True, exist_ok=True)
+    os.chdir(arguments.folder)
+    (source,) = re.findall(r"# file: ssd\.py\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)
+    POLICY.write_text(source)
+    sys.exit(0 if measurements[arguments.measurement]() else 1)
+
+
+if __name__ == "__main__":
+    main()
