@@ -47,15 +47,20 @@ def command_seconds(arguments: str) -> float:
 def compare() -> bool:
     command = f"compare azure-ssd --policy {POLICY} -j 1 -o results"
     command_seconds(command)
+    return max(after_edit(command), after_edit(f"{command} --no-figures")) <= MOST_AFTER_EDIT
+
+
+def after_edit(command: str) -> float:
+    """Change a weight, and return the time of a command as a multiple of that of its replays."""
     results = ResultDirectory(Path("results"))
     earlier = set(results.run_ids())
     # A weight that no earlier measurement in this folder has had.
-    POLICY.write_text(POLICY.read_text().replace("memory=0.3", f"memory={0.3 + len(earlier) / 1000}"))
+    POLICY.write_text(re.sub(r"memory=[\d.]+", f"memory={0.3 + len(earlier) / 1000}", POLICY.read_text()))
     total = command_seconds(command)
     replays = [results.timing(run_id)["cpu_s"] for run_id in set(results.run_ids()) - earlier]
     assert len(replays) == 8
-    print(f"after an edit: {total:.1f} s, {total / sum(replays):.2f} times the {sum(replays):.1f} s of its replays")
-    return total <= MOST_AFTER_EDIT * sum(replays)
+    print(f"{command}: {total:.1f} s, {total / sum(replays):.2f} times the {sum(replays):.1f} s of its replays")
+    return total / sum(replays)
 
 
 def check() -> bool:

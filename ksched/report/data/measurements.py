@@ -34,9 +34,8 @@ class Measurements:
 
     def __init__(self, results: Results) -> None:
         self._path = results.directory / FILE
-        self._version = code_digest() + ascii(
-            [item for item in results.experiment.items() if item[0] not in _QUESTION_KEYS]
-        )
+        settings = {key: value for key, value in results.experiment.items() if key not in _QUESTION_KEYS}
+        self._version = code_digest() + ascii(settings)
         content = read_cached(self._path, self._version)
         stored = {} if content is None else json.loads(zlib.decompress(content))
         self._by_folder: dict[Path, RunMeasurements] = {}
