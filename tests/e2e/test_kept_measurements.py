@@ -70,7 +70,7 @@ def directory(measured, tmp_path):
 @pytest.mark.parametrize("replicates", ["{windows: 2, warm_up: 30s}", "{cells: 2}"])
 def test_after_an_edit_only_its_runs_are_measured(cli, monkeypatch, replicates):
     options = ("-o", "out", "-j", "1", "--no-figures")
-    cli("compare", write_experiment(Path(), "FirstFit", replicates), *options)
+    assert cli("compare", write_experiment(Path(), "FirstFit", replicates), *options).code == 0
     policies = set()
     compute = Metric.__call__
 
@@ -80,7 +80,7 @@ def test_after_an_edit_only_its_runs_are_measured(cli, monkeypatch, replicates):
         return compute(metric, tables)
 
     monkeypatch.setattr(Metric, "__call__", watched)
-    cli("compare", write_experiment(Path(), "LeastAllocated", replicates), *options)
+    assert cli("compare", write_experiment(Path(), "FirstFit, MostAllocated", replicates), *options).code == 0
     assert policies == {"mine"}
     cached = report_files()
     write_report("out", figures=False)
