@@ -293,7 +293,8 @@ def cut_window(trace: Trace, begin: int, end: int, keeps_times: bool = False) ->
     if keeps_times:
         edits = (*trace.manifest.edits, f"the pods that run from {Window(0, begin, end).label}")
         # With the clock of the whole trace, faults and energy prices keep their times.
-        changed = {"edits": edits, "content_hash": None, "generator": None, "origin_us": first_submission(trace)}
+        changed: dict[str, Any] = {"edits": edits, "content_hash": None, "generator": None}
+        changed["origin_us"] = first_submission(trace)
         changed["applied"] = trace.manifest.applied.altered()
         manifest = trace.manifest.model_copy(update=changed)
         cut = Trace.from_tables(manifest, pods_of_period(trace.tables(), begin, end), trace.where)
