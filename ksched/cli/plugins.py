@@ -56,6 +56,10 @@ def check(
         plugin, arguments = registry.FIT, expanded["args"][registry.FIT]
     found = registry.find(plugin, base=Path.cwd())
     found.make(arguments, where="--args")
+    if trace is not None:
+        from ksched.cli.plugin_trial import print_trial, trial_run
+
+        spec = trial_run(reference, found.name, parse_arguments(args), trace, data)
     checks = plugin_checks(found.cls, arguments)
     with printing() as printed:
         raise_violations(checks)
@@ -67,9 +71,7 @@ def check(
     for note in cost_notes(read_plugin(found.make(arguments, where="--args"))):
         typer.echo(f"speed: {note}")
     if trace is not None:
-        from ksched.cli.plugin_trial import print_trial, trial_run
-
-        print_trial(trial_run(reference, found.name, parse_arguments(args), trace, data), found.name, trace)
+        print_trial(spec, found.name, trace)
 
 
 def _installed() -> list[dict[str, Any]]:

@@ -9,7 +9,7 @@ from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.scheduler.port import Handlers
 from ksched.framework.listers import Listers
-from ksched.objects import KubeObject, Node, Pod
+from ksched.objects import KubeObject, Node, Pod, PodDisruptionBudget
 from ksched.tables import Namespaces
 
 
@@ -32,6 +32,12 @@ class ScalingPort:
     def watch_objects(self, objects: Listers, namespaces: Namespaces, on_change: Callable[[], object]) -> None:
         """Keep what a scheduler's plugins read current, apart from nodes and pods."""
         start_informers(self._client, objects, namespaces, lambda event, old, new: on_change())
+
+        def budget_changed(*budgets: PodDisruptionBudget) -> None:
+            on_change()
+
+        # A budget raises no event in a scheduler, but its change can free a node.
+        self._client.informer(PodDisruptionBudget, on_update=budget_changed, on_delete=budget_changed)
 
     def change_node(self, name: str, change: Callable[[Node], Node], *, retries: bool = True) -> None:
         """Patch a node."""

@@ -81,3 +81,13 @@ def test_start_up_comes_from_the_pod_that_caused_the_order_and_holds_for_the_who
     run = result.comparison.tables(result.results.finished[0])
     recorded = result.comparison.metrics["capacity_provisioned"].recorded(run)
     assert recorded["cpu"] == pytest.approx(4 + 8 * 3599 / 7200)
+
+
+def test_the_daemon_of_a_returned_node_is_no_interrupted_pod(tmp_path):
+    recording = Recording()
+    for number in range(2):
+        recording.node(f"n{number}", **POOL)
+        recording.pod(f"web-{number}", f"n{number}", -1, service="web")
+        recording.pod(f"agent-{number}", f"n{number}", -1, cpu=0.1, service="agent", kind="DaemonSet")
+    result = autoscaled(recording.trace(tmp_path, 1), scaler="karpenter")
+    assert result.summary(["lost_pods", "evicted_pods"]).iloc[0].tolist() == [1, 1]

@@ -8,8 +8,9 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.accounting.arrays import Ints
+from ksched.accounting.arrays import Bools, Ints
 from ksched.report.data.nodes_in_use import billed_periods
+from ksched.report.data.occupancy import is_daemon
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import metric
@@ -18,10 +19,10 @@ from ksched.report.metrics.registry import metric
 @metric("lost_pods", title="Interrupted pods", unit="pods", better="lower", needs=(TIMED,))
 def lost_pods(run: RunTables) -> float:
     """Attempts that had a node and were stopped by a failure, an eviction or preemption, whether or not they were
-    restarted; not defined where the replay ends no pod."""
+    restarted; not defined where the replay ends no pod. With node groups, the pods of DaemonSets do not count."""
     if not run.run.pending_time_meaningful:
         return math.nan
-    return float((run.held_node & run.pods["outcome"].isin(states.INTERRUPTED)).sum())
+    return float(_is_interrupted(run).sum())
 
 
 @metric("evicted_pods", title="Evicted pods", unit="pods", better="lower", needs=(TIMED,))
@@ -30,7 +31,7 @@ def evicted_pods(run: RunTables) -> float:
     if not run.run.pending_time_meaningful:
         return math.nan
     is_evicted = run.pods["reason"].isin((states.NODE_SCALE_DOWN, states.DESCHEDULED))
-    return float((run.held_node & run.pods["outcome"].isin(states.INTERRUPTED) & is_evicted).sum())
+    return float((_is_interrupted(run) & is_evicted).sum())
 
 
 @metric("moved_pods", title="Moved pods", unit="pods", better="lower", needs=(TIMED,))
@@ -49,6 +50,13 @@ def moved_pods_in_window(run: RunTables) -> float:
     times_us = _move_times_us(run.replay)
     periods = billed_periods(run) or run.periods_us
     return float(sum(((begin <= times_us) & (times_us < end)).sum() for begin, end in periods))
+
+
+def _is_interrupted(run: RunTables) -> Bools:
+    is_interrupted: Bools = run.held_node & run.pods["outcome"].isin(states.INTERRUPTED).to_numpy()
+    if "node_costs" in run.run.counts:  # a DaemonSet loses nothing when a node is returned
+        return is_interrupted & ~is_daemon(run)
+    return is_interrupted
 
 
 @once_a_run

@@ -15,6 +15,7 @@ pytestmark = pytest.mark.slow
 
 HOUR = 3600
 PROTECTION = {"karpenter.sh/do-not-disrupt": "true"}
+KARPENTER = {"kind": "karpenter", "pools": {"general": {"consolidate_after": "10m"}}}
 LIFE = [(0, "ADDED", 1), (0, "MODIFIED", 1.5), (1, "MODIFIED", 2), (1, "DELETED", 3), (2, "ADDED", 4)]
 
 
@@ -79,7 +80,7 @@ def test_a_budget_that_comes_and_goes_with_its_pods_covers_them_wherever_a_draw_
         ([(0, "ADDED", 1)], 0),
     ],
 )
-@pytest.mark.parametrize("scaler", [{"kind": "cluster-autoscaler"}])
+@pytest.mark.parametrize("scaler", [{"kind": "cluster-autoscaler"}, KARPENTER])
 @pytest.mark.sample(3)
 def test_an_autoscaler_obeys_the_budget_of_the_moment(tmp_path, monkeypatch, scaler, states, evicted_from, plain):
     monkeypatch.setenv("KSCHED_PLAIN", plain)
