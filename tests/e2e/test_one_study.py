@@ -260,7 +260,8 @@ def test_capacity_planning_refuses_automatic_defaults():
 def test_a_batch_under_an_autoscaler_is_judged_by_its_whole_bill():
     jobs = [{"submit": second, "run": 7200, "cpu": 1, "mem_gb": 1} for second in range(4)]
     nodes = [{"name": f"n{number}", "cpu": 4, "mem_gb": 8, "price": 1} for number in range(2)]
-    keys = {"autoscaling": {"recorded": True}, "rivals": []}
+    scaler = {"kind": "cluster-autoscaler", "scale_down_utilization_threshold": 0.4}  # half-full nodes stay
+    keys = {"autoscaling": {"recorded": True, "scaler": scaler}, "rivals": []}
     result = ksched.evaluate("MostAllocated", jobs, nodes=nodes, **keys, **ONCE, **AUTO).answer.findings[0].result
     # Two nodes for two hours, or one of them only until it has been unneeded for ten minutes.
     assert (result.metric.name, result.other_value) == ("cost", pytest.approx(4, abs=0.01))

@@ -115,7 +115,7 @@ def test_a_place_that_is_not_there_is_an_input_error(case: str, results: Path) -
 def test_a_finished_session_cannot_be_stepped_but_can_go_back(results: Path) -> None:
     session = open_run(results, policy="default")
     tables = session.finish()
-    assert set(tables) == {"jobs", "replicas", "pods", "nodes", "decisions", "samples", "events"}
+    assert set(tables) == {"jobs", "replicas", "pods", "nodes", "decisions", "samples", "events", "plugin_effects"}
     assert len(tables["decisions"]) == session.position
     with pytest.raises(InputError, match="the run is over"):
         session.step()
