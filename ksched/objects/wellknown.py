@@ -18,6 +18,8 @@ REGION_LABEL: Final = "topology.kubernetes.io/region"
 BETA_ZONE_LABEL: Final = "failure-domain.beta.kubernetes.io/zone"
 BETA_REGION_LABEL: Final = "failure-domain.beta.kubernetes.io/region"
 
+PRICE_ANNOTATION: Final = "ksched.dev/price"
+"""The hourly price of a node."""
 WORKLOAD_ANNOTATION: Final = "ksched.dev/workload"
 """A pod's workload, used to look up its run time and to pair it across runs."""
 APP_LABEL: Final = "app"

@@ -443,6 +443,11 @@ PROFILES = TableSchema(
     ),
 )
 
+PRICES = TableSchema(
+    "prices",
+    "One row per row of a price table. The instance type and the capacity type are labels; 0 CPU: the size is unknown.",
+    NODES.columns,
+)
 TABLES: dict[str, TableSchema] = {
     t.name: t
     for t in (
@@ -457,6 +462,7 @@ TABLES: dict[str, TableSchema] = {
         USAGE,
         POD_EVENTS,
         PROFILES,
+        PRICES,
     )
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
