@@ -63,6 +63,9 @@ KUBERNETES_LABELS = (
 )
 """Labels most real nodes have and these clusters do not."""
 
+PRICES = (0.38, 0.1, 1.25, 4.0)
+"""The price of a node by the number of its labels, so that nodes of one size differ in it."""
+
 TERMS: tuple[dict[str, Any], ...] = (
     term("disktype In ssd"),
     term("disktype NotIn ssd", "topology.kubernetes.io/zone Exists"),
@@ -127,13 +130,16 @@ def node(choose: Chooser, name: str, *, odd: bool = True) -> Node:
         unschedulable=odd and choose.integer(0, 5) == 0,
         images={image: IMAGES[image] for image in subset(choose, tuple(IMAGES), 2)},
         resources={"ephemeral-storage": "20Gi", **resources},
+        price=PRICES[len(labels)],
     )
 
 
 def complete_node() -> Node:
     """Build a node with every label and resource that some node of these clusters, or nearly any real one, has."""
     labels = dict.fromkeys((*LABELS, *KUBERNETES_LABELS), "a")
-    return stored_node("all", gpus=1, labels=labels, resources={"ephemeral-storage": "20Gi", "example.com/fpga": 1})
+    return stored_node(
+        "all", gpus=1, price=1.0, labels=labels, resources={"ephemeral-storage": "20Gi", "example.com/fpga": 1}
+    )
 
 
 def pod(choose: Chooser, name: str) -> Pod:

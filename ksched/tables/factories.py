@@ -13,6 +13,7 @@ from ksched.objects.core.tolerations import parse_taint, parse_toleration
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.objects.node_labels import with_well_known_labels
 from ksched.objects.resources import is_extended
+from ksched.objects.wellknown import PRICE_ANNOTATION
 from ksched.tables import NodeTable, PodView
 
 Amount = str | int | float
@@ -32,6 +33,7 @@ def make_node(
     unschedulable: bool = False,
     images: Mapping[str, int] | None = None,
     resources: Mapping[str, Amount] | None = None,
+    price: float | None = None,
 ) -> Node:
     """Create a Node. An amount of None omits the resource.
 
@@ -48,6 +50,7 @@ def make_node(
         unschedulable: Whether it is cordoned.
         images: The size in bytes of each image on it.
         resources: Other allocatable resources.
+        price: Its hourly price.
 
     Returns:
         The node.
@@ -73,6 +76,8 @@ def make_node(
     if unschedulable:
         spec["unschedulable"] = True
     metadata = {"name": name, "labels": all_labels}
+    if price is not None:
+        annotations = {**(annotations or {}), PRICE_ANNOTATION: str(price)}
     if annotations:
         metadata["annotations"] = dict(annotations)
     node = _parse({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status})

@@ -16,6 +16,7 @@ from ksched.objects.wellknown import (
     DEADLINE,
     ESTIMATED_RUN,
     MODEL,
+    PRICE_ANNOTATION,
     QUEUE_LABEL,
     REQUESTED_RUN,
     TENANT_LABEL,
@@ -161,6 +162,9 @@ class KnownNames:
             missing = "queue, tenant or user" if name == "owner" else name
             present = ", ".join(self._columns()) or "no optional column"
             return f"the input has no {missing} for any job; jobs have: {present}"
+        if kind == "annotation" and name == PRICE_ANNOTATION:
+            fix = f"give a trace prices with --price, or a Node the annotation {name}"
+            return f"no node has a price, so nodes.price reads as 0 everywhere: {fix}"
         holder, noun, effect = _WORDING[kind]
         text = f'no {holder} has {noun} "{name}"'
         present_names = self.names[kind]

@@ -8,6 +8,7 @@ the same again and return the same.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Generic, Self, TypeVar, overload
 
@@ -17,6 +18,7 @@ import numpy.typing as npt
 from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
 from ksched.objects.resources import amounts
+from ksched.objects.wellknown import PRICE_ANNOTATION
 from ksched.tables import unknown_names
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
@@ -85,6 +87,15 @@ class NodeField(Generic[_S]):
         if column is None:
             column = view._table._add_field(self._name, self._value_of, self._dtype)
         return readonly(column.values[view._select])
+
+
+def _hourly_price(node: Node) -> float:
+    """Read a node's price. Anyone may annotate a node, so text that is no price counts as unknown."""
+    try:
+        price = float(node.metadata.annotations.get(PRICE_ANNOTATION, 0))
+    except ValueError:
+        return 0.0
+    return price if 0 < price < math.inf else 0.0
 
 
 class NodeView:
@@ -273,6 +284,15 @@ class NodeView:
         lambda node: amounts({**node.status.allocatable, **node.status.capacity}).get("cpu", 0),
         "status.capacity of CPU in millicores, which includes what is reserved for the system, int64[n].",
     )
+
+    _price = NodeField(np.float64, _hourly_price, "The column behind :attr:`price`.")
+
+    @property
+    def price(self) -> FloatArray:
+        """The hourly price, from ``--price``, the node table or the annotation ``ksched.dev/price``, float64[n]; 0
+        where unknown."""
+        note("annotation", PRICE_ANNOTATION)
+        return self._price
 
     def declares(self, resource: str) -> BoolArray:
         """Return whether status.allocatable lists ``resource``, even as 0, bool[n]."""

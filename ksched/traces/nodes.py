@@ -16,7 +16,7 @@ from ksched.objects.apis.devices import ResourceSlice
 from ksched.objects.core.storage import CSINode
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
-from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.objects.wellknown import HOSTNAME_LABEL, PRICE_ANNOTATION
 from ksched.traces.pod_metadata import label_text
 from ksched.traces.schema import PROPOSED_NODES, Departure, NodeEventKind
 from ksched.traces.times import first_submission
@@ -252,6 +252,8 @@ def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str
     node["status"] |= {name: details[name] for name in ("images", "declaredFeatures") if name in details}
     if "annotations" in details:
         node["metadata"]["annotations"] = details["annotations"]
+    if row.get("price") is not None:
+        node["metadata"].setdefault("annotations", {})[PRICE_ANNOTATION] = str(row["price"])
     if "kubeletVersion" in details:
         node["status"]["nodeInfo"] = {"kubeletVersion": details["kubeletVersion"]}
     spec: dict[str, Any] = {}

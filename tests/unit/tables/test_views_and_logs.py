@@ -19,6 +19,7 @@ READS = [
     ("per_taints", lambda nodes: nodes.per_taints(len, np.int64), NODE),
     ("untolerated_taints", lambda nodes: nodes.untolerated_taints(pod()), NODE),
     ("unschedulable", lambda nodes: nodes.unschedulable, NODE),
+    ("price", lambda nodes: nodes.price, NODE),
     ("allocatable", lambda nodes: nodes.allocatable("cpu"), NODE),
     ("requested", lambda nodes: nodes.requested("cpu"), USAGE),
     ("nonzero_requested", lambda nodes: nodes.nonzero_requested("cpu"), USAGE),
@@ -144,6 +145,7 @@ def test_a_log_forgets_what_is_long_past_and_says_so(monkeypatch: pytest.MonkeyP
 ARRAYS = [
     ("names", lambda nodes: nodes.names),
     ("unschedulable", lambda nodes: nodes.unschedulable),
+    ("price", lambda nodes: nodes.price),
     ("allocatable", lambda nodes: nodes.allocatable("cpu")),
     ("requested", lambda nodes: nodes.requested("cpu")),
     ("nonzero_requested", lambda nodes: nodes.nonzero_requested("memory")),
