@@ -129,7 +129,7 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
     from ksched.common.files import replacing
     from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
-    from ksched.sizing.drain_script import drain_script
+    from ksched.sizing.pools.drain_script import drain_script
 
     tables = {"pools": plan.pools, "nodes": plan.node_actions, "pods": plan.placements, "pending": plan.pending}
     files = {f"{name}.csv": to_csv(table) for name, table in (tables | {"capacity": plan.curve}).items()}

@@ -1,43 +1,28 @@
-"""``ksched.capacity``: run an experiment at the sizes or loads that the search asks for."""
+"""``ksched.capacity``: check the arguments, and choose between the search over replays and the sizing of pools."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterable, Mapping, Sequence
-from functools import cache, partial
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-import ksched
-from ksched.common import limits
 from ksched.common.files import scratch_folder
 from ksched.errors import InputError
 from ksched.evaluation.run import check_jobs, inline_experiment
-from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
-from ksched.experiments.expand import merge
-from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
+from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.progress import show_import_notes
 from ksched.experiments.store import INPUTS
-from ksched.experiments.sweep import run_on
 from ksched.report.metrics.registry import Function, Metric
-from ksched.sizing.result import Answer, Capacity
-from ksched.sizing.search import Probe, Scale, boundary, check_around
-from ksched.sizing.snapshots import ALL_PLACED, size_pools, why_not_pools
-from ksched.sizing.targets import Point, Target, measure
+from ksched.sizing.pools.snapshots import ALL_PLACED, size_pools, why_not_pools
+from ksched.sizing.replays.probes import search_replays
+from ksched.sizing.result import Capacity
+from ksched.sizing.targets import Target
 from ksched.study.loading import given_experiment, is_experiment_file, load_experiment
 from ksched.study.metrics import experiment_metrics
-from ksched.traces import Trace
-from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
-from ksched.traces.edit.scaling import NodeCounts
-from ksched.traces.recorded_schedule import never_ran_replicas, recorded_schedule
-from ksched.traces.replicates import build_trace, suggest_replicates
-from ksched.traces.trace import column
+from ksched.traces.replicates import build_trace
 
-_DRAWS = 5
-"""The draws of a generated trace at each size, unless the experiment has replicates or seeds."""
 _CALLER = "ksched.capacity"
 
 
@@ -140,18 +125,19 @@ def capacity(
         raise InputError(
             f"{'is needed' if where == 'target' else 'cannot be used'}: {obstacle}", where=where, hint=hint
         )
-    study = _Study(plan, trace, vary, kind or ALL_NODES, folder, data, progress)
-    with make_executor(PROCESSES, jobs or min(default_jobs(), study.replays)) as workers:
-        probe = cache(partial(study.probe, workers, targets, known))
-        baseline = experiment.baseline.get("policy", study.policies[0])
-        if study.has_record:
-            probe(baseline, study.scale.start)  # its search may begin elsewhere
-        answers, start = {}, None
-        for policy in study.policies:
-            answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
-    curve = {policy: study.curve(policy) for policy in study.policies}
-    given = study.scale.value(study.scale.start)
-    return Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline=baseline)
+    return search_replays(
+        plan,
+        trace,
+        targets,
+        known,
+        folder,
+        vary=vary,
+        kind=kind,
+        around=around,
+        data=data,
+        jobs=jobs,
+        progress=progress,
+    )
 
 
 def _names(given: str | Sequence[str]) -> list[str]:
@@ -163,92 +149,3 @@ def _plan(experiment: Experiment, data: Path | None) -> Plan:
         hint = "give one trace and cluster as top-level keys"
         raise InputError(f"only policies and seeds can be axes here, not {others[0]!r}", hint=hint)
     return make_plan(experiment, data=data)
-
-
-def _answer(probe: Probe, study: _Study, policy: str, hint: int | None, around: int) -> tuple[Answer, int | None]:
-    """Search for one policy, from the level ``hint`` of the one before. Return its answer and level."""
-    scale = study.scale
-    start = scale.start if hint is None else hint
-    level = boundary(probe, scale, start, max(scale.stride(start) // (1 if hint is None else 8), 1))
-    if level is None:
-        return Answer(None), hint
-    every = None
-    if len(probe(level).replicates) > 1:
-        step = max(scale.stride(level) // 4, 1)
-        every = boundary(probe, scale, level, step, lambda point: point.met_by == len(point.replicates))
-    points = study.points[policy]
-    level = check_around(probe, points, scale, around)
-    misses = tuple(scale.value(one) for one in sorted(points) if one > level and not points[one].meets)
-    at_limit = scale.quantity == "load" and level == scale.lowest
-    return Answer(scale.value(level), None if every is None else scale.value(every), misses, at_limit), level
-
-
-class _Study:
-    """An experiment with one workload, and the points that were measured of each policy."""
-
-    def __init__(
-        self, plan: Plan, trace: Trace, vary: str, kind: str, folder: Path, data: Path | None, progress: bool
-    ) -> None:
-        self._experiment = experiment = plan.experiment
-        self._kind, self._folder, self._data, self._progress = kind, folder, data, progress
-        self._excused = never_ran_replicas(trace)
-        written = experiment.document.data
-        spec = plan.selected[0]
-        if spec.trace["mode"] != "timestamp" and (vary == "load" or spec.trace["mode"] == "inflate"):
-            hint = "set replay: {mode: timestamp}" + ", or snapshot" * (vary == "nodes")
-            raise InputError(f"{vary} cannot be planned in replay mode {spec.trace['mode']}", hint=hint)
-        if progress:
-            show_import_notes(plan)
-        self.notes = [note for one in plan.imports.values() for note in one.notes]
-        self.notes += [choice.reason for choice in plan.choices]
-        self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
-        is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
-        if (self._trace.get("replicates") or {}).get("cells") and vary == "nodes":
-            hint = (
-                "plan for one cell with `edit: {cell: [1, 8]}` and `replicates: null`, or for all with the latter alone"
-            )
-            raise InputError("the number of nodes cannot be planned over cells", hint=hint)
-        if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace, _DRAWS)):
-            self._trace["replicates"] = suggested
-        if "replay" not in written:  # equal results, and much faster under the overloads that a search meets
-            self._trace = merge({"replay": {"decisions": "counted"}}, self._trace)
-        self.scale = Scale.of_load() if vary == "load" else _node_scale(trace, kind)
-        self.has_record = spec.trace["mode"] == "timestamp" and recorded_schedule(trace) is not None
-        self.policies = experiment.axis_values["policy"]
-        self.replays = max(
-            len(plan.selected) // len(self.policies), (self._trace.get("replicates") or {}).get("draws", 1)
-        )
-        self.points: dict[str, dict[int, Point]] = {policy: {} for policy in self.policies}
-
-    def probe(
-        self, workers: Executor, targets: Sequence[Target], known: Mapping[str, Metric], policy: str, level: int
-    ) -> Point:
-        """Run a policy at one level, unless its runs are stored, and measure it."""
-        value, edit = self.scale.value(level), self._trace.get("edit", {})
-        if self.scale.quantity == "load":
-            edit = {**edit, "load": edit.get("load", 1) * value}
-        elif level != self.scale.start or not self.has_record:  # any edit discards the record
-            counts = {kind: count for kind, count in edit.get("node_counts", {}).items() if kind != self._kind}
-            edit = {**edit, "node_counts": {**counts, self._kind: str(level)}}
-        keys = plain_keys(self._experiment) | {"trace": {**self._trace, "edit": edit}}
-        experiment = rewritten(self._experiment, keys, f"with {self.scale.quantity} {value:g}")
-        plan = make_plan(experiment, only=[f"policy={policy}"], data=self._data)
-        sweep = run_on(workers, plan, self._folder / f"{self.scale.quantity}-{value:g}")
-        results = ksched.open_results(sweep.directory)
-        point = self.points[policy][level] = measure(results, policy, targets, known, self._excused)
-        if self._progress:
-            sys.stderr.write(f"{policy}, {self.scale.quantity} {value:g}: {'met' if point.meets else 'missed'}\n")
-        return point
-
-    def curve(self, policy: str) -> dict[float, Point]:
-        """Return a policy's points by ascending node count or load."""
-        points = {self.scale.value(level): point for level, point in self.points[policy].items()}
-        return dict(sorted(points.items()))
-
-
-def _node_scale(trace: Trace, kind: str) -> Scale:
-    """Return the counts of one kind of node, up to one for each pod."""
-    count, selected = column(trace.nodes, "count"), nodes_of_kind(trace.tables(), kind)
-    present, others = NodeCounts(trace.tables(), selected).total, int(count[~selected].sum())
-    highest = min(max(trace.pods.num_rows * len(count), present), int(limits.NODES.maximum) - others)
-    return Scale("nodes", present, int(not others), highest, int(column(trace.workloads, "gang_min").max()))

@@ -11,7 +11,7 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.objects import pod_requests
-from ksched.sizing.cluster import SizedCluster
+from ksched.sizing.pools.cluster import SizedCluster
 from ksched.traces import write_trace
 from ksched.traces.kubernetes.recorded import unmodelled_constraints
 from ksched.traces.replay import snapshot_pods

@@ -11,8 +11,8 @@ from ksched.framework import TieBreak
 from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Node, Pod
 from ksched.objects.daemons import belongs_to_node
-from ksched.sizing.cluster import SizedCluster
-from ksched.sizing.packing import Packing
+from ksched.sizing.pools.cluster import SizedCluster
+from ksched.sizing.pools.packing import Packing
 from ksched.tables import PodView
 from tests.clusters.dumps import ZONE, random_dump
 from tests.clusters.reference import is_daemon, key_of, violations

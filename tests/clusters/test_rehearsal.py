@@ -7,8 +7,8 @@ import pytest
 import ksched
 from ksched.features.consolidation import replacements
 from ksched.framework import Status, TieBreak, default_configuration
-from ksched.sizing.cluster import SizedCluster
-from ksched.sizing.rehearsal import Rehearsal
+from ksched.sizing.pools.cluster import SizedCluster
+from ksched.sizing.pools.rehearsal import Rehearsal
 from tests.clusters.dumps import Dump
 from tests.clusters.running_dumps import on_disruption
 from tests.clusters.test_replacements import INDEXED, NODES, cluster, drained, spec

@@ -11,7 +11,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.report.metrics.registry import all_metrics
-from ksched.sizing.search import Scale, boundary, check_around
+from ksched.sizing.replays.search import Scale, boundary, check_around
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.traces import from_jobs, write_trace
 

@@ -11,8 +11,8 @@ from ksched.common.nouns import count
 from ksched.objects import LabelSelectorMatcher
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.sizing.cluster import Replica
-from ksched.sizing.packing import Pending
+from ksched.sizing.pools.cluster import Replica
+from ksched.sizing.pools.packing import Pending
 
 _RESOURCES = {"cpu": "CPU", "pods": "pod slots", **dict.fromkeys(GPU_RESOURCES, "GPUs")}
 _OTHER_POOLS = ("TaintToleration", "NodeAffinity", "NodeUnschedulable", "NodeName")

@@ -13,8 +13,8 @@ from ksched.objects import LabelSelectorMatcher, Node, PersistentVolume, Topolog
 from ksched.objects.core.storage import CSINode, PersistentVolumeClaim
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.sizing.cluster import Replica, SizedCluster
-from ksched.sizing.packing import Packing, cordoned
+from ksched.sizing.pools.cluster import Replica, SizedCluster
+from ksched.sizing.pools.packing import Packing, cordoned
 from ksched.tables import NodeView, PodSelector, PodView
 from ksched.tables.affinity_terms import terms_of
 from ksched.tables.arrays import BoolArray, Int64Array

@@ -25,8 +25,8 @@ from ksched.objects import Job, Node, Pod
 from ksched.objects.machinery.meta import condition_of
 from ksched.runs.restored import RestoredCluster
 from ksched.sim.kernel import MINUTE, SECOND
-from ksched.sizing.cluster import Replica, SizedCluster
-from ksched.sizing.model_objects import REPLICA, model_objects
+from ksched.sizing.pools.cluster import Replica, SizedCluster
+from ksched.sizing.pools.model_objects import REPLICA, model_objects
 
 _CONTROLLERS = (
     PersistentVolumeController,

@@ -8,7 +8,7 @@ from collections.abc import Container, Mapping, Sequence
 from typing import NamedTuple
 
 from ksched.objects import Node, Pod
-from ksched.sizing.cluster import Replica
+from ksched.sizing.pools.cluster import Replica
 
 _FUNCTIONS = r"""
 # retry COMMAND...: repeat a command until it succeeds, or stop after 15 minutes.

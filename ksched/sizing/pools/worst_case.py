@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.sizing.crowding import Exclusion, Rivals, may_take_all
-from ksched.sizing.movers import Movers, Spread
+from ksched.sizing.pools.crowding import Exclusion, Rivals, may_take_all
+from ksched.sizing.pools.movers import Movers, Spread
 from ksched.tables.arrays import BoolArray, Int64Array
 
 _EXAMINED_NODES = 64

@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 from ksched.features.consolidation.reasons import Reason
 from ksched.objects import Node
-from ksched.sizing.cluster import IMMOVABLE, Replica, SizedCluster
-from ksched.sizing.limits import obstacle
-from ksched.sizing.packing import Pending
-from ksched.sizing.pool_search import NoSize, Pack, PoolSearch, PoolSizes
-from ksched.sizing.rehearsal import Setback
+from ksched.sizing.pools.cluster import IMMOVABLE, Replica, SizedCluster
+from ksched.sizing.pools.limits import obstacle
+from ksched.sizing.pools.packing import Pending
+from ksched.sizing.pools.rehearsal import Setback
+from ksched.sizing.pools.search import NoSize, Pack, PoolSearch, PoolSizes
 
 
 class PoolPlan(NamedTuple):

@@ -18,9 +18,9 @@ from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY, PODS
 from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
 from ksched.runs.source import expected_pods
-from ksched.sizing.budgets import Budgets
-from ksched.sizing.claims import DEVICES, Claims, RecordedDevices
-from ksched.sizing.platforms import Platforms, admits
+from ksched.sizing.pools.budgets import Budgets
+from ksched.sizing.pools.claims import DEVICES, Claims, RecordedDevices
+from ksched.sizing.pools.platforms import Platforms, admits
 from ksched.tables import PodView, SpecInfo
 from ksched.traces import Trace
 from ksched.traces.edit.jobs import random_ranks

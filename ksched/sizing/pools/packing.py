@@ -22,8 +22,8 @@ from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import DEFAULT_SCHEDULER, UNREACHABLE_TAINT
-from ksched.sizing.claims import ClaimLedger
-from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.sizing.pools.claims import ClaimLedger
+from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.tables import NodeView, PodSelector, PodView
 from ksched.tables.affinity_terms import terms_of
 from ksched.tables.arrays import IntArray

@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.sizing.budgets import Budgets
-from ksched.sizing.cluster import Replica
-from ksched.sizing.movers import Movers
-from ksched.sizing.packing import tolerates_cordon
-from ksched.sizing.worst_case import Stage, WorstCase
+from ksched.sizing.pools.budgets import Budgets
+from ksched.sizing.pools.cluster import Replica
+from ksched.sizing.pools.movers import Movers
+from ksched.sizing.pools.packing import tolerates_cordon
+from ksched.sizing.pools.worst_case import Stage, WorstCase
 from ksched.tables.arrays import BoolArray, StrArray
 
 

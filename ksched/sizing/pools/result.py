@@ -12,8 +12,8 @@ from ksched.common.encoding import printable
 from ksched.common.nouns import count
 from ksched.features.consolidation.reasons import Reason, explain_reasons
 from ksched.objects import Node
-from ksched.sizing.drain_script import Move
-from ksched.sizing.limits import named
+from ksched.sizing.pools.drain_script import Move
+from ksched.sizing.pools.limits import named
 from ksched.sizing.result import Answer, Capacity
 
 _MOST_REASONS = 5

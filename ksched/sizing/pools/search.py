@@ -16,12 +16,12 @@ from typing import Any, NamedTuple, Protocol
 from ksched.common import limits
 from ksched.objects import Node
 from ksched.objects.resources import CPU, MEMORY
-from ksched.sizing.cluster import Replica, SizedCluster, Sizes
-from ksched.sizing.drain_order import DrainOrder, drain_order
-from ksched.sizing.limits import Bound, lower_bound, obstacle
-from ksched.sizing.movers import Movers
-from ksched.sizing.packing import Packing, Pending
-from ksched.sizing.plan_checks import balanced_over_zones, with_new_nodes_balanced, without_empty_nodes
+from ksched.sizing.pools.cluster import Replica, SizedCluster, Sizes
+from ksched.sizing.pools.drain_order import DrainOrder, drain_order
+from ksched.sizing.pools.limits import Bound, lower_bound, obstacle
+from ksched.sizing.pools.movers import Movers
+from ksched.sizing.pools.packing import Packing, Pending
+from ksched.sizing.pools.plan_checks import balanced_over_zones, with_new_nodes_balanced, without_empty_nodes
 
 Group = tuple[int, ...]
 OTHER_ORDERS = (-1, -2)

@@ -23,8 +23,8 @@ from ksched.objects.core.tolerations import NO_SCHEDULE
 from ksched.objects.machinery.meta import LabelSelector
 from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.runs.restored import as_running
-from ksched.sizing.budgets import is_ready
-from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.sizing.pools.budgets import is_ready
+from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.traces.kubernetes.controllers import recorded_controllers
 from ksched.traces.nodes import CORDON_TAINT
 from ksched.traces.specs import priority_classes

@@ -27,15 +27,15 @@ from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import rare_collections
-from ksched.sizing.budgets import is_ready
-from ksched.sizing.cluster import Replica, SizedCluster
-from ksched.sizing.drain_script import drain_flags, first_moves
-from ksched.sizing.limits import named, obstacle
-from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon, uncached
-from ksched.sizing.platforms import PLATFORM_LABELS
-from ksched.sizing.pool_plan import PoolPlan, PoolPlanner
-from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
-from ksched.sizing.rehearsal import Rehearsal, Setback
+from ksched.sizing.pools.budgets import is_ready
+from ksched.sizing.pools.cluster import Replica, SizedCluster
+from ksched.sizing.pools.drain_script import drain_flags, first_moves
+from ksched.sizing.pools.limits import named, obstacle
+from ksched.sizing.pools.packing import Packing, needs_queue, tolerates_cordon, uncached
+from ksched.sizing.pools.plan import PoolPlan, PoolPlanner
+from ksched.sizing.pools.platforms import PLATFORM_LABELS
+from ksched.sizing.pools.rehearsal import Rehearsal, Setback
+from ksched.sizing.pools.result import PoolAnswer, PoolCapacity, PoolSize
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace

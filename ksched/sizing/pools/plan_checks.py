@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-from ksched.sizing.cluster import SizedCluster, in_turn
+from ksched.sizing.pools.cluster import SizedCluster, in_turn
 
 Fits = Callable[[set[str]], bool]
 """Returns whether the nodes with these names hold all replicas in every trial."""
