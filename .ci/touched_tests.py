@@ -25,7 +25,7 @@ ALSO_TESTED_IN = {
     "ksched/contract": ["tests/plugins/test_contract.py"],
     "ksched/features": ["tests/unit/features/test_features.py"],
     "ksched/features/autoscaling/descheduler": ["tests/plugins/descheduler"],
-    "ksched/features/consolidation": ["tests/clusters"],
+    "ksched/features/freed_nodes": ["tests/clusters"],
     "ksched/features/control_plane": ["tests/unit/report/test_costs.py"],
     "ksched/features/faults": ["tests/unit/report/test_costs.py"],
     "ksched/features/gangs": ["tests/unit/report/test_groups.py"],

@@ -28,7 +28,7 @@ NAMES = (
     "job_policy",
     "preemption",
     "control_plane",
-    "consolidation",
+    "freed_nodes",
     "rules",
 )
 """The features, in the order in which they attach to a cluster."""

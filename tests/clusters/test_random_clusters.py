@@ -6,7 +6,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.features.consolidation.reasons import RULES
+from ksched.features.freed_nodes.reasons import RULES
 from ksched.framework import TieBreak
 from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Node, Pod

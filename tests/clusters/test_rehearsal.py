@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import ksched
-from ksched.features.consolidation import replacements
+from ksched.features.freed_nodes import replacements
 from ksched.framework import Status, TieBreak, default_configuration
 from ksched.sizing.pools.cluster import SizedCluster
 from ksched.sizing.pools.rehearsal import Rehearsal

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 import ksched
-from ksched.features.consolidation.replacements import replacements_of
+from ksched.features.freed_nodes.replacements import replacements_of
 from ksched.objects import pod_requests
 from ksched.traces import Trace
 from tests.clusters.dumps import REQUIRED, Dump, apart, container, node_selector

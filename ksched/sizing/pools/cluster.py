@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.features.consolidation.reasons import CONTROL_PLANE, Reason
-from ksched.features.consolidation.replacements import replacements_of
-from ksched.features.consolidation.staying import StayRules
+from ksched.features.freed_nodes.reasons import CONTROL_PLANE, Reason
+from ksched.features.freed_nodes.replacements import replacements_of
+from ksched.features.freed_nodes.staying import StayRules
 from ksched.objects import KubeObject, Node, Pod, allocatable_amounts
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY, PODS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from ksched.features.consolidation.reasons import Reason
+from ksched.features.freed_nodes.reasons import Reason
 from ksched.objects import Node
 from ksched.sizing.pools.cluster import IMMOVABLE, Replica, SizedCluster
 from ksched.sizing.pools.limits import obstacle

@@ -10,7 +10,7 @@ import pandas as pd
 
 from ksched.common.encoding import printable
 from ksched.common.nouns import count
-from ksched.features.consolidation.reasons import Reason, explain_reasons
+from ksched.features.freed_nodes.reasons import Reason, explain_reasons
 from ksched.objects import Node
 from ksched.sizing.pools.drain_script import Move
 from ksched.sizing.pools.limits import named

@@ -13,7 +13,7 @@ from typing import Any
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
-from ksched.features.consolidation.reasons import JOB_FAILURE, NO_REPLACEMENT, SHARED_VOLUME
+from ksched.features.freed_nodes.reasons import JOB_FAILURE, NO_REPLACEMENT, SHARED_VOLUME
 from ksched.framework import TieBreak
 from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import PrivateCopy

@@ -3,8 +3,8 @@
 Where to change what:
 
 - To change why a node stays: ``staying.py``; the autoscalers share ``ksched/objects/protection.py``.
-- To change how an evicted pod of a dump returns: ``replacements.py`` for the search; ``ksched/sizing/pools/drain_order.py``
-  orders the evictions, and ``ksched/sizing/pools/rehearsal.py`` carries out the finished plan.
+- To change how an evicted pod of a dump returns: ``replacements.py`` for the search. In ``ksched/sizing/pools``,
+  ``drain_order.py`` orders the evictions, and ``rehearsal.py`` carries out the finished plan.
 """
 
 TABLES = ("node_replicas", "service_spread")

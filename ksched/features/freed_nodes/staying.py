@@ -8,8 +8,8 @@ from itertools import chain
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
-from ksched.features.consolidation.conflicts import conflicts
-from ksched.features.consolidation.reasons import (
+from ksched.features.freed_nodes.conflicts import conflicts
+from ksched.features.freed_nodes.reasons import (
     CONTROL_PLANE,
     DAEMON_SET,
     KEPT,
@@ -25,7 +25,7 @@ from ksched.features.consolidation.reasons import (
     VIRTUAL,
     Reason,
 )
-from ksched.features.consolidation.replacements import replacements_of
+from ksched.features.freed_nodes.replacements import replacements_of
 from ksched.objects import Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 from ksched.cluster.controllers.apps import stateful_pods
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
-from ksched.features.consolidation.admission import RecordedAdmission
-from ksched.features.consolidation.job_failures import fatal_evictions
-from ksched.features.consolidation.merged_specs import merged_spec
-from ksched.features.consolidation.reasons import JOB_FAILURE, NO_REPLACEMENT, UNMODELLED, Reason
+from ksched.features.freed_nodes.admission import RecordedAdmission
+from ksched.features.freed_nodes.job_failures import fatal_evictions
+from ksched.features.freed_nodes.merged_specs import merged_spec
+from ksched.features.freed_nodes.reasons import JOB_FAILURE, NO_REPLACEMENT, UNMODELLED, Reason
 from ksched.objects import Job, Pod, PodSpec, StatefulSet, pod_requests
 from ksched.objects.protection import is_replicated
 from ksched.objects.wellknown import DEFAULT_SCHEDULER, TEMPLATE_HASH_LABEL

@@ -7,7 +7,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.features.consolidation.reasons import Reason, explain_reasons
+from ksched.features.freed_nodes.reasons import Reason, explain_reasons
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.nodes_in_use import mean_and_peak
 from ksched.report.data.redundancy import concentrated_services
@@ -18,9 +18,7 @@ from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Cell, Matrix, Section
 
 _MOST_SERVICES = 10
-_NEED = feature_need(
-    "consolidation", "a snapshot of a Kubernetes cluster", "compare on the output of `ksched snapshot`"
-)
+_NEED = feature_need("freed_nodes", "a snapshot of a Kubernetes cluster", "compare on the output of `ksched snapshot`")
 _SERVICES = trace_need("services", "compare on a snapshot or a history of a Kubernetes cluster", "services")
 
 

@@ -21,7 +21,7 @@ from ksched.traces.times import daemon_rows, services
 from ksched.traces.trace import workload_rows
 
 
-class ConsolidationFeature(Feature[None]):
+class FreedNodesFeature(Feature[None]):
     """Observes only, and needs no key."""
 
     @property
@@ -54,7 +54,7 @@ class ConsolidationFeature(Feature[None]):
         now, before = (Counter(node for nodes in side for node in nodes) for side in (placed.values(), recorded))
         present = [name for name in rows if name in self._table.index]
         pool_of = {name: pools.names[pools.pool[row]] for name, row in rows.items()}
-        from ksched.features.consolidation.staying import StayRules
+        from ksched.features.freed_nodes.staying import StayRules
 
         rules = StayRules(trace, cluster_nodes(trace), pool_of, snapshot_pods(trace))
         staying = rules.reasons([name for name in present if not now[name]])
@@ -97,4 +97,4 @@ def _concentration(nodes: Iterable[str], zones: Mapping[str, str]) -> Sequence[i
     return on_node.total(), max(on_node.values(), default=0), max(in_zone.values(), default=0)
 
 
-FEATURE = ConsolidationFeature
+FEATURE = FreedNodesFeature
