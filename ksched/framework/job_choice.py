@@ -8,7 +8,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.errors import PluginError
-from ksched.framework.jobs.capacity import Capacity
+from ksched.framework.jobs.capacity import CapacityModel
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import GPUS_PER_UNIT, JobTable
 from ksched.framework.observation import Float32Array
@@ -124,7 +124,7 @@ class JobChooser:
         observer = _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
         return observer.choice(rows, fits, self.window).state
 
-    def _shape_shares(self, capacity: Capacity, nodes: NodeView) -> FloatArray:
+    def _shape_shares(self, capacity: CapacityModel, nodes: NodeView) -> FloatArray:
         """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""
         table = capacity.table
         version = len(capacity.examples), table.structure, table.logs[NODE].position  # a new resource is a new shape

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.cluster.kubelet.node.admission import Capacity, needs_of
+from ksched.cluster.kubelet.node.admission import NodeAllocation, needs_of
 from ksched.common.nouns import count
 from ksched.objects import ObjectMeta, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX, WORKLOAD_ANNOTATION
@@ -25,7 +25,7 @@ class RecordedStart:
         self._nodes: dict[str, dict[int, str]] = {}
         """By workload and index, for the pods that are about to be created."""
         self._find: Callable[[str, None, str], Any] = api.lookup.find
-        self._capacities: dict[str, Capacity] = {}
+        self._capacities: dict[str, NodeAllocation] = {}
         """Counts the pods that have just been admitted, which the scheduler's table may still lack."""
         self._time_ns = 0
         self._misfits = 0
@@ -56,7 +56,7 @@ class RecordedStart:
         if node is None:
             return False
         if name not in self._capacities:
-            self._capacities[name] = Capacity(node)
+            self._capacities[name] = NodeAllocation(node)
             for placed in self._table.pods_on(name):
                 self._capacities[name].take(needs_of(placed.pod.info.spec))
         needs = needs_of(pod.spec)

@@ -4,7 +4,7 @@ Where to change what:
 
 - To add a node column for plugins: one ``NodeField`` in ``node_view.py``, which also sets the ``reads`` flags;
   ``tests/unit/tables/test_accessors.py`` checks every accessor and its flags.
-- To store other data by node, such as what pods hold: a ``Column`` (``column.py``) in the list of
+- To store other data by node, such as what pods hold: a ``NodeTableColumn`` (``column.py``) in the list of
   ``NodeTable.__init__``, and its accessor in ``node_view.py``.
 - To warn of input that a plugin reads and the trace lacks: ``unknown_names.py`` notes the reads; ``known_names.py``
   has what there is.

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView, SpecInfo
 
 
-class Column(ABC):
+class NodeTableColumn(ABC):
     """Data that a node table stores by row.
 
     The table has one list of its columns, and tells each of every change. A column needs no code for forks, since

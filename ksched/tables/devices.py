@@ -16,7 +16,7 @@ from ksched.objects import GpuRequest, Node, NodeDevices, node_devices
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.gpu_drivers import suggests_gpus
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, delete_row, grown, readonly
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.memo import Memo
 from ksched.tables.node_columns import Interner
 from ksched.tables.pod_view import PodView, SpecInfo
@@ -89,7 +89,7 @@ class ClaimableGpus(NamedTuple):
     free: tuple[int, ...]
 
 
-class DeviceColumns(Column):
+class DeviceColumns(NodeTableColumn):
     """``free`` int64[slots, capacity] milli per device, ``count``, ``memory`` (bytes per device) and model ids.
 
     ``holders`` int32[1 + slots, capacity] counts the pods on a node by the whole devices each holds, those that share

@@ -14,7 +14,7 @@ import numpy.typing as npt
 
 from ksched.objects import Node, Taint
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray, StrArray, delete_row, grown
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.unknown_names import note
 
 T = TypeVar("T", bound=Hashable)
@@ -52,7 +52,7 @@ class Interner(Generic[T]):
         return len(self.values)
 
 
-class InternedColumn(Column, Generic[T]):
+class InternedColumn(NodeTableColumn, Generic[T]):
     """``ids`` int32[capacity] into the distinct ``values``; 0 stands for ``empty``."""
 
     def __init__(self, capacity: int, empty: T) -> None:
@@ -93,7 +93,7 @@ def map_distinct(
     return np.array([fn(value) for value in values], dtype=dtype)[ids]
 
 
-class LabelColumns(Column):
+class LabelColumns(NodeTableColumn):
     """All label keys seen on any node."""
 
     def __init__(self, capacity: int) -> None:
@@ -248,7 +248,7 @@ class ImageColumns(InternedColumn[frozenset[str]]):
         self.ids[row] = 0
 
 
-class FieldColumn(Column):
+class FieldColumn(NodeTableColumn):
     """``values`` dtype[capacity]: a number or truth value that ``read`` takes from each Node."""
 
     def __init__(self, capacity: int, read: Callable[[Node], object], dtype: npt.DTypeLike) -> None:

@@ -4,8 +4,8 @@ One row per node, in the order nodes were added; one column per resource, label 
 removed from rows in O(resources of the pod). Readers use :class:`~ksched.tables.node_view.NodeView` and learn from the
 change logs which rows to reread.
 
-Everything that is stored by row is a :class:`~ksched.tables.column.Column` in one list, which drives updates, growth,
-removal and forks. To add a column for plugins, see :class:`~ksched.tables.node_view.NodeField`.
+Everything that is stored by row is a :class:`~ksched.tables.column.NodeTableColumn` in one list, which drives
+updates, growth, removal and forks. To add a column for plugins, see :class:`~ksched.tables.node_view.NodeField`.
 
 Pods of a node that is not (or no longer) in the table are remembered and counted as soon as it is added, as
 kube-scheduler's cache does when a pod is seen before its node.
@@ -26,7 +26,7 @@ from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
 from ksched.tables.changes import ChangeLog, Rows
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.devices import ClaimableGpus, DeviceColumns
 from ksched.tables.fork import Fork
 from ksched.tables.memo import Memo
@@ -64,7 +64,7 @@ SPECIFIC = 128
 GROUPS = (NODE, USAGE, IMAGES)
 ALL_GROUPS = NODE | USAGE | IMAGES
 
-_C = TypeVar("_C", bound=Column)
+_C = TypeVar("_C", bound=NodeTableColumn)
 _INITIAL_CAPACITY = 16
 _new_tuple = tuple.__new__
 """Builds a named tuple without a call of Python code."""
@@ -88,7 +88,7 @@ class _Contribution:
     step: int
     """The same as a difference of resource states."""
     priority: int
-    columns: list[Column]
+    columns: list[NodeTableColumn]
     """The other columns that track it. Most pods concern none, and so pay nothing for them."""
 
 
@@ -185,7 +185,7 @@ class NodeTable:
         self._fork: Fork | None = None
         self._contributions: Memo[SpecInfo, _Contribution] = Memo()
 
-        self._columns: list[Column] = []
+        self._columns: list[NodeTableColumn] = []
         self._amounts = self._add_column(ResourceColumns(capacity))
         self.labels = self._add_column(LabelColumns(capacity))
         self.taints = self._add_column(TaintColumn(capacity))

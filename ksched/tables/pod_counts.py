@@ -17,7 +17,7 @@ import numpy as np
 from ksched.objects import LabelSelectorMatcher, Node
 from ksched.tables.affinity_terms import AffinityTerm, Namespaces, terms_of
 from ksched.tables.arrays import Int32Array, Int64Array, add_count, delete_row, grown
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.node_columns import Domains
 from ksched.tables.pod_view import PodView, SpecInfo
 
@@ -203,7 +203,7 @@ class PodClass:
         self.version = -1
 
 
-class PodCounts(Column):
+class PodCounts(NodeTableColumn):
     """Count columns over the rows of one NodeTable.
 
     ``index`` is the table's name -> row.

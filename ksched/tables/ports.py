@@ -7,13 +7,13 @@ from collections.abc import Iterable
 import numpy as np
 
 from ksched.tables.arrays import BoolArray, IntArray, add_count
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.pod_view import HostPort, PodView, SpecInfo
 
 _ANY_IP = "0.0.0.0"
 
 
-class PortColumns(Column):
+class PortColumns(NodeTableColumn):
     """(protocol, port) -> ip -> row -> number of pods holding it; ``sidecars`` counts their ports too."""
 
     def __init__(self, *, sidecars: bool = True) -> None:

@@ -8,7 +8,7 @@ import numpy as np
 
 from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Node, allocatable_amounts
 from ksched.tables.arrays import Int64Array, delete_row, grown
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.node_columns import Interner
 
 _FIXED_RESOURCES = (PODS, CPU, MEMORY, EPHEMERAL_STORAGE)
@@ -21,7 +21,7 @@ _SIZE_MASK = (1 << _FIELD_BITS) - 1
 _TOP_BIT = 1 << (_FIELD_BITS - 1)
 
 
-class ResourceColumns(Column):
+class ResourceColumns(NodeTableColumn):
     """The writable arrays behind the table's ``allocatable`` and ``held``, and each node's resource state.
 
     A new resource or capacity replaces the arrays, which outdates all views of them.

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ksched.objects.core.volumes import Volume
 from ksched.tables.arrays import add_count
 from ksched.tables.changes import ChangeLog
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 
 if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView, SpecInfo
@@ -92,7 +92,7 @@ Users = Mapping[Hashable, Mapping[int, int]]
 """detail -> row -> number of uses."""
 
 
-class VolumeColumns(Column):
+class VolumeColumns(NodeTableColumn):
     """The volumes in use on each row.
 
     ``log`` names the rows where a use was added or removed. Unlike the other logs it also records changes in quiet

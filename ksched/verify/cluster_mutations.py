@@ -23,7 +23,7 @@ from ksched.cluster.controllers.common.owned import Expectations
 from ksched.cluster.controllers.jobs import tracking as job_tracking
 from ksched.cluster.controllers.jobs.job import JobController
 from ksched.cluster.kubelet import kubelet
-from ksched.cluster.kubelet.node.admission import Capacity, Needs
+from ksched.cluster.kubelet.node.admission import Needs, NodeAllocation
 from ksched.cluster.kubelet.pods import status
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
@@ -41,7 +41,7 @@ SEEDS = 30
 
 _bound: Callable[..., Pod] = subresources.bound
 _begin_deletion, _counted = deletion.begin_deletion, job_tracking._counted
-_create, _watch, _release = Client.create, Cacher.watch, Capacity.release
+_create, _watch, _release = Client.create, Cacher.watch, NodeAllocation.release
 
 
 class Mutation(NamedTuple):
@@ -89,7 +89,7 @@ def watch_from(step: int, self: Cacher, selection: Selection, revision: int, sen
     return _watch(self, selection, max(revision + step, self._forgotten), send)
 
 
-def release_twice(self: Capacity, needs: Needs) -> None:
+def release_twice(self: NodeAllocation, needs: Needs) -> None:
     _release(self, needs)
     _release(self, needs)
 
@@ -121,7 +121,7 @@ MUTATIONS = (
     Mutation(
         "kubelets admit every pod",
         invariants.within_capacity,
-        ((Capacity, "refusal", do_nothing),),
+        ((NodeAllocation, "refusal", do_nothing),),
         seed=23,
     ),
     Mutation(
@@ -169,7 +169,7 @@ MUTATIONS = (
     Mutation(
         "a kubelet takes back twice what a pod held",
         invariants.nodes_get_back_what_pods_held,
-        ((Capacity, "release", release_twice),),
+        ((NodeAllocation, "release", release_twice),),
     ),
     Mutation(
         "kubelets do not remove pods that have stopped",

@@ -12,7 +12,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.report.answer.differences import recorded_value
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, cordon, spread
 from tests.unit.messages import Mentions
 from tests.unit.report.answers import finding
@@ -188,7 +188,7 @@ def test_a_comparison_leads_with_the_nodes_freed_and_never_with_a_policy_that_le
     assert finding(comparison).startswith("best-fit has 3 more nodes freed than default (5 against 2).")
     assert "Cost: more services on one node (1 against 0)" in finding(comparison)
     assert "on the 6 nodes" in finding(comparison) and "Every policy leaves" not in finding(comparison)
-    assert recorded_value(comparison, "cluster", Column("service_node_share", "", "")) == 25
+    assert recorded_value(comparison, "cluster", MetricColumn("service_node_share", "", "")) == 25
 
 
 def test_a_size_that_depends_on_the_order_of_arrival_comes_with_a_larger_one(tmp_path):

@@ -65,7 +65,7 @@ BUGS = {
     "kubelets admit everything": Bug(
         "node_capacity",
         "schedulers replicas apiserver_latency",
-        "ksched.cluster.kubelet.node.admission.Capacity.refusal",
+        "ksched.cluster.kubelet.node.admission.NodeAllocation.refusal",
         do_nothing,
     ),
     "taints are ignored": Bug(

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig
-from ksched.cluster.kubelet.node.admission import Capacity
+from ksched.cluster.kubelet.node.admission import NodeAllocation
 from ksched.cluster.kubelet.runtime.cri import ContainerRuntime
 from ksched.objects.core.pod import Pod
 from ksched.sim.kernel import Kernel
@@ -22,7 +22,7 @@ class KubeletContext(Protocol):
     clock: Clock
     config: KubeletConfig
     runtime: ContainerRuntime
-    capacity: Capacity
+    capacity: NodeAllocation
     is_stopped: bool
     held: list[tuple[Callable[..., None], Sequence[Any]]] | None
     on_event: list[Callable[[Pod, str, str, str], object]]

@@ -12,7 +12,7 @@ from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.kubelet.context import deferred_while_stalled
 from ksched.cluster.kubelet.execution.behavior import Used, unknown_containers
-from ksched.cluster.kubelet.node.admission import Capacity, Needs, Refusal, needs_of
+from ksched.cluster.kubelet.node.admission import Needs, NodeAllocation, Refusal, needs_of
 from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_target, is_critical, victims
 from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.status import NodeStatusManager
@@ -71,7 +71,7 @@ class Kubelet:
         self.held: list[tuple[Callable[..., None], Sequence[Any]]] | None = None
         """Calls deferred during a stall; None if not stalled."""
         self.is_stopped = False
-        self.capacity = Capacity(node)
+        self.capacity = NodeAllocation(node)
         self._client = client
         self.statuses: StatusManager = StatusManager(self, client, addresses)
         self.node_status: NodeStatusManager = NodeStatusManager(self, PersistentClient(client))

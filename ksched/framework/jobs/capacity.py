@@ -111,7 +111,7 @@ def devices_by_node(pods: Placement) -> DeviceChoices:
     return choices
 
 
-class Capacity:
+class CapacityModel:
     """Fits pods by *shape*: a number that pods with equal requests and node constraints share."""
 
     def __init__(self, table: NodeTable, profile: Profile) -> None:

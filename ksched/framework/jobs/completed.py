@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import Capacity
+from ksched.framework.jobs.capacity import CapacityModel
 from ksched.tables.arrays import AnyArray, FloatArray, Int64Array
 from ksched.tables.unknown_names import note
 
@@ -40,7 +40,7 @@ class CompletedJobs:
     Rows are only appended. Each column is a read-only array with one entry per row, and times are in seconds.
     """
 
-    def __init__(self, rows: AnyArray, texts: Mapping[str, Mapping[str, int]], capacity: Capacity) -> None:
+    def __init__(self, rows: AnyArray, texts: Mapping[str, Mapping[str, int]], capacity: CapacityModel) -> None:
         self._rows = rows
         self._texts = texts
         self._capacity = capacity

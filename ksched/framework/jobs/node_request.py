@@ -7,12 +7,12 @@ from collections.abc import Callable, Sequence
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import Capacity
+from ksched.framework.jobs.capacity import CapacityModel
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, Int64Array
 
 Fit = Callable[[list[int], Int64Array, Int64Array | None, BoolArray | bool], list[int]]
-"""A function with the arguments and result of :meth:`Capacity.fit`."""
+"""A function with the arguments and result of :meth:`CapacityModel.fit`."""
 
 
 class NodeRequest:
@@ -29,7 +29,7 @@ class NodeRequest:
 
     def __init__(
         self,
-        capacity: Capacity,
+        capacity: CapacityModel,
         least: int,
         placed: Sequence[int],
         shapes: list[int],

@@ -9,7 +9,7 @@ import numpy as np
 
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.group_placement import GroupPlacementPlugins
-from ksched.framework.jobs.capacity import Capacity, count_on_devices
+from ksched.framework.jobs.capacity import CapacityModel, count_on_devices
 from ksched.framework.jobs.confirmed_starts import ConfirmedStarts
 from ksched.framework.jobs.fitting import NO_CAPACITY
 from ksched.framework.jobs.node_limits import PlannedNodes
@@ -60,7 +60,7 @@ class Planner:
         self._admitting = [policy for policy in self.policies if policy.job_stage == "admit"]
         self.backfills = self.policies[-1].job_stage == "backfill"
         self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
-        self.capacity = Capacity(framework.table, framework.profile)
+        self.capacity = CapacityModel(framework.table, framework.profile)
         self.room = Room(self.capacity)
         logs_completions = any(policy.reads_completed_jobs for policy in policies)
         self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)

@@ -10,7 +10,7 @@ import numpy as np
 from ksched.framework.jobs.capacity import (
     CLAIMED_GPUS,
     MANY,
-    Capacity,
+    CapacityModel,
     DeviceChoices,
     Devices,
     OnDevices,
@@ -47,13 +47,13 @@ class Room:
     """The nodes as a plan has left them. Nodes in the same state share their counts.
 
     A node's *state* is one integer, so that placing a pod is a subtraction of its shape's *step*. Its fields are the
-    free amounts in the order of ``Capacity.resources``; if pods share GPUs, those of the devices;
+    free amounts in the order of ``CapacityModel.resources``; if pods share GPUs, those of the devices;
     and the node's class. Nodes of one class admit the same shapes. Each field has ``_ZERO`` added.
 
     A shape is counted from the first question about it. The nodes in ``vacated`` are those that pods are leaving.
     """
 
-    def __init__(self, capacity: Capacity) -> None:
+    def __init__(self, capacity: CapacityModel) -> None:
         self._capacity = capacity
         self._table = capacity.table
         self._usage = capacity.table.logs[USAGE]
@@ -232,7 +232,7 @@ class Room:
         return len(self.fit(shapes, len(shapes))) == len(shapes)
 
     def fit(self, shapes: list[int], least: int, limits: Int64Array | None = None) -> list[int]:
-        """Return :meth:`Capacity.fit`, or possibly no nodes if fewer than ``least`` pods fit."""
+        """Return :meth:`CapacityModel.fit`, or possibly no nodes if fewer than ``least`` pods fit."""
         if not shapes or shapes.count(shapes[0]) != len(shapes):
             if any(self.total(shape) < places for shape, places in self._capacity.places_needed(shapes[:least])):
                 return []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from ksched.framework.jobs.capacity import NOWHERE, Capacity, Placement
+from ksched.framework.jobs.capacity import NOWHERE, CapacityModel, Placement
 from ksched.framework.jobs.node_request import Fit
 from ksched.framework.jobs.room import Room
 from ksched.tables.arrays import Int64Array
@@ -19,7 +19,7 @@ _Release = Callable[[Placement, int], int]
 class NodeSearch(NamedTuple):
     """Pods of which at ``least`` so many need nodes. A topology policy's ``chosen_fit`` replaces ``capacity.fit``."""
 
-    capacity: Capacity
+    capacity: CapacityModel
     room: Room
     shapes: list[int]
     least: int

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import Capacity, Devices, Placement
+from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
 from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
@@ -117,7 +117,7 @@ class Job:
 class JobStore:
     """Groups pods into jobs. After a change to a job, add it to ``dirty``."""
 
-    def __init__(self, capacity: Capacity, objects: Listers, *, logs_completions: bool = False) -> None:
+    def __init__(self, capacity: CapacityModel, objects: Listers, *, logs_completions: bool = False) -> None:
         self.capacity = capacity
         self.completions = CompletionLog(np.dtype(list(FIXED.items()))) if logs_completions else None
         self._succeeded: set[str] = set()

@@ -13,7 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.guessed_bounds import binding_bounds
-from ksched.report.answer.record import Assumptions, Column, Finding, Mismatch
+from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch
 from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.results import Run
 from ksched.result_directory.layout import CELL
@@ -23,7 +23,7 @@ _NOTICEABLE_SHARE = 0.1
 """Of a run, after its last arrival."""
 
 
-def assumptions_of(comparison: Comparison, column: Column, findings: Sequence[Finding]) -> Assumptions:
+def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Sequence[Finding]) -> Assumptions:
     """Gather the assumptions of an answer in one metric."""
     scaled = {run.run_id: run for run in _all_runs(comparison) if "recorded_groups" in run.counts}
     assumptions = Assumptions(
@@ -54,7 +54,9 @@ def _about_snapshot(comparison: Comparison, assumptions: Assumptions) -> Assumpt
     )
 
 
-def _about_nodes(comparison: Comparison, column: Column, runs: Sequence[Run], assumptions: Assumptions) -> Assumptions:
+def _about_nodes(
+    comparison: Comparison, column: MetricColumn, runs: Sequence[Run], assumptions: Assumptions
+) -> Assumptions:
     """Add the start, the window, and what a node counts for. ``runs`` has the first of each workload."""
     sizes = max((len(own[0].sizes) for own in comparison.profiles.values()), default=1)
     is_unequal = bool(comparison.results.plan.get("traits", {}).get("unequal_resources", sizes > 1))

@@ -24,9 +24,9 @@ from ksched.report.answer.leaders import (
 from ksched.report.answer.record import (
     Answer,
     Bar,
-    Column,
     Difference,
     Finding,
+    MetricColumn,
     Obstacle,
     Significance,
 )
@@ -95,7 +95,7 @@ def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool
     return bool(len(rows)) and bool((rows["verdict"] == "equal").all())
 
 
-def _obstacle(comparison: Comparison, column: Column) -> tuple[Obstacle | None, str]:
+def _obstacle(comparison: Comparison, column: MetricColumn) -> tuple[Obstacle | None, str]:
     if comparison.declared and not comparison.primary and not comparison.refusals:
         return Obstacle.NO_VALUE, listed(comparison.question.metrics)
     if len(comparison.policies) < 2:
@@ -112,7 +112,7 @@ def _obstacle(comparison: Comparison, column: Column) -> tuple[Obstacle | None, 
     return None, ""
 
 
-def _subjects(comparison: Comparison, column: Column, studied: Sequence[str]) -> dict[str, int]:
+def _subjects(comparison: Comparison, column: MetricColumn, studied: Sequence[str]) -> dict[str, int]:
     """Map each policy that the answer is about to the number of variants from which it was chosen."""
     workloads = comparison.workloads
     defined = {policy for workload in workloads for policy in gains(comparison, workload, column)}
@@ -128,7 +128,7 @@ def _subjects(comparison: Comparison, column: Column, studied: Sequence[str]) ->
     return {best_of(comparison, group, column, workloads): len(group) for group in groups}
 
 
-def _is_baseline_best(comparison: Comparison, column: Column) -> bool:
+def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
     if comparison.metrics[column.metric].better == "none":
         return False
     baseline = comparison.baseline
@@ -211,7 +211,7 @@ def _outlasts_periods(comparison: Comparison, result: Difference) -> bool:
 
 
 def _costs(
-    comparison: Comparison, policy: str, workload: str, answer: Column, groups: Sequence[Sequence[Column]]
+    comparison: Comparison, policy: str, workload: str, answer: MetricColumn, groups: Sequence[Sequence[MetricColumn]]
 ) -> tuple[Difference, ...]:
     """List what is worse than under the baseline, however slightly."""
     result = from_baseline(comparison, policy, workload, answer)
@@ -232,7 +232,7 @@ def _costs(
     return tuple(costs)
 
 
-def _bars(comparison: Comparison, column: Column) -> Iterator[Bar]:
+def _bars(comparison: Comparison, column: MetricColumn) -> Iterator[Bar]:
     for policy in comparison.policies:
         gaps = {workload: gaps_beside(comparison, policy, workload, column) for workload in comparison.workloads}
         # That a policy placed no pod is stated with its reason.

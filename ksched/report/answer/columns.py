@@ -9,7 +9,7 @@ import pandas as pd
 from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 
 PREFERENCES = ("preferences_met", "untolerated_taints")
 COSTS = (
@@ -32,13 +32,13 @@ _MOST_DECLARED = 4
 _UNTIMED = ("scheduled_pods", "allocation_final.{resource}", "stranded_final.{resource}")
 
 
-def columns_of(comparison: Comparison, keys: Iterable[Key]) -> list[Column]:
+def columns_of(comparison: Comparison, keys: Iterable[Key]) -> list[MetricColumn]:
     """Return a column for each of some metrics that has a value."""
     defined = [key for key in dict.fromkeys(keys) if key in comparison.defined]
-    return [Column(metric, part, comparison.metrics[metric].heading(part)) for metric, part in defined]
+    return [MetricColumn(metric, part, comparison.metrics[metric].heading(part)) for metric, part in defined]
 
 
-def headline_columns(comparison: Comparison) -> list[Column]:
+def headline_columns(comparison: Comparison) -> list[MetricColumn]:
     """List the most informative metrics that are defined, primary ones first."""
     statistic = "mean" if comparison.timed else "final"
     resources = comparison.resources
@@ -50,14 +50,14 @@ def headline_columns(comparison: Comparison) -> list[Column]:
     wanted += [(f"stranded_{statistic}", r) for r in resources[1:]]
 
     # Primary metrics first; within each group, metrics equal under all policies last.
-    def place(column: Column) -> tuple[bool, bool]:
+    def place(column: MetricColumn) -> tuple[bool, bool]:
         is_primary = (column.metric, column.part) in comparison.primary
         return not is_primary, column.metric != "scheduled_pods" and not differs(comparison, column)
 
     return sorted(columns_of(comparison, wanted), key=place)
 
 
-def differs(comparison: Comparison, column: Column) -> bool:
+def differs(comparison: Comparison, column: MetricColumn) -> bool:
     """Return whether some policy differs from the baseline in a metric."""
     rows = (comparison.row(policy, workload, column.metric, column.part) for policy, workload in cells_of(comparison))
     return any(row is not None and row["verdict"] != "equal" for row in rows)
@@ -68,7 +68,7 @@ def cells_of(comparison: Comparison) -> list[tuple[str, str]]:
     return [(policy, workload) for policy in comparison.policies[1:] for workload in comparison.workloads]
 
 
-def answer_column(comparison: Comparison) -> Column:
+def answer_column(comparison: Comparison) -> MetricColumn:
     """Return the metric of the headline: that of the question or, if all policies tie in it, the next tested one.
 
     A policy under study is judged by the first metric that the experiment names, even in a tie. The Holm correction
@@ -97,7 +97,7 @@ def answer_column(comparison: Comparison) -> Column:
     return (candidates or columns)[0]
 
 
-def _unanswered(comparison: Comparison) -> Column | None:
+def _unanswered(comparison: Comparison) -> MetricColumn | None:
     """Return the metric of the question if it cannot be compared. No other metric may take its place."""
     # The headline says that a policy placed no pod, and the report that a metric failed.
     if comparison.refusals or comparison.question.metric not in comparison.metrics:
@@ -110,10 +110,10 @@ def _unanswered(comparison: Comparison) -> Column | None:
     if any(comparison.row(*cell, *key) for key in valued for cell in cells_of(comparison)):
         return None
     metric, part = (valued or asked)[0]
-    return Column(metric, part, comparison.metrics[metric].heading(part))
+    return MetricColumn(metric, part, comparison.metrics[metric].heading(part))
 
 
-def cost_groups(comparison: Comparison) -> list[list[Column]]:
+def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
     """Return the defined metrics of each group of :data:`COSTS`."""
     unwanted = set()
     # If every interrupted pod was moved, "moved" is the more exact word.
@@ -135,21 +135,21 @@ def _restates(comparison: Comparison, metric: str, other: str) -> bool:
     return all(comparison.mean(*cell, metric) == comparison.mean(*cell, other) for cell in cells)
 
 
-def key_columns(comparison: Comparison, answer: Column, costs: Sequence[Column]) -> list[Column]:
+def key_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[MetricColumn]) -> list[MetricColumn]:
     """List the metrics that no summary may omit: the asked ones, the first beside them, some costs, the preferences."""
     keys = [(answer.metric, answer.part)]
     keys += comparison.primary[:_MOST_DECLARED] if comparison.declared else keys_of(comparison.question.metrics)
     keys += keys_of(comparison.metrics[answer.metric].beside[:1])
     keys += [(cost.metric, cost.part) for cost in costs]
     # Fewer evictions may be what a higher bill buys.
-    if rows_of(comparison.per_replay, Column("evicted_pods", "", ""))["value"].any():
+    if rows_of(comparison.per_replay, MetricColumn("evicted_pods", "", ""))["value"].any():
         keys.append(("evicted_pods", ""))
     # Policies that serve preferences unequally do not play by the same rules.
     keys += keys_of(PREFERENCES)
     return columns_of(comparison, keys)
 
 
-def main_columns(comparison: Comparison, answer: Column, costs: Sequence[Column]) -> list[Column]:
+def main_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[MetricColumn]) -> list[MetricColumn]:
     """List the metrics of the main table: the key ones, those that belong beside the answer, and those of the topic."""
     topic = comparison.question.topic
     texts = topic.columns
@@ -163,22 +163,22 @@ def main_columns(comparison: Comparison, answer: Column, costs: Sequence[Column]
     return list(dict.fromkeys([*key_columns(comparison, answer, costs), *columns_of(comparison, context)]))
 
 
-def other_primary_columns(comparison: Comparison) -> list[Column]:
+def other_primary_columns(comparison: Comparison) -> list[MetricColumn]:
     """List the primary metrics that the main table lacks."""
     return [column for column in columns_of(comparison, comparison.primary) if column not in comparison.answer.columns]
 
 
-def heading(comparison: Comparison, column: Column, *, marked: bool = True) -> str:
+def heading(comparison: Comparison, column: MetricColumn, *, marked: bool = True) -> str:
     """Return a column's title, marked if its metric is not tested."""
     is_primary = (column.metric, column.part) in comparison.primary
     return column.title if is_primary or not marked else f"{column.title} (not tested)"
 
 
-def column_name(comparison: Comparison, column: Column) -> str:
+def column_name(comparison: Comparison, column: MetricColumn) -> str:
     """Name a column's metric in a sentence."""
     return comparison.metrics[column.metric].noun(column.part)
 
 
-def rows_of(frame: pd.DataFrame, column: Column) -> pd.DataFrame:
+def rows_of(frame: pd.DataFrame, column: MetricColumn) -> pd.DataFrame:
     """Select the rows of a column's metric and part."""
     return frame[(frame["metric"] == column.metric) & (frame["part"] == column.part)]

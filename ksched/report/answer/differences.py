@@ -15,7 +15,7 @@ from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.reasons import NO_INTERVAL, Reason
 from ksched.report.analysis.variants import corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
-from ksched.report.answer.record import Column, Difference, Evidence, Significance
+from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
 from ksched.report.data.measurements import kept
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import RunTables
@@ -56,7 +56,7 @@ def is_resampled(row: Row) -> bool:
     return bool(row["method"] == trace_bootstrap.METHOD)
 
 
-def from_baseline(comparison: Comparison, policy: str, workload: str, column: Column) -> Difference | None:
+def from_baseline(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> Difference | None:
     """Return a policy's difference from the baseline; None for the baseline itself and for an undefined metric."""
     row = comparison.row(policy, workload, column.metric, column.part)
     estimate = comparison.estimate(policy, workload, column.metric, column.part)
@@ -80,7 +80,7 @@ def from_baseline(comparison: Comparison, policy: str, workload: str, column: Co
     return replace(difference, overall=overall)
 
 
-def differs_visibly(comparison: Comparison, workload: str, column: Column) -> bool:
+def differs_visibly(comparison: Comparison, workload: str, column: MetricColumn) -> bool:
     """Return whether some policy differs from the baseline by more than noise."""
     differences = (from_baseline(comparison, policy, workload, column) for policy in comparison.policies[1:])
     return any(difference and not difference.is_noise for difference in differences)
@@ -114,7 +114,7 @@ def _detectable(estimate: Estimate, tests: int) -> tuple[Change, Change] | None:
     return Change(decrease, is_relative=is_relative), Change(increase, is_relative=is_relative)
 
 
-def between(comparison: Comparison, policy: str, other: str, workload: str, column: Column) -> Difference | None:
+def between(comparison: Comparison, policy: str, other: str, workload: str, column: MetricColumn) -> Difference | None:
     """Return a policy's difference from any other, with an uncorrected test; None if one of them has no value."""
     if other == comparison.baseline:
         return from_baseline(comparison, policy, workload, column)
@@ -169,7 +169,7 @@ def from_rival(
     return replace(difference, verdict=verdict, evidence=replace(evidence, significance=Significance.SHOWN))
 
 
-def bound_of(comparison: Comparison, workload: str, column: Column) -> float:
+def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> float:
     """Return the bound that holds for every policy with the same work, as a mean over the runs; NaN without one."""
     metric = comparison.metrics[column.metric]
     if metric.bound is None:
@@ -195,7 +195,7 @@ def bound_of(comparison: Comparison, workload: str, column: Column) -> float:
     return math.nan if any(map(math.isnan, means)) else min(means, default=math.nan)
 
 
-def recorded_value(comparison: Comparison, workload: str, column: Column) -> float:
+def recorded_value(comparison: Comparison, workload: str, column: MetricColumn) -> float:
     """Return the value that the cluster's own record has; NaN if it has none."""
     measure = comparison.metrics[column.metric].recorded
     if measure is None:
@@ -218,7 +218,7 @@ def value_placed_again(comparison: Comparison, result: Difference) -> float:
     return fmean(result.metric(RunTables(run)).get(result.part, math.nan) for run in runs)
 
 
-def gap_closed(comparison: Comparison, policy: str, workload: str, column: Column, bound: float) -> float:
+def gap_closed(comparison: Comparison, policy: str, workload: str, column: MetricColumn, bound: float) -> float:
     """Return the share of the baseline's distance to a bound that a policy closes; NaN without a distance."""
     own, base = (comparison.mean(one, workload, column.metric, column.part) for one in (policy, comparison.baseline))
     if gaps_beside(comparison, policy, workload, column) or not base - bound > 1e-9 * abs(base):

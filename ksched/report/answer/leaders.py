@@ -13,7 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.conflicts import rule_conflict
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Gap
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 
 FEWEST_WORKLOADS = 5
 FEWEST_POLICIES = 3
@@ -27,7 +27,7 @@ def focused_policies(comparison: Comparison) -> list[str]:
     return [policy for policy in comparison.policies if policy in matching and policy in compared]
 
 
-def gaps_beside(comparison: Comparison, policy: str, workload: str, column: Column) -> dict[str, Gap]:
+def gaps_beside(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> dict[str, Gap]:
     """Return what bars a policy from winning a metric. Idle capacity is itself work not done, so that is no bar."""
     gaps = comparison.idling(policy, workload, column.metric, column.part) | comparison.shortfalls(policy, workload)
     scarce = {work.resource for work in comparison.work.get((policy, workload), {}).values()}
@@ -36,20 +36,22 @@ def gaps_beside(comparison: Comparison, policy: str, workload: str, column: Colu
     return gaps
 
 
-def gains(comparison: Comparison, workload: str, column: Column) -> dict[str, float]:
+def gains(comparison: Comparison, workload: str, column: MetricColumn) -> dict[str, float]:
     """Map each policy that has a value to how much better than the baseline it is, on the pods that both have."""
     sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
     rows = {policy: comparison.row(policy, workload, column.metric, column.part) for policy in comparison.policies[1:]}
     return {policy: sign * row["diff"] for policy, row in rows.items() if row is not None}
 
 
-def standings(comparison: Comparison, workload: str, column: Column) -> list[str]:
+def standings(comparison: Comparison, workload: str, column: MetricColumn) -> list[str]:
     """Order the policies other than the baseline, the best first. Those that may not win come last."""
     gain = gains(comparison, workload, column)
     return sorted(gain, key=lambda policy: (bool(gaps_beside(comparison, policy, workload, column)), -gain[policy]))
 
 
-def overtakers(comparison: Comparison, workload: str, column: Column, leader: str, rivals: Iterable[str]) -> list[str]:
+def overtakers(
+    comparison: Comparison, workload: str, column: MetricColumn, leader: str, rivals: Iterable[str]
+) -> list[str]:
     """List the rivals that catch up with ``leader`` or pass it once the jobs that are not measured count."""
     sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
     measured = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
@@ -78,7 +80,7 @@ def mostly_did_less(comparison: Comparison, policy: str) -> bool:
     )
 
 
-def leading_by_rank(comparison: Comparison, column: Column) -> tuple[str, ...]:
+def leading_by_rank(comparison: Comparison, column: MetricColumn) -> tuple[str, ...]:
     """List the policies whose mean rank is not significantly behind the first; none if the ranks show nothing."""
     found = ranks(comparison, column)
     if found is None or not found.p_f < SIGNIFICANT:
@@ -93,7 +95,7 @@ def leading_by_rank(comparison: Comparison, column: Column) -> tuple[str, ...]:
     return tuple(policy for policy in level if not mostly_did_less(comparison, policy))
 
 
-def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison | None:
+def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankComparison | None:
     """Rank policies over the workloads where all have a value; None below FEWEST_WORKLOADS or FEWEST_POLICIES. Policies
     that did less work rank behind the others. Variants of one resampled trace share its luck, and are not ranked."""
     traces = [

@@ -18,7 +18,7 @@ SMALL_CHANGE = 0.05
 
 
 @dataclass(frozen=True)
-class Column:
+class MetricColumn:
     """A metric, or a part of one, with its heading."""
 
     metric: str
@@ -97,9 +97,9 @@ class Difference:
     overall: Difference | None = None
 
     @property
-    def column(self) -> Column:
+    def column(self) -> MetricColumn:
         """Its metric, as a column of a table."""
-        return Column(self.metric.name, self.part, self.metric.heading(self.part))
+        return MetricColumn(self.metric.name, self.part, self.metric.heading(self.part))
 
     @property
     def unit(self) -> str:
@@ -277,7 +277,7 @@ class Answer:
         ('pack', 'default', 'imbalance_mean')
     """
 
-    column: Column
+    column: MetricColumn
     baseline: str
     workloads: Mapping[str, str]
     replicate_name: str
@@ -290,8 +290,8 @@ class Answer:
     leading: tuple[str, ...] = ()
     assumptions: Assumptions = field(default_factory=Assumptions)
     compared: tuple[str, ...] = ()
-    columns: tuple[Column, ...] = ()
-    key_columns: tuple[Column, ...] = ()
+    columns: tuple[MetricColumn, ...] = ()
+    key_columns: tuple[MetricColumn, ...] = ()
 
     @property
     def policies(self) -> list[str]:

@@ -8,7 +8,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cost_groups
 from ksched.report.answer.differences import between
 from ksched.report.answer.leaders import gains, gaps_beside, mostly_did_less
-from ksched.report.answer.record import Column, Difference
+from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.data.results import POLICY_AXIS
 
 
@@ -28,7 +28,7 @@ def swept_values(comparison: Comparison, policy: str, workload: str) -> dict[str
     return {name: axes[name] for name in swept if name in axes and name != POLICY_AXIS}
 
 
-def best_of(comparison: Comparison, policies: Sequence[str], column: Column, workloads: Sequence[str]) -> str:
+def best_of(comparison: Comparison, policies: Sequence[str], column: MetricColumn, workloads: Sequence[str]) -> str:
     """Choose the policy with the most wins and the best values, or a cheaper one that ties with it."""
     if len(policies) == 1:
         return policies[0]
@@ -62,14 +62,18 @@ def best_of(comparison: Comparison, policies: Sequence[str], column: Column, wor
     return best
 
 
-def _is_cheaper(comparison: Comparison, policy: str, other: str, column: Column, workloads: Sequence[str]) -> bool:
+def _is_cheaper(
+    comparison: Comparison, policy: str, other: str, column: MetricColumn, workloads: Sequence[str]
+) -> bool:
     """Return whether a policy is better than another in some cost, and worse in none."""
     if not any(costs_against(comparison, other, policy, workload, column) for workload in workloads):
         return False
     return not any(costs_against(comparison, policy, other, workload, column) for workload in workloads)
 
 
-def costs_against(comparison: Comparison, policy: str, other: str, workload: str, answer: Column) -> list[Difference]:
+def costs_against(
+    comparison: Comparison, policy: str, other: str, workload: str, answer: MetricColumn
+) -> list[Difference]:
     """List the first metric of each group of costs in which a policy is worse than another by more than noise."""
     costs = []
     for group in cost_groups(comparison):

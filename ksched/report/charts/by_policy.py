@@ -14,7 +14,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
 from ksched.report.answer.leaders import gaps_beside, ranks
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
@@ -206,12 +206,12 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_RUN_PANELS})]
 
 
-def _is_count(comparison: Comparison, column: Column) -> bool:
+def _is_count(comparison: Comparison, column: MetricColumn) -> bool:
     metric = comparison.metrics[column.metric]
     return metric.unit in COUNTED and metric.covers == "jobs"
 
 
-def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
+def _ordered_columns(comparison: Comparison, workload: str) -> list[MetricColumn]:
     """Order the headline metrics so that the first one that got worse comes second."""
     columns = headline_columns(comparison)
     selected = comparison.frame[(comparison.frame["workload"] == workload) & (comparison.frame["verdict"] == "worse")]
@@ -222,7 +222,7 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
     return [*first, *(c for c in columns if c not in first)]
 
 
-def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, name: str, column: Column) -> Spec:
+def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, name: str, column: MetricColumn) -> Spec:
     definition = comparison.metrics[column.metric]
     shown = scale(definition.unit, float(rows["value"].abs().max()))
     frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / shown.factor)

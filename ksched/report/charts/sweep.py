@@ -12,7 +12,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import HEADLINES, columns_of, cost_groups, heading, rows_of
 from ksched.report.answer.differences import is_resampled
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
     change_name,
@@ -51,7 +51,7 @@ def swept_axes(comparison: Comparison) -> list[str]:
     ]
 
 
-def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.DataFrame:
+def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) -> pd.DataFrame:
     """Return one row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the
     value of ``axis``, ``y`` the baseline's mean plus the typical change, ``lo`` and ``hi`` its interval (equal
     to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
@@ -81,7 +81,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
     return frame.assign(order=order).sort_values(["order", "metric", "part", "x"], kind="stable").drop(columns="order")
 
 
-def _point(comparison: Comparison, policy: str, workload: str, column: Column) -> tuple[float | str, ...] | None:
+def _point(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> tuple[float | str, ...] | None:
     key = (workload, column.metric, column.part)
     base, own = comparison.mean(comparison.baseline, *key), comparison.mean(policy, *key)
     if policy == comparison.baseline:
@@ -107,7 +107,7 @@ def _mostly_ties(row: Mapping[str, Any]) -> bool:
     return not is_resampled(row) and bool(2 * row["n_tied"] >= row["n"])
 
 
-def _panels(comparison: Comparison, axis: str) -> tuple[list[Column], pd.DataFrame]:
+def _panels(comparison: Comparison, axis: str) -> tuple[list[MetricColumn], pd.DataFrame]:
     """Choose the answer's metric, and those key metrics, costs and tested metrics that the axis changes."""
     answer = comparison.answer
     groups = [[column] for column in answer.key_columns]
@@ -115,7 +115,7 @@ def _panels(comparison: Comparison, axis: str) -> tuple[list[Column], pd.DataFra
     groups += [[column] for column in columns_of(comparison, comparison.primary)]
     frame = sweep(comparison, axis, list(dict.fromkeys(column for group in groups for column in group)))
 
-    def is_flat(column: Column) -> bool:
+    def is_flat(column: MetricColumn) -> bool:
         lines = rows_of(frame, column).groupby("line")["y"]
         return all(map(rounds_away, lines.min(), lines.max()))
 

@@ -13,7 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cost_groups
 from ksched.report.answer.differences import differs_visibly
 from ksched.report.answer.leaders import gaps_beside
-from ksched.report.answer.record import SMALL_CHANGE, Column
+from ksched.report.answer.record import SMALL_CHANGE, MetricColumn
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import chart, mapped, mark, number, tooltip, with_unit
@@ -74,7 +74,7 @@ def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
     return [trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()))]
 
 
-def _means(comparison: Comparison, workload: str, cost: Column) -> dict[str, tuple[float, float]]:
+def _means(comparison: Comparison, workload: str, cost: MetricColumn) -> dict[str, tuple[float, float]]:
     """Return the cost and the value in the answer's metric of each policy that has both."""
     answer = comparison.answer.column
     means = {}
@@ -85,13 +85,13 @@ def _means(comparison: Comparison, workload: str, cost: Column) -> dict[str, tup
     return means
 
 
-def _axis(comparison: Comparison, column: Column, values: Sequence[float]) -> tuple[Axis, float]:
+def _axis(comparison: Comparison, column: MetricColumn, values: Sequence[float]) -> tuple[Axis, float]:
     metric = comparison.metrics[column.metric]
     shown = scale(metric.unit_of(column.part), *values)
     return Axis(with_unit(column.title, shown.suffix.strip()), metric.better), shown.factor
 
 
-def main_cost(comparison: Comparison, workload: str) -> Column | None:
+def main_cost(comparison: Comparison, workload: str) -> MetricColumn | None:
     """Choose the cost that differs most between the policies. One that only repeats their order comes last."""
     answer = comparison.answer.column
     value_axis = Axis("", comparison.metrics[answer.metric].better)
@@ -111,7 +111,7 @@ def main_cost(comparison: Comparison, workload: str) -> Column | None:
     return max(weights, key=lambda column: weights[column], default=None)
 
 
-def _whole(comparison: Comparison, workload: str, cost: Column) -> float:
+def _whole(comparison: Comparison, workload: str, cost: MetricColumn) -> float:
     """Return what a cost is a part of, so that units compare: 100%, the time that a job takes, or all pods or jobs."""
     unit = comparison.metrics[cost.metric].unit
     if unit == "%":

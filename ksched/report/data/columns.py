@@ -10,7 +10,7 @@ from ksched.documents import read_document
 ColumnType = Literal["integer", "number", "text", "yes or no", "list"]
 
 
-class Column(NamedTuple):
+class ResultColumn(NamedTuple):
     """One column. ``unit`` is empty where a value has none."""
 
     name: str
@@ -24,7 +24,7 @@ class Table(NamedTuple):
 
     name: str
     row: str
-    columns: tuple[Column, ...]
+    columns: tuple[ResultColumn, ...]
 
     @property
     def names(self) -> list[str]:
@@ -42,7 +42,7 @@ def read_tables(folder: Path, group: str) -> list[Table]:
     ]
 
 
-def _column(name: str, kind: ColumnType | Literal["time"], meaning: str, unit: str = "") -> Column:
+def _column(name: str, kind: ColumnType | Literal["time"], meaning: str, unit: str = "") -> ResultColumn:
     if kind == "time":
-        return Column(name, "integer", meaning, "us of virtual time")
-    return Column(name, kind, meaning, unit)
+        return ResultColumn(name, "integer", meaning, "us of virtual time")
+    return ResultColumn(name, kind, meaning, unit)

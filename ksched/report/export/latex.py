@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import differs, other_primary_columns
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.page import tables
 from ksched.report.page.overview import describe_workloads, metric_notes, notation, scope
@@ -70,13 +70,13 @@ def main_table(comparison: Comparison) -> str:
     return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *texts]) + "\n"
 
 
-def _is_needed(comparison: Comparison, column: Column) -> bool:
+def _is_needed(comparison: Comparison, column: MetricColumn) -> bool:
     if len(comparison.policies) == 1:
         return True
     return (column.metric, column.part) in comparison.primary or differs(comparison, column)
 
 
-def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool) -> str:
+def _table(comparison: Comparison, columns: Sequence[MetricColumn], *, is_first: bool) -> str:
     matrix = tables.main_table(comparison, columns)
     rows: list[str] = []
     for name, cells in matrix.rows:

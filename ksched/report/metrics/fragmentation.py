@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 import pandas as pd
 
-from ksched.report.data.columns import Column, Table
+from ksched.report.data.columns import ResultColumn, Table
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import Need
 from ksched.report.metrics.registry import metric
@@ -22,8 +22,8 @@ _PROBE = Need(
 )
 
 
-def _idle_column(bucket: str, meaning: str) -> Column:
-    return Column(bucket, "number", meaning, "idle thousandths of a device")
+def _idle_column(bucket: str, meaning: str) -> ResultColumn:
+    return ResultColumn(bucket, "number", meaning, "idle thousandths of a device")
 
 
 FRAGMENTATION = Table(
@@ -31,15 +31,17 @@ FRAGMENTATION = Table(
     "One row an arrival (in other modes: a sample), where the experiment asks for `probes: [fragmentation]`. The idle "
     "GPU of the cluster by what the workload's usual pods find it to be, weighted by how usual they are.",
     (
-        Column("seq", "integer", "Number of the row, from 0."),
-        Column(
+        ResultColumn("seq", "integer", "Number of the row, from 0."),
+        ResultColumn(
             "arrived_pods",
             "integer",
             "Pods created so far; where times mean nothing (inflate, snapshot) those the scheduler tried to place.",
             "pods",
         ),
-        Column("arrived_gpu_milli", "integer", "Their GPU requests, failed ones included.", "thousandths of a device"),
-        Column("used", "number", "GPU allocated.", "thousandths of a device"),
+        ResultColumn(
+            "arrived_gpu_milli", "integer", "Their GPU requests, failed ones included.", "thousandths of a device"
+        ),
+        ResultColumn("used", "number", "GPU allocated.", "thousandths of a device"),
         _idle_column("q1_lack_both", "Neither enough GPU nor enough cpu for the usual pod."),
         _idle_column("q2_lack_gpu", "Enough cpu, but devices too full for it."),
         _idle_column("q4_lack_cpu", "Enough GPU, but not enough cpu."),

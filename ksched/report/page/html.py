@@ -15,7 +15,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.answer.building import cannot_separate
 from ksched.report.answer.columns import differs, other_primary_columns
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
@@ -206,7 +206,7 @@ def _moved(comparison: Comparison, policy: str) -> str:
     return f"{scale('%', share).plain(share)}% of pods on another node" if moved else "all common pods on the same node"
 
 
-def _matrices(comparison: Comparison, main: Sequence[Column], others: Sequence[Column]) -> list[Matrix]:
+def _matrices(comparison: Comparison, main: Sequence[MetricColumn], others: Sequence[MetricColumn]) -> list[Matrix]:
     """Build the main table and that of the other primary metrics; with several workloads, also one per metric."""
     tables = [main_table(comparison, main)]
     if len(comparison.workloads) > 1:

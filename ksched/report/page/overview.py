@@ -12,7 +12,7 @@ from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
 from ksched.report.analysis.reasons import Reason
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
@@ -137,7 +137,7 @@ def _resampled_parts(comparison: Comparison, workload: str) -> str:
     return f"blocks of {scale('s', length / 1e6).value(length / 1e6) if rest else nouns.count(days, 'day')}"
 
 
-def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+def _percentile_note(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:
     """Label percentiles that are averaged over runs. Those of the windows of a replay are pooled."""
     if len(comparison.seeds) < 2 or comparison.of_whole_replays >= set(comparison.workloads):
         return []
@@ -160,7 +160,7 @@ def notation(comparison: Comparison, *, has_intervals: bool = True) -> str:
     return f"{text} Brackets are 95% confidence intervals."
 
 
-def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+def table_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:
     """Explain the verdicts of a table, and those of its metrics that are easily misread."""
     notes = []
     if len(comparison.frame) and comparison.frame["p_typical"].notna().any():
@@ -173,7 +173,7 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     return [*notes, *metric_notes(comparison, columns)]
 
 
-def metric_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+def metric_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:
     """Explain those metrics of a table that are easily misread."""
     notes = _percentile_note(comparison, columns)
     for column in columns:

@@ -19,7 +19,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.plugin_effects import effect_warnings
 from ksched.report.answer.columns import cells_of, column_name, differs
 from ksched.report.answer.differences import bound_of, from_baseline, gap_closed, recorded_value
-from ksched.report.answer.record import Column, Difference, Significance
+from ksched.report.answer.record import Difference, MetricColumn, Significance
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.data.results import POLICY_AXIS
@@ -202,7 +202,7 @@ def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:
             yield _Block(column.title, _rows(comparison, comparison.workloads[0], column, policies))
 
 
-def _is_asked(comparison: Comparison, column: Column) -> bool:
+def _is_asked(comparison: Comparison, column: MetricColumn) -> bool:
     return comparison.declared and (column.metric, column.part) in comparison.primary
 
 
@@ -232,7 +232,7 @@ def _side_effects(comparison: Comparison, width: int) -> list[Text]:
     return lines
 
 
-def _rows(comparison: Comparison, workload: str, column: Column, policies: int) -> list[_Row]:
+def _rows(comparison: Comparison, workload: str, column: MetricColumn, policies: int) -> list[_Row]:
     sign = -1 if comparison.metrics[column.metric].better == "higher" else 1
 
     def place(policy: str) -> float:

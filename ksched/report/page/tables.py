@@ -16,7 +16,7 @@ from ksched.report.analysis.rules import difference_in_rules
 from ksched.report.analysis.work import Shortfall, rules_by_seed, shortfall
 from ksched.report.answer.columns import columns_of, headline_columns
 from ksched.report.answer.differences import VERDICTS, from_baseline, recorded_value
-from ksched.report.answer.record import Column, Difference
+from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.charts.figure import Figure
 from ksched.report.metrics.registry import RESOURCE_NAMES
@@ -85,7 +85,7 @@ def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str]) 
     return [policy_table(comparison, columns, [workload])] if columns else []
 
 
-def policy_table(comparison: Comparison, columns: Sequence[Column], workloads: Sequence[str]) -> Matrix:
+def policy_table(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Matrix:
     """Tabulate one row per workload and policy, with one unit per column."""
     scales = {column: column_scale(comparison, [column], workloads) for column in columns}
     rows = [
@@ -96,7 +96,7 @@ def policy_table(comparison: Comparison, columns: Sequence[Column], workloads: S
     return Matrix("", [c.title for c in columns], rows, "workload: policy" if len(workloads) > 1 else "policy")
 
 
-def main_table(comparison: Comparison, columns: Sequence[Column]) -> Matrix:
+def main_table(comparison: Comparison, columns: Sequence[MetricColumn]) -> Matrix:
     """Tabulate some metrics on all workloads, above their values in the cluster's own record if there is one."""
     table = policy_table(comparison, columns, comparison.workloads)
     if len(comparison.workloads) > 1:
@@ -110,7 +110,7 @@ def main_table(comparison: Comparison, columns: Sequence[Column]) -> Matrix:
     return replace(table, rows=[*table.rows, (RECORDED, cells)])
 
 
-def column_scale(comparison: Comparison, columns: Sequence[Column], workloads: Sequence[str]) -> Scale:
+def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Scale:
     """Choose one scale for the values of all policies in ``columns``, which have the same unit."""
     means = [comparison.mean(p, w, c.metric, c.part) for c in columns for w in workloads for p in comparison.policies]
     shown = shared_scale(comparison.metrics[columns[0].metric].unit_of(columns[0].part), means)
@@ -126,7 +126,7 @@ def column_scale(comparison: Comparison, columns: Sequence[Column], workloads: S
     return shown
 
 
-def workload_table(comparison: Comparison, column: Column) -> Matrix:
+def workload_table(comparison: Comparison, column: MetricColumn) -> Matrix:
     """Tabulate one metric by workload and policy, in one unit."""
     policies, workloads = comparison.policies, comparison.workloads
     shown = column_scale(comparison, [column], workloads)
@@ -134,7 +134,7 @@ def workload_table(comparison: Comparison, column: Column) -> Matrix:
     return Matrix(column.title, policies, rows, "workload")
 
 
-def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str | None = None) -> list[Column]:
+def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str | None = None) -> list[MetricColumn]:
     """Select the metrics that are nonzero in some run (of the workload); a name without a part selects all parts."""
     runs = comparison.per_run if workload is None else comparison.per_run[comparison.per_run["workload"] == workload]
     metrics = list(metrics)
@@ -169,7 +169,9 @@ def part_table(
     return [Matrix(title, comparison.policies, rows, note=note)] if rows else []
 
 
-def metric_cell(comparison: Comparison, policy: str, workload: str, column: Column, shown: Scale | None = None) -> Cell:
+def metric_cell(
+    comparison: Comparison, policy: str, workload: str, column: MetricColumn, shown: Scale | None = None
+) -> Cell:
     """Build a cell with a policy's mean, its difference from the baseline and, for a primary metric, the verdict."""
     shown = shown or column_scale(comparison, [column], [workload])
     own = shown.value(comparison.mean(policy, workload, column.metric, column.part))
@@ -387,7 +389,7 @@ def _rows(comparison: Comparison, workload: str, key: tuple[str, str], shown: Sc
 
 
 def _statistics(comparison: Comparison, row: Mapping[str, Any], shown: Scale) -> list[str]:
-    difference = from_baseline(comparison, row["policy"], row["workload"], Column(row["metric"], row["part"], ""))
+    difference = from_baseline(comparison, row["policy"], row["workload"], MetricColumn(row["metric"], row["part"], ""))
     assert difference is not None
     counts = [] if comparison.is_resampled else [replicate_counts(difference)]
     relative = Scale(1.0, 2 if abs(row["relative"]) < 1 else 1, "")

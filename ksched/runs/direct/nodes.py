@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
-from ksched.cluster.kubelet.node.admission import Capacity, needs_of
+from ksched.cluster.kubelet.node.admission import NodeAllocation, needs_of
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import END, KUBELET
 from ksched.objects import Node, PodSpec
@@ -39,7 +39,7 @@ class Nodes:
         self._find_node: Callable[[str], Any] = partial(cluster.api.lookup.find, "nodes", None)
         self._store = store
         self._admits = admits
-        self._capacities: dict[str, Capacity] = {}
+        self._capacities: dict[str, NodeAllocation] = {}
         self._running: dict[StoredPod, _Process] = {}
         self._changed: dict[str, list[StoredPod | PodRow]] = {}
         self._table = cluster.scheduler.cache.table
@@ -128,7 +128,7 @@ class Nodes:
     def _admit(self, spec: PodSpec, node: str) -> None:
         capacity = self._capacities.get(node)
         if capacity is None:
-            capacity = self._capacities[node] = Capacity(self._find_node(node))
+            capacity = self._capacities[node] = NodeAllocation(self._find_node(node))
         needs = needs_of(spec)
         if (refusal := capacity.refusal(spec, needs)) is not None:
             raise NeedsFullModel(f"a kubelet rejects a pod ({refusal[0]})")

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from ksched.framework.jobs.capacity import Capacity
+from ksched.framework.jobs.capacity import CapacityModel
 from ksched.framework.jobs.planner import Planner
 from ksched.testing import check_plugin
 from ksched_plugins.backfilling.backfill import Backfill
@@ -153,7 +153,7 @@ def test_a_backlog_that_fragmentation_blocks_is_not_tried_job_by_job(tmp_path, p
     holders = [{"cpu_milli": 7.5e3, "memory_b": GIB}, {"cpu_milli": 1e3, "memory_b": 15 * GIB // 2}]
     backlog = [{"t_submit": (1 + i) * S, "cpu_milli": 1e3 + i, "memory_b": GIB, "run_us": S} for i in range(60)]
     make_trace(tmp_path, [pod | {"run_us": 100 * S} for pod in holders] + backlog, [{"cpu_milli": 8e3}] * 2)
-    with patch.object(Capacity, "fit", autospec=True, side_effect=Capacity.fit) as fit:
+    with patch.object(CapacityModel, "fit", autospec=True, side_effect=CapacityModel.fit) as fit:
         output = run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy={"plugins": [plugin]})
     assert min(columns(output, "pods", "t_scheduled_us")[2:]) == (100 * S,)
     assert fit.call_count < 10 * len(backlog)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.cluster.kubelet.node.admission import Capacity
+from ksched.cluster.kubelet.node.admission import NodeAllocation
 from ksched.objects import parse
 from ksched.objects.kueue_labels import POD_GROUP_NAME, POD_GROUP_TOTAL, PRIORITY_CLASS, QUEUE_NAME
 from ksched.objects.wellknown import HOSTNAME_LABEL
@@ -159,7 +159,7 @@ def test_one_cycle_admits_and_preempts_as_kueue_does(case, local_queues, monkeyp
         return admitted, preempting
 
     monkeypatch.setattr(Admission, "run", run_one_cycle)
-    monkeypatch.setattr(Capacity, "_shortages", lambda *_: iter(()))  # some cases overcommit a node
+    monkeypatch.setattr(NodeAllocation, "_shortages", lambda *_: iter(()))  # some cases overcommit a node
     args = {"Kueue": {"manifests": list(objects(case, local_queues))}, "TopologyAware": {"levels": [HOSTNAME_LABEL]}}
     profile = {"plugins": {"multiPoint": {"enabled": [{"name": name} for name in args]}}}
     profile["pluginConfig"] = [{"name": name, "args": own} for name, own in args.items()]

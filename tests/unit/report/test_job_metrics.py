@@ -12,7 +12,7 @@ from rich.console import Console
 import ksched
 from ksched.errors import InputError
 from ksched.report import Comparison, compare, comparison_table, metric
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.page import validity
 from ksched.report.page.tables import job_counts, metric_cell
 from tests.unit.experiments.small import GIB, S, make_trace
@@ -155,7 +155,7 @@ def test_refusing_the_largest_job_does_not_win(tmp_path):
     assert winner(found, "pending_mean") == "default"
     assert not found.row("headroom", workload, "pending_mean")["comparable"]
     # The cell gives the baseline's wait over the two common jobs, 980 s, not its mean over all three.
-    assert "16.3 min" in metric_cell(found, "headroom", workload, Column("pending_mean", "", "")).text
+    assert "16.3 min" in metric_cell(found, "headroom", workload, MetricColumn("pending_mean", "", "")).text
 
 
 @pytest.mark.slow

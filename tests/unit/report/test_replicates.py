@@ -11,7 +11,7 @@ import pytest
 
 from ksched.report import Comparison, Results, Run, RunTables, all_metrics, compare, write_report
 from ksched.report.analysis.diagnosis import Refusals, workload_profile
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.export.latex import main_table
 from ksched.report.page import overview, validity
 from ksched.report.views import node_use, series
@@ -102,7 +102,7 @@ def test_the_area_under_the_queue_length_is_the_total_wait(windows: Comparison) 
 
 
 def test_the_fragmentation_of_the_empty_cluster_is_stated(windows: Comparison) -> None:
-    assert overview.table_notes(windows, [Column("stranded_mean", "cpu", "")])[-1] == Mentions("empty", "25%")
+    assert overview.table_notes(windows, [MetricColumn("stranded_mean", "cpu", "")])[-1] == Mentions("empty", "25%")
 
 
 def test_gantt_bars_are_the_pods(windows: Comparison, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,7 +15,7 @@ from ksched.report import Comparison, all_metrics, compare, open_results
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_variation
 from ksched.report.answer.columns import answer_column
 from ksched.report.answer.leaders import ranks
-from ksched.report.answer.record import Column, Difference
+from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import clause
 from ksched.report.page import validity
 from ksched.report.page.numbers import change, scale
@@ -94,7 +94,7 @@ def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
     comparison = invented({p: {"pending_mean": wait, "makespan": span} for p, (wait, span) in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
     assert row["typical_hi"] < 0 and (row["p_typical"], row["p_holm"]) == (2 / 64, 4 / 64)
-    cell = metric_cell(comparison, "other", "demo", Column("pending_mean", "", ""))
+    cell = metric_cell(comparison, "other", "demo", MetricColumn("pending_mean", "", ""))
     assert cell.verdict == Mentions("Holm", "0.062")
     assert finding(comparison) == Mentions("Holm", "0.062")
 
@@ -313,7 +313,7 @@ def test_what_limits_the_result_is_said(tmp_path: Path, start: str, options: dic
 def test_times_of_a_column_are_in_one_unit() -> None:
     values = {"a": 7800.0, "b": 6480.0, "c": 70.0, "d": 0.0}
     comparison = invented({policy: {"pending_mean": [value, value]} for policy, value in values.items()})
-    column = Column("pending_mean", "", "")
+    column = MetricColumn("pending_mean", "", "")
     assert [metric_cell(comparison, policy, "demo", column).text for policy in values] == [
         "7,800 s",
         "6,480 s",

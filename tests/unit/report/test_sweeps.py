@@ -12,7 +12,7 @@ import pandas as pd
 import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.sweep import sweep, sweeps, swept_axes
 
 from .fabricated import Effect, Plan, fabricate
@@ -21,7 +21,7 @@ from .invented import invented
 pytestmark = pytest.mark.slow
 
 WEIGHTS = {"0": Effect(fail=0.2), "1": Effect(fail=0.1, placement=1), "20": Effect(fail=0.02, placement=2)}
-SCHEDULED = Column("scheduled_pods", "", "Scheduled pods")
+SCHEDULED = MetricColumn("scheduled_pods", "", "Scheduled pods")
 
 
 def renamed(directory: Path, old: str, new: str) -> Path:
@@ -72,7 +72,7 @@ def test_a_point_shows_the_typical_change_unless_that_misleads() -> None:
     comparison = invented({weight: {"job_wait_mean": values} for weight, values in waits.items()})
     comparison.results.axes = {"weight": list(waits)}
     comparison = replace(comparison, cells={(weight, "demo"): {"weight": weight} for weight in waits})
-    frame = sweep(comparison, "weight", [Column("job_wait_mean", "", "")])
+    frame = sweep(comparison, "weight", [MetricColumn("job_wait_mean", "", "")])
     # Of the 210 Walsh averages, 55 are 0.4, 100 are 0.6 and 55 are 0.9. The interval leaves out 52 at each end.
     assert frame[["lo", "y", "hi"]].iloc[1].tolist() == pytest.approx(base.mean() * np.array([0.4, 0.6, 0.9]))
     assert frame["y"].tolist()[2:] == pytest.approx([waits["2"].mean(), waits["3"].mean()])

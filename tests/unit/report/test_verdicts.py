@@ -12,7 +12,7 @@ from scipy import stats
 import ksched
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer.differences import gap_closed
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.report.export.latex import escape, main_table
 from ksched.report.page import html
 from ksched.report.page.screen import one_screen
@@ -212,7 +212,7 @@ def test_causes_and_bounds_of_three_jobs():
         "nodes_in_use_mean": 1,
         "nodes_in_use_max": 1,
     }
-    assert gap_closed(comparison, "sjf", workload, Column("job_completion_mean", "", ""), 370) == pytest.approx(
+    assert gap_closed(comparison, "sjf", workload, MetricColumn("job_completion_mean", "", ""), 370) == pytest.approx(
         990 / 1197
     )
 

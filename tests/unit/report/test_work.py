@@ -6,7 +6,7 @@ import pytest
 
 from ksched.report.analysis.work import Work, WorkMeter, did_all_work, shortfall
 from ksched.report.answer.leaders import ranks
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from tests.unit.report.answers import finding
 
 from .fabricated import small_run
@@ -16,7 +16,7 @@ NEVER = {"t_scheduled_us": None, "node": None, "outcome": "unschedulable"}
 KILLED = {"t_deleted_us": 900, "outcome": "preempted"}
 SMALL, HUGE, RUNNING, SERVICE = {"t_finished_us": 1}, {"t_finished_us": 1000}, {}, {"t_deleted_us": 1000}
 SOON, LATE, VERY_LATE = ({"t_scheduled_us": time} for time in (40, 100, 900))
-WAIT = Column("pending_mean", "", "")
+WAIT = MetricColumn("pending_mean", "", "")
 
 
 def behind(a, b, *, timed=True, ends=(1000, 1000)) -> str:

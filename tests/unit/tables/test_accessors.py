@@ -10,7 +10,7 @@ import pytest
 from ksched.contract import clusters
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables import COUNTED, ELSEWHERE, NODE, USAGE, NodeTable, NodeView, PodView, node_table, node_view
-from ksched.tables.column import Column
+from ksched.tables.column import NodeTableColumn
 from ksched.tables.factories import make_node, make_pod
 from ksched.tables.node_table import DEVICE_STATE, RESOURCES, SPECIFIC
 
@@ -247,7 +247,7 @@ def test_every_accessor_follows_a_long_history(seed):
 
 def test_every_column_of_the_table_is_in_its_list():
     table = NodeTable()
-    assert [value for value in vars(table).values() if isinstance(value, Column)] == table._columns
+    assert [value for value in vars(table).values() if isinstance(value, NodeTableColumn)] == table._columns
 
 
 def test_one_declaration_adds_a_column(monkeypatch):

@@ -10,7 +10,7 @@ import ksched
 from ksched.errors import InputError
 from ksched.features.autoscaling.report import explanation
 from ksched.report.answer.differences import recorded_value
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import MetricColumn
 from ksched.traces import load_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.nodes import node_changes
@@ -279,7 +279,7 @@ def test_the_simulated_autoscaler_reproduces_the_recorded_node_hours(autoscaled,
     (workload,) = comparison.workloads
     assert comparison.mean("replayed", workload, "node_hours") == pytest.approx(4)
     assert comparison.mean("simulated", workload, "node_hours") == pytest.approx(4, rel=0.02)
-    paid = Column("nodes_provisioned", "", "")
+    paid = MetricColumn("nodes_provisioned", "", "")
     assert recorded_value(comparison, workload, paid) == 2  # four node-hours in two hours
     assert comparison.mean("simulated", workload, paid.metric) == pytest.approx(2, rel=0.05)  # with start-ups
     (groups,) = explanation(comparison)

@@ -40,7 +40,7 @@ class Needs(NamedTuple):
     ports: tuple[Port, ...]
 
 
-class Capacity:
+class NodeAllocation:
     """A node's allocation of ports and resources, in the units of :func:`ksched.objects.resources.amount`."""
 
     def __init__(self, node: Node) -> None:

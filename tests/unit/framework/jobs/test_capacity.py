@@ -7,7 +7,7 @@ from random import Random
 import numpy as np
 import pytest
 
-from ksched.framework.jobs.capacity import Capacity, Placement, tightest_nodes
+from ksched.framework.jobs.capacity import CapacityModel, Placement, tightest_nodes
 from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.search import NodeSearch
 from ksched.tables.factories import make_node
@@ -20,7 +20,7 @@ def node(name, rng):
 
 
 def cluster(rng):
-    return Capacity(table_of([node(f"n{number}", rng) for number in range(6)]), profile(NodeAffinity))
+    return CapacityModel(table_of([node(f"n{number}", rng) for number in range(6)]), profile(NodeAffinity))
 
 
 def random_pod(name, rng, *, shares_gpus):

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from ksched.framework.jobs.capacity import MANY, Capacity, Placement, count_on_devices, tightest_nodes
+from ksched.framework.jobs.capacity import MANY, CapacityModel, Placement, count_on_devices, tightest_nodes
 from ksched.framework.jobs.room import Room
 from ksched.tables import NodeView
 from ksched.testing import make_node
@@ -17,7 +17,7 @@ SSD = {"disk": "ssd"}
 
 def capacity_of(machines, filters=FILTERS):
     """The model reads only the names of the profile's filters."""
-    return Capacity(table_of(machines), profile(*(filtering(None, name=name) for name in filters)))
+    return CapacityModel(table_of(machines), profile(*(filtering(None, name=name) for name in filters)))
 
 
 def shapes_of(capacity, *cpus, **keys):
@@ -130,7 +130,7 @@ def test_an_overcommitted_node_or_a_gang_of_unequal_pods_is_no_pool():
     [([[9], [3]], [9, 3]), ([[9], [-1]], [9, 0]), ([[9, 9, 9], [2, -5, 2]], [27, 4]), ([[], []], [0, 0])],
 )
 def test_totals_leave_out_what_is_overcommitted(free, totals):
-    assert Capacity.totals(np.array(free, dtype=np.int64)).tolist() == totals
+    assert CapacityModel.totals(np.array(free, dtype=np.int64)).tolist() == totals
 
 
 @pytest.mark.parametrize(
