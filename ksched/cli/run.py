@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -16,6 +15,7 @@ import typer
 
 from ksched.cli.options import DataFolder, Verbose
 from ksched.cli.plugins import own_plugins, warn_of_plugin
+from ksched.cli.prices import Prices, parse_prices
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.errors import InputError, short_path
@@ -129,14 +129,6 @@ Autoscale = Annotated[
         "A history that shows an autoscaler keeps its groups and their sizes.",
     ),
 ]
-Prices = Annotated[
-    list[str] | None,
-    typer.Option(
-        metavar="POOL=PRICE",
-        help="For a trace: the hourly price of a node of a pool or instance type, which makes cost the question. "
-        "Repeat it for every pool, or separate them with commas.",
-    ),
-]
 Baseline = Annotated[
     str | None,
     typer.Option(
@@ -234,7 +226,7 @@ def compare(
         autoscales=autoscale,
         rivals=tuple(rival or ()),
         metrics=_metric_names(metric or ()),
-        prices=_parse_prices(price or ()),
+        prices=parse_prices(price or ()),
         baseline=baseline or "",
         arguments=tuple(arg or ()),
     )
@@ -290,23 +282,6 @@ def _parse_loads(texts: Iterable[str]) -> tuple[float, ...]:
             raise InputError(f"{text!r} is not a positive number", where="--load", hint=hint)
         loads.add(load)
     return tuple(sorted(loads))
-
-
-def _parse_prices(texts: Iterable[str]) -> tuple[tuple[str, float], ...]:
-    prices: dict[str, float] = {}
-    # A pool's name may have commas of its own, so only one that follows a price separates.
-    for text in (part for given in texts for part in re.sub(r"(=[^=,]*),(?=[^=]*=)", "\\1\n", given).split("\n")):
-        pool, _, written = (part.strip() for part in text.rpartition("="))
-        try:
-            price = float(written)
-        except ValueError:
-            price = math.nan
-        if not (pool and 0 <= price <= 1e6):
-            hint = "write a pool and its price per node and hour, without a currency: general=0.38"
-            raise InputError(f"{text!r} is not POOL=PRICE", where="--price", hint=hint)
-        if prices.setdefault(pool, price) != price:
-            raise InputError(f"{pool} has two prices", where="--price", hint="keep one")
-    return tuple(prices.items())
 
 
 def _one_path(sources: list[Path], output: Path | None, *, dry_run: bool) -> Path:

@@ -122,7 +122,7 @@ def _cell(experiment: Experiment, chosen: Mapping[str, AxisValue], used: set[str
         fragment = Fragment(data, experiment.document, tuple(parts), {})
         fragments[kind] = _filled(fragment, axes, chosen, used)
     if experiment.prices:
-        fragments["trace"] = fragments["trace"].with_keys({"edit": {"prices": dict(experiment.prices)}})
+        fragments["trace"] = fragments["trace"].with_keys({"edit": {"prices": experiment.prices}})
     names = {name: value.name for name, value in chosen.items()}
     return Cell(axes=names, seed=chosen[SEED].value, **fragments)
 

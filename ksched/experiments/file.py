@@ -25,7 +25,7 @@ writes beside the results.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, TypeVar
@@ -47,7 +47,7 @@ from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
-from ksched.traces.edit.edits import Price
+from ksched.traces.edit.edits import Prices
 from ksched.traces.replicates import own_replicates
 from ksched.traces.sources import workload_named
 
@@ -113,7 +113,7 @@ class Experiment:
     tune: TuneKeys | None = None
     figures: bool = True
     focus: tuple[str, ...] = ()
-    prices: Mapping[str, float] = field(default_factory=dict)
+    prices: dict[str, float] | str = field(default_factory=dict)
     placed_again: bool = False
     defaults: Literal["auto", "fixed"] | None = None
     rivals: tuple[str, ...] | None = None
@@ -166,8 +166,8 @@ class ExperimentKeys(Options):
     studies: list[str] = Field(
         [], description="the rules that a policy may break and still win: " + ", ".join(f"`{rule}`" for rule in RULES)
     )
-    prices: dict[str, Price] = Field(
-        {}, description="the hourly price of a node, by pool or instance type: `{general: 0.38, ssd: 1.25}`"
+    prices: Prices = Field(
+        {}, description="a price table, or the hourly price of a node by instance type or pool: `{general: 0.38}`"
     )
     placed_again: bool = Field(
         False,

@@ -42,7 +42,7 @@ class TraceStudy:
         autoscales: Whether the pools become node groups under an autoscaler.
         rivals: The policies to beat.
         metrics: The primary metrics.
-        prices: The hourly price of a node, by pool or instance type.
+        prices: The hourly price of a node, by pool or instance type, or the path of a price table.
         baseline: The policy to compare with.
         arguments: Arguments of the policies under study, as for ``--arg``.
     """
@@ -55,7 +55,7 @@ class TraceStudy:
     autoscales: bool = False
     rivals: tuple[str, ...] = ()
     metrics: tuple[str, ...] = ()
-    prices: tuple[tuple[str, float], ...] = ()
+    prices: dict[str, float] | str = ""
     baseline: str = ""
     arguments: tuple[str, ...] = ()
 
@@ -75,7 +75,7 @@ class TraceStudy:
         if self.quotas:
             hints["--quota"] = "add a policy with 'args: {Kueue: {nominalQuotas: {QUEUE: {RESOURCE: AMOUNT}}}}'"
         if self.prices:
-            hints["--price"] = "write 'prices: {POOL: PRICE}'"
+            hints["--price"] = "write 'prices: FILE' or 'prices: {NAME: PRICE}'"
         if self.baseline:
             hints["--baseline"] = "add it under 'axes: policy', and write 'baseline: {policy: NAME}'"
         if self.autoscales:
@@ -231,7 +231,7 @@ def _set_timed_options(keys: _Options, study: TraceStudy, trace: Trace) -> None:
     if study.autoscales:
         keys.set("--autoscale", ("autoscaling",), {"recorded": True})
     if study.prices:
-        keys.set("--price", ("prices",), dict(study.prices))
+        keys.set("--price", ("prices",), study.prices)
     if study.quotas:
         _check_quotas(study.quotas, recorded_queues(trace) if is_timed else [])
         keys.set("--quota", ("studies",), ["quotas"])

@@ -45,9 +45,12 @@ class GivenTrace:
         self.keys = variants[0]
         self.highest_load = max(variant.edit.load or 1 for variant in variants)
         source = workloads.unedited(self.keys, fragments[0].where())
-        if experiment.prices and self.keys.edit.nodes is None:
-            _check_prices(source, experiment)
-        self.trace = workloads.edited(self.keys)
+        try:
+            self.trace = workloads.edited(self.keys)
+        except InputError:
+            if experiment.prices and self.keys.edit.nodes is None:
+                _check_prices(source, self.keys.edit.located(experiment.folder).prices, experiment)
+            raise
         self.is_generated = source.manifest.generator is not None
         modes = {variant.replay.mode or self.trace.manifest.replay_mode for variant in variants}
         self.mode = modes.pop() if len(modes) == 1 else ""
@@ -68,11 +71,13 @@ class GivenTrace:
         return _values(self._fragments, key)
 
 
-def _check_prices(trace: Trace, experiment: Experiment) -> None:
+def _check_prices(trace: Trace, prices: Mapping[str, float] | str, experiment: Experiment) -> None:
+    """Report a mistake in the prices at the key or option that gave them, unless it is in their file."""
     try:
-        priced(trace.tables(), dict(experiment.prices))
+        priced(trace.tables(), prices)
     except InputError as error:
-        raise InputError(error.message, where=experiment.document.where(("prices",)), hint=error.hint) from None
+        where = error.where or experiment.document.where(("prices",))
+        raise InputError(error.message, where=where, hint=error.hint) from None
 
 
 class Request:

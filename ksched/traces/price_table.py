@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
+from ksched.traces.kubernetes.vendor_labels import SPOT_NODE, has_mark
 from ksched.traces.trace import Trace, per_trace
 
 Row = dict[str, Any]
@@ -40,4 +41,12 @@ def price_table(trace: Trace) -> PriceTable | None:
 
 def capacity_type_of(labels: Mapping[str, str]) -> str:
     """Return how a node is paid for, in Karpenter's words."""
-    return labels.get(CAPACITY_TYPE_LABEL, ON_DEMAND)
+    if CAPACITY_TYPE_LABEL in labels:
+        return labels[CAPACITY_TYPE_LABEL]
+    return SPOT if has_mark(labels, SPOT_NODE) else ON_DEMAND
+
+
+def described_machine(instance_type: str, capacity_type: str, zone: str) -> str:
+    """Name what a price is for: ``m5.large (spot, eu-west-1a)``."""
+    details = ", ".join(filter(None, [capacity_type, zone]))
+    return f"{instance_type} ({details})" if details else instance_type

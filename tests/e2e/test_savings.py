@@ -107,11 +107,12 @@ def test_there_is_no_winner_if_cores_and_memory_disagree():
     assert answer.startswith("No winner") and "--price" in answer
 
 
-@pytest.mark.parametrize("prices", [{"small": 1}, {"small": 1, "large": 2, "lrage": 3}])
-def test_a_missing_or_unknown_price_lists_the_pools(prices):
+@pytest.mark.parametrize("prices", [{"small": 1}, {"small": 1, "lrage": 3}])
+def test_a_missing_price_names_its_pool_and_a_misspelt_one(prices):
     with pytest.raises(InputError) as raised:
         ksched.evaluate(SIZES, JOBS, nodes=NODES, prices=prices, **QUIET)
-    assert "small" in str(raised.value) and "large" in str(raised.value)
+    assert "large" in raised.value.message
+    assert ("lrage" in raised.value.hint) == ("lrage" in prices)
 
 
 def test_running_pods_begin_on_their_recorded_nodes(history):

@@ -26,7 +26,7 @@ from ksched.report.metrics.registry import Function, Metric
 _UNITS = {"cpu": "cores", "memory": "GiB", "gpu": "GPUs"}
 _PRICES = Need(
     "a price for every node",
-    "give --price POOL=PRICE, the key `prices`, or a column `price` in the node table",
+    "give --price, the key `prices`, or a column `price` in the node table",
     lambda setting: setting.has_node_groups or setting.trace_has("prices"),
 )
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Literal
 
 import numpy as np
-from pydantic import BeforeValidator, ConfigDict, Field, PositiveInt
+from pydantic import BeforeValidator, ConfigDict, Field, PositiveInt, TypeAdapter
 
 from ksched.common.options import Options
 from ksched.errors import InputError
@@ -43,7 +44,23 @@ def faster(tables: Tables, factor: float) -> Change:
     return Change(result, f"the jobs of {span:,.4g} h arrive within {span / factor:,.4g} h")
 
 
-Price = Annotated[float, Field(ge=0, le=1e6)]
+def _hourly(given: object) -> object:
+    if not isinstance(given, str):
+        return given
+    from ksched.traces.jobs.prices import hourly_price
+
+    return hourly_price(given)
+
+
+def _file_or_prices(given: object) -> object:
+    """Validate only the form that was given, so that an error does not describe the other."""
+    if isinstance(given, str | os.PathLike):
+        return os.fspath(given)
+    return TypeAdapter(dict[str, Price]).validate_python(given)
+
+
+Price = Annotated[float, Field(ge=0, le=1e6), BeforeValidator(_hourly)]
+Prices = Annotated[dict[str, Price] | str, BeforeValidator(_file_or_prices)]
 Names = Annotated[tuple[str, ...], BeforeValidator(lambda given: (given,) if isinstance(given, str) else given)]
 _ONE_OR_SEVERAL = BeforeValidator(lambda given: (given,) if isinstance(given, dict) else given)
 
@@ -93,8 +110,9 @@ class TraceEdits(Options):
     mark_jobs: Annotated[tuple[JobMark, ...], _ONE_OR_SEVERAL] = Field(
         (), description="the same for jobs: `{share: 10%, node_selector: disk=ssd}`"
     )
-    prices: dict[str, Price] = Field(
-        default_factory=dict, description="the hourly price of a node, by pool or instance type: `{general: 0.38}`"
+    prices: Prices = Field(
+        default_factory=dict,
+        description="a price table, or the hourly price of a node by instance type or pool: `{general: 0.38}`",
     )
     cell: tuple[PositiveInt, PositiveInt] | None = Field(
         None, description="keep one of several disjoint cells: `[3, 8]` is the third of `replicates: {cells: 8}`"
@@ -120,7 +138,10 @@ class TraceEdits(Options):
             return str((folder / name).resolve()) if (folder / name).exists() else name
 
         nodes = None if self.nodes is None else place(self.nodes)
-        return self.model_copy(update={"join": tuple(map(place, self.join)), "nodes": nodes})
+        prices = self.prices
+        if prices and isinstance(prices, str):
+            prices = str((folder / prices).resolve())
+        return self.model_copy(update={"join": tuple(map(place, self.join)), "nodes": nodes, "prices": prices})
 
 
 def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> Trace:
@@ -166,8 +187,11 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
             applied = applied.altered()
         if change.replaces_nodes:
             applied = applied.altered(has_other_nodes=True)
+        warnings = [f"{name}: {warning}" for warning in change.warnings]
         if change.is_warning:
-            applied = applied.model_copy(update={"warnings": (*applied.warnings, descriptions[-1])})
+            warnings.append(descriptions[-1])
+        if warnings:
+            applied = applied.model_copy(update={"warnings": (*applied.warnings, *warnings)})
 
     # A price names a pool of the nodes that are replayed. The trace's own get theirs before a window drops some.
     if edits.prices and edits.nodes is None:

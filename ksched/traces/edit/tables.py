@@ -31,6 +31,8 @@ class Change(NamedTuple):
     replaces_nodes: bool = False
     is_warning: bool = False
     """Whether every run repeats the summary."""
+    warnings: tuple[str, ...] = ()
+    """Further warnings that every run repeats."""
 
 
 POD_TIMES = ("t_submit", "t_eligible", "t_sched", "t_start", "t_end")

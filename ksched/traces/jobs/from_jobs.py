@@ -229,6 +229,8 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
         yield f"{subject}{IGNORED_COLUMNS}{', '.join(rows.names[key] for key in ignored)}"
     if table.consumed:  # a known system, whose columns are all understood
         return
+    if subject == "prices":  # no option chooses its columns
+        return
     for name in (name for name in REQUESTS if name in taken and name not in table.columns):
         if rivals := rival_columns(rows, taken[name].meaning, ignored):
             option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
@@ -240,10 +242,10 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     yield from suggestions(subject, rows, lacking, ignored, taken.get("submit") or taken.get("start"))
 
 
-def node_notes(table: InputTable, taken: Mapping[str, Taken]) -> Iterator[str]:
+def node_notes(table: InputTable, taken: Mapping[str, Taken], subject: str = "nodes") -> Iterator[str]:
     """List what was inferred about a node table, and what was left out of it."""
-    yield from column_notes("nodes", table, taken)
-    yield from (f"nodes, left out: {reason} ({count:,})" for reason, count in table.rows.left_out.items())
+    yield from column_notes(subject, table, taken)
+    yield from (f"{subject}, left out: {reason} ({count:,})" for reason, count in table.rows.left_out.items())
 
 
 def contradictions(jobs: JobRows, fit: NodeFit) -> Iterator[str]:

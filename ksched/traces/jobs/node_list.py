@@ -20,7 +20,7 @@ from ksched.common import limits, nouns
 from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
-from ksched.objects.wellknown import INSTANCE_TYPE_LABEL
+from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.job_rows import JobRows, codes
@@ -28,7 +28,7 @@ from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, ren
 from ksched.traces.jobs.prices import hourly_prices
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
 from ksched.traces.jobs.table_files import Table, rows_of
-from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
+from ksched.traces.jobs.usual_columns import Taken, assign, capacity_type, usual_names
 from ksched.traces.jobs.vocabulary import NODE_COLUMNS
 from ksched.traces.load import concurrency
 from ksched.traces.nodes import DEFAULT_MAX_PODS, valid_label
@@ -44,7 +44,7 @@ _LONGEST_PAUSE = 10
 """How long jobs count as arriving after a submission, in multiples of the ninth decile of the gaps between them."""
 _SHARE_STEPS = 2**30
 TEXTS = ("gpu_model", "zone", "rack", "partition", "platform")
-_LABEL_COLUMNS = {"pool": "pool", "instance_type": INSTANCE_TYPE_LABEL}
+_LABEL_COLUMNS = {"pool": "pool", "instance_type": INSTANCE_TYPE_LABEL, "capacity_type": CAPACITY_TYPE_LABEL}
 
 
 def read_nodes(
@@ -111,6 +111,16 @@ def _with_label(labels: Any, key: str, value: str | None) -> Any:
     return list(({key: value} | dict(labels or ())).items()) if value else labels
 
 
+def _label_values(rows: Rows, taken: Taken) -> list[str | None]:
+    if taken.meaning.name != "capacity_type":
+        return list(renamed(rows, taken.column, valid_label).to_pylist())
+    distinct, codes = rows.parse(taken.column, lambda cell: capacity_type(cell, taken.column))
+    is_unknown = np.array([*(value is None for value in distinct), False])
+    rows.refuse(is_unknown[codes], taken.column, "is not a capacity type", "write spot, on-demand or reserved")
+    distinct.append(None)
+    return [distinct[code] for code in codes]
+
+
 def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> pa.Table:
     """Build the table ``nodes``, and record the units in ``taken``. ``zero`` is the trace's origin (us)."""
     n = len(rows)
@@ -144,7 +154,7 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
         distinct, codes = parsed(rows, taken[name])
         columns[name] = [distinct[code] for code in codes]
     for name in filter(taken.__contains__, _LABEL_COLUMNS):
-        values = renamed(rows, taken[name].column, valid_label).to_pylist()
+        values = _label_values(rows, taken[name])
         pairs = zip(columns.get("labels") or [None] * n, values, strict=True)
         columns["labels"] = [_with_label(labels, _LABEL_COLUMNS[name], value) for labels, value in pairs]
     if "gpu_model" in columns:

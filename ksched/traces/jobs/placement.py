@@ -82,7 +82,7 @@ def renamed(rows: Rows, column: str, convert: Callable[[str], str]) -> pa.Array:
 def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
     """Parse such a column; return its distinct values, the last being None, and each row's position."""
     name = taken.meaning.name
-    hint = f"write for example '{_EXAMPLES[name]}', or ignore the column: --column {taken.option}="
+    hint = taken.cell_hint(f"'{_EXAMPLES[name]}'")
     text = rows.text(taken.column)
     if name != "prefers":  # where a bar separates terms
         text = pc.replace_substring(text, "|", ",")

@@ -36,7 +36,7 @@ def hourly_prices(rows: Rows, taken: Taken) -> tuple[Array, Taken]:
     """
     column = taken.column
     period = taken.unit or "hour"
-    hint = f"write for example 0.19 or $0.19/h, or ignore the column: --column {taken.option}="
+    hint = taken.cell_hint("0.19 or $0.19/h")
     distinct, codes = rows.parse(column, _price, hint=hint)
     prices = [*distinct, _Price()]
     currencies = [price.currency for price in distinct if price.currency]
@@ -57,6 +57,18 @@ def hourly_prices(rows: Rows, taken: Taken) -> tuple[Array, Taken]:
     if (factors != 1).any():
         rows.note(column, "converted to prices per hour; a month has 730 hours")
     return values * factors, replace(taken, unit=period)
+
+
+def hourly_price(text: str) -> float:
+    """Return the price per hour that a single text states. Raise ValueError if it states none."""
+    try:
+        price = _price(text.strip())
+        value = float(price.number or "") * _PERIODS[price.period or "hour"]
+    except ValueError:
+        raise ValueError(f"{text!r} is not a price such as 0.38, $0.38/h or 280/month") from None
+    if not 0 <= value <= 1e6:
+        raise ValueError(f"{text!r} is not between 0 and a million per hour")
+    return value
 
 
 def _price(cell: str) -> _Price:

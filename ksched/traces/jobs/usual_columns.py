@@ -10,7 +10,16 @@ from itertools import product
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
-from ksched.traces.jobs.vocabulary import CURRENCY, NODE_COLUMNS, UNITS, Kind, Meaning, words_of
+from ksched.traces.jobs.vocabulary import (
+    CAPACITY_TYPES,
+    CURRENCY,
+    NODE_COLUMNS,
+    SPOT_FLAGS,
+    UNITS,
+    Kind,
+    Meaning,
+    words_of,
+)
 from ksched.traces.rows import Rows, matches
 
 _MILLICORES = re.compile(r"milli|(?<![a-z])m_?(cpu|core)")
@@ -37,6 +46,8 @@ class Taken:
     unit: str | None = None
     is_total: bool = False
     """Whether a column of the node table sums over the nodes of its row."""
+    has_options: bool = True
+    """Whether ``--column`` and ``--unit`` apply to its table."""
 
     @property
     def per(self) -> str | None:
@@ -57,7 +68,14 @@ class Taken:
 
     def unit_hint(self, *units: str) -> str:
         """Name the option that sets this column's unit."""
+        if not self.has_options:
+            return f"name the column '{self.meaning.name} ({' or '.join(units)})'"
         return f"give --unit {self.option}={' or '.join(units)}"
+
+    def cell_hint(self, example: str) -> str:
+        """Say what to do about an invalid cell."""
+        ignore = f", or ignore the column: --column {self.option}=" if self.has_options else ""
+        return f"write for example {example}{ignore}"
 
     def __str__(self) -> str:
         if self.meaning.kind == "price" and self.unit:
@@ -115,7 +133,7 @@ def assign(
         if name == "disk" and found:  # a flag such as `ssd` must not hide the column with the size
             named = [key for key in free if _find(rows, meaning, [key], spelling)]
             found = _find(rows, meaning, [key for key in named if _is_disk(rows, key, taken.get("cpu"))], spelling)
-        if found and _is_plausible(rows, name, found[0]):
+        if found and _is_plausible(rows, meaning, found[0]):
             free.pop(found[0])
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
     for one in taken.values():
@@ -131,8 +149,9 @@ def assign(
     return taken
 
 
-def _is_plausible(rows: Rows, name: str, column: str) -> bool:
+def _is_plausible(rows: Rows, meaning: Meaning, column: str) -> bool:
     """Tell by its cells whether a column with a vague header has this meaning."""
+    name = meaning.name
     if name == "event":  # recognized together with the identifier, by the way in which rows pair up
         return False
     if name == "labels":  # rather than free-form tags
@@ -141,7 +160,10 @@ def _is_plausible(rows: Rows, name: str, column: str) -> bool:
         return len(rows.text(column).unique()) < len(rows)
     if name == "pod":  # rather than a count, or the number of a section of a data centre
         return "container" in rows or bool(matches(rows.text(column), r"\pL").any())
-    if name == "price":  # rather than a kind of price, such as spot
+    if name == "capacity_type":  # rather than a price or a state
+        cells = rows.text(column).drop_null().unique().to_pylist()
+        return bool(cells) and all(capacity_type(cell, column) for cell in cells)
+    if meaning.kind == "price":  # rather than a kind of price, such as spot
         return bool(matches(rows.text(column), r"\d").any())
     if column == "gres":  # rather than other generic resources alone
         return bool(matches(rows.text(column), r"\bgpu\b").any())
@@ -152,6 +174,14 @@ def _is_plausible(rows: Rows, name: str, column: str) -> bool:
     if column in ("complete", "eligible"):  # rather than yes or no
         return bool(matches(rows.text(column), r"\d\d").any())
     return True
+
+
+def capacity_type(cell: str, column: str) -> str | None:
+    """Translate a capacity type, or a yes or no in a column such as ``spot``."""
+    word = re.sub(r"[-_ ]", "", cell.casefold())
+    if word in SPOT_FLAGS and re.search("spot|preemptible", column.casefold()):
+        return SPOT_FLAGS[word]
+    return CAPACITY_TYPES.get(word)
 
 
 def is_kind_of_disk(column: str) -> bool:

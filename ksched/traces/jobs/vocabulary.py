@@ -38,6 +38,13 @@ CURRENCIES = {word: words.split()[0] for words in _CURRENCY_SPELLINGS.split(",")
 """The currency of each code, sign or word."""
 CURRENCY = "|".join(map(re.escape, CURRENCIES))
 
+_CAPACITY_SPELLINGS = "spot preemptible lowpriority, on-demand ondemand od regular normal standard payasyougo, reserved"
+CAPACITY_TYPES = {word: words.split()[0] for words in _CAPACITY_SPELLINGS.split(",") for word in words.split()}
+"""Karpenter's capacity type for each spelling, in lower case and without separators."""
+SPOT_FLAGS = dict.fromkeys(("true", "yes", "1"), "spot") | dict.fromkeys(("false", "no", "0"), "on-demand")
+ARCHITECTURES = dict.fromkeys(("amd64", "x86_64", "x86-64", "x64", "x86"), "amd64")
+ARCHITECTURES |= dict.fromkeys(("arm64", "aarch64", "arm"), "arm64")
+
 YES = ("yes", "true", "1", "spot", "low", "preemptible")
 """Spellings of true, matched without case."""
 
@@ -163,6 +170,7 @@ JOB_COLUMNS = (
     _meaning("tolerations", "text", "tolerated taints: `team=a:NoSchedule,spot`, or `*` for all", "toleration"),
 )  # fmt: skip
 
+_ON_DEMAND_PRICE = "on_demand_price on_demand_cost price_on_demand on_demand linux_on_demand_cost linux_on_demand"
 NODE_COLUMNS = (
     _meaning("name", "text", "the node's name", "node node_name node_id machine machine_id machineid machine_name host "
              "hostname sn id server"),
@@ -175,21 +183,35 @@ NODE_COLUMNS = (
     _meaning("gpu_model", "text", "their model", GPU_MODEL + " model"),
     _meaning("gpu_memory", "memory", "memory of each GPU", "gpu_mem single_gpu_mem"),
     _meaning("max_pods", "number", "pod slots; without it 110", "pod_slots pods slots"),
-    _meaning("zone", "text", "failure zone", "availability_zone failure_domain datacenter"),
+    _meaning("zone", "text", "failure zone", "availability_zone failure_domain datacenter az"),
     _meaning("rack", "text", "rack or switch within a zone", "switch switch_id"),
     _meaning("partition", "text", "queue whose jobs alone run on the node", "queue vc virtual_cluster"),
     _meaning("platform", "text", "hardware platform", "platform_id"),
     _meaning("pool", "text", "node pool, which becomes the label `pool`", "node_pool node_group"),
     _meaning("instance_type", "text", "instance type, which becomes Kubernetes' label for it", "machine_type vm_size"),
+    _meaning("capacity_type", "text", "`spot`, `on-demand` or `reserved`, which becomes Karpenter's label for it",
+             "karpenter.sh/capacity-type lifecycle purchase_option market pricing_model spot is_spot preemptible"),
     _meaning("price", "price", "price of one node per hour, in any one currency; the name or the cells may give the "
-             "currency or another period: `Cost (USD/month)`, `$0.19/h`", "cost node_price node_cost instance_price "
-             "on_demand_price list_price unit_price"),
+             "currency or another period: `Cost (USD/month)`, `$0.19/h`", "unit_price unit_cost node_price node_cost "
+             "instance_price instance_cost price_per_node cost_per_node price_per_instance cost_per_instance "
+             "price_per_unit cost_per_unit price_each cost_each cost list_price retail_price " + _ON_DEMAND_PRICE),
     _meaning("join", "time", "when it joined; empty: present from the start", "joined t_add add_time"),
     _meaning("leave", "time", "when it left; empty: never", "left t_remove remove_time"),
     _meaning("labels", "text", "node labels: `disk=ssd,team=a`", "node_labels"),
     _meaning("taints", "text", "taints: `team=a:NoSchedule,spot:NoExecute`", "taint node_taints"),
 )  # fmt: skip
 
+PRICE_COLUMNS = (
+    _meaning("instance_type", "text", "what is priced", "node.kubernetes.io/instance-type machine_type vm_size "
+             "api_name arm_sku_name instance instance_name flavor shape name sku type size"),
+    _meaning("arch", "text", "processor architecture", "architecture cpu_architecture"),
+    _meaning("on-demand", "price", "price of an on-demand node", _ON_DEMAND_PRICE),
+    _meaning("spot", "price", "price of a spot node", "spot_price spot_cost price_spot linux_spot_average_cost "
+             "linux_spot_cost linux_spot_minimum_cost preemptible_price"),
+)  # fmt: skip
+"""What a price table has beside the columns of a node table."""
+
+NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
 
 

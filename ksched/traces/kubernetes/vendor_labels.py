@@ -28,6 +28,15 @@ CONTROL_PLANE: Marks = (
 CONTROL_PLANE_PODS: Marks = (("tier", "control-plane"), ("component", "etcd"), ("component", "kube-apiserver"))
 """Of static pods."""
 SYSTEM_POOL: Marks = (("kubernetes.azure.com/mode", "system"), ("node-role.kubernetes.io/infra", None))
+SPOT_NODE: Marks = (
+    ("eks.amazonaws.com/capacityType", "spot"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
+    ("kubernetes.azure.com/priority", "spot"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("cloud.google.com/gke-preemptible", "true"),
+    ("cloud.google.com/gke-provisioning", "spot"),
+    ("cloud.google.com/gke-provisioning", "preemptible"),
+)
 VIRTUAL_NODE: Marks = (
     ("eks.amazonaws.com/compute-type", "fargate"),
     ("type", "virtual-kubelet"),
