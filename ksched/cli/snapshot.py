@@ -58,7 +58,7 @@ def snapshot(
     from ksched.objects.kinds import KINDS
     from ksched.objects.manifests import written_whole
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
-    from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+    from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 
     if full and keep_annotation:
         hint = "give --keep-annotation to ksched traces import, or leave out --full"
@@ -75,16 +75,17 @@ def snapshot(
             counts[item["kind"]] += 1
         file.write("\n]}\n")
     plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *other_kinds())}
-    plurals |= {kind.kind: kind.plural for kind in KUEUE_CONFIGURATION}
+    plurals |= {kind.kind: kind.plural for kind in CONFIGURATION}
     found = ", ".join(f"{count} {plurals[kind]}" for kind, count in counts.items())
     typer.echo(f"{output}: {found or 'nothing'}", err=str(output) == "-")
 
 
 def _all_items(command: list[str], *, full: bool) -> Iterator[dict[str, Any]]:
-    from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+    from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, NODE_POOL
 
     for resources in (["nodes"], ["pods"], _others(built_in=True), _others(built_in=False)):
         yield from _items(command, resources, full=full)
+    yield from _items(command, [f"{NODE_POOL.plural}.{NODE_POOL.group}"], full=full)
     kueue = {kind.kind: f"{kind.plural}.{kind.group}" for kind in KUEUE_CONFIGURATION}
     # Each missing kind costs a call, and most clusters have no Kueue.
     if queues := list(_items(command, [kueue.pop("ClusterQueue")], full=full)):
@@ -124,9 +125,12 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
         if len(served) < len(resources):
             yield from _items(command, served, full=full) if served else ()
             return
-        for line in filter(kubectl.UNREADABLE.match, error_lines):
+        refusals = list(filter(kubectl.UNREADABLE.match, error_lines))
+        for line in refusals:
             typer.echo(f"warning: left out: {line}", err=True)
-        error_lines = [line for line in error_lines if not kubectl.UNREADABLE.match(line)]
+        error_lines = [line for line in error_lines if line not in refusals]
+        if refusals and not error_lines and not done.stdout:  # every resource was refused
+            return
     if done.returncode and (error_lines or not done.stdout):
         message = "\n".join(error_lines) or f"ended with exit code {done.returncode}"
         raise InputError(message, where=where, hint=kubectl.remedy(message))

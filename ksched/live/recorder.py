@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 from ksched.errors import InputError
 from ksched.live.kubectl import UNREADABLE, answers, error_lines, other_kinds, remedy
 from ksched.live.recording_file import Key, RecordingFile, key_of, name_of
-from ksched.traces.kubernetes.queueing_kinds import JOB, KUEUE_CONFIGURATION, KUEUE_WORKLOAD, SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, JOB, KUEUE_WORKLOAD, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at
 
 MARK_S = 30.0
@@ -25,7 +25,7 @@ _PAGE = 500
 _WATCH_S = 300
 """The api-server ends a watch after this time, which also ends the kubectl of a recorder that was killed."""
 _PATIENCE_S = _WATCH_S + 60
-DISCOVERED_KINDS = tuple(kind for kind in (*SUBMISSIONS, *KUEUE_CONFIGURATION) if kind != JOB)
+DISCOVERED_KINDS = tuple(kind for kind in (*SUBMISSIONS, *CONFIGURATION) if kind != JOB)
 """The kinds that a cluster may lack, or serve in any version."""
 _IN_EVERY_KUEUE = ("Workload", "ClusterQueue", "LocalQueue", "ResourceFlavor")
 
@@ -157,7 +157,7 @@ def _discover(requests: _Requests, kinds: Sequence[GroupKind]) -> dict[GroupKind
     return served
 
 
-def _queueing_kinds(requests: _Requests, report: Callable[[str], None]) -> list[ServedKind]:
+def _optional_kinds(requests: _Requests, report: Callable[[str], None]) -> list[ServedKind]:
     """List the served ones of :data:`DISCOVERED_KINDS`, and warn if only a part of Kueue is there."""
     try:
         served = _discover(requests, DISCOVERED_KINDS)
@@ -165,7 +165,7 @@ def _queueing_kinds(requests: _Requests, report: Callable[[str], None]) -> list[
         if not UNREADABLE.match(failure.message):
             raise
         report(
-            f"warning: Kueue's objects and PodGroups are left out: {failure.message}\n"
+            f"warning: NodePools, Kueue's objects and PodGroups are left out: {failure.message}\n"
             '  finding them needs this rule in your ClusterRole: {nonResourceURLs: [/apis, "/apis/*"], verbs: [get]}'
         )
         return []
@@ -320,7 +320,7 @@ class Recorder:
         cluster = None
         with suppress(_Failure):
             cluster = at(self._requests.get("/api/v1/namespaces/kube-system"), "metadata.uid")
-        kinds = [*recorded_kinds(), *_queueing_kinds(self._requests, report)]
+        kinds = [*recorded_kinds(), *_optional_kinds(self._requests, report)]
         self.file = RecordingFile(path, cluster, annotations)
         self._watchers = [_Watcher(kind, self._requests, self.file, report) for kind in kinds]
         self._report = report

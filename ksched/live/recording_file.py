@@ -20,7 +20,7 @@ from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
 from ksched.traces.kubernetes.fixed_values import marks_of
 from ksched.traces.kubernetes.inventory import is_needed
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_object
 from ksched.traces.kubernetes.states import END_STATES, IDENTITY, disruption_of, node_essence, node_state, pod_state
 from ksched.traces.kubernetes.submissions import group_metadata
@@ -29,7 +29,7 @@ Key = tuple[str, str]
 _BLOCK = 1 << 16
 _PRIVATE = 0o600
 _RELATIONS = ("labels", "annotations", "ownerReferences")
-_QUEUEING = frozenset((*SUBMISSIONS, *KUEUE_CONFIGURATION))
+_WITH_GROUP = frozenset((*SUBMISSIONS, *CONFIGURATION))
 
 
 class _Known(NamedTuple):
@@ -38,14 +38,14 @@ class _Known(NamedTuple):
     uid: str | None
     digest: int
     heading: Json | None
-    """The apiVersion, kind and metadata of a queueing object, which the line of its deletion repeats."""
+    """The apiVersion, kind and metadata of a Job or custom resource, which the line of its deletion repeats."""
     marks: int | None
     """A hash of a pod's labels and protections."""
 
 
 def name_of(kind: GroupKind) -> str:
-    """Name a kind in a recording. Those for queueing have their group, since several groups use the same names."""
-    return f"{kind.kind}.{kind.group}" if kind in _QUEUEING else kind.kind
+    """Name a kind in a recording. Jobs and custom kinds have their group, since several groups use the same names."""
+    return f"{kind.kind}.{kind.group}" if kind in _WITH_GROUP else kind.kind
 
 
 def key_of(manifest: Json) -> Key:
@@ -76,7 +76,7 @@ def _reduced(manifest: Json, *, is_whole: bool) -> Json:
         return _submission(manifest, is_first=is_whole)
     if manifest["kind"] != "Pod":
         kept = reduced_object(manifest)
-        has_lifetime = GroupKind.of(manifest) in KUEUE_CONFIGURATION or manifest["kind"] == "PodDisruptionBudget"
+        has_lifetime = GroupKind.of(manifest) in CONFIGURATION or manifest["kind"] == "PodDisruptionBudget"
         identity = IDENTITY if has_lifetime else ["uid"]
         return {**kept, "metadata": kept["metadata"] | picked(manifest["metadata"], identity)}
     state = pod_state(manifest)
@@ -101,7 +101,7 @@ def _known(reduced: Json, earlier: _Known | None) -> _Known:
             marks = marks_of(reduced)
     elif kind in SUBMISSIONS:
         essence = _submission(reduced, is_first=False)
-    heading = picked(reduced, ("apiVersion", "kind", "metadata")) if kind in _QUEUEING else None
+    heading = picked(reduced, ("apiVersion", "kind", "metadata")) if kind in _WITH_GROUP else None
     return _Known(reduced["metadata"].get("uid"), hash(canonical(essence)), heading, marks)
 
 
@@ -228,7 +228,7 @@ class RecordingFile:
             if known is not None and known.uid != at(manifest, "metadata.uid"):
                 self._vanish(kind, key, since)
                 known = None
-            if kind in ("Pod", "Node") or group_kind in _QUEUEING or is_needed(manifest):
+            if kind in ("Pod", "Node") or group_kind in _WITH_GROUP or is_needed(manifest):
                 is_whole = known is None or (kind == "Pod" and marks_of(manifest) != known.marks)
                 with keeping_annotations(self._annotations):
                     reduced = _reduced(manifest, is_whole=is_whole)

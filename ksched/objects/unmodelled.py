@@ -53,7 +53,10 @@ _ADVICE: Final[dict[str, dict[str, str]]] = {
     f"config.{KUEUE_GROUP}": {
         "*": "is not read: write fairSharing and quotaCheckStrategy as arguments of the plugin Kueue"
     },
-    "karpenter.sh": {"*": _MACHINES},
+    "karpenter.sh": {
+        "NodePool": "adds no nodes here: use ksched compare --autoscale on a history, or the key 'autoscaling'",
+        "*": _MACHINES,
+    },
     "karpenter.k8s.aws": {"*": _MACHINES},
     "karpenter.azure.com": {"*": _MACHINES},
     "autoscaling.x-k8s.io": {"*": _MACHINES},

@@ -163,7 +163,9 @@ class KnownNames:
             present = ", ".join(self._columns()) or "no optional column"
             return f"the input has no {missing} for any job; jobs have: {present}"
         if kind == "annotation" and name == PRICE_ANNOTATION:
-            fix = f"give a trace prices with --price, or a Node the annotation {name}"
+            fix = "give a trace prices with --price"
+            if not self.is_imported:
+                fix += f", or a Node the annotation {name}"
             return f"no node has a price, so nodes.price reads as 0 everywhere: {fix}"
         holder, noun, effect = _WORDING[kind]
         text = f'no {holder} has {noun} "{name}"'

@@ -16,7 +16,7 @@ from ksched.live.recorder import DISCOVERED_KINDS, recorded_kinds
 from ksched.live.recording_file import RecordingFile
 from ksched.objects import Node, Pod
 from ksched.traces.kubernetes.allowed_fields import FIELDS, allowed
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 from tests.clusters.dumps import random_dump
 from tests.clusters.test_dump_files import printed
 
@@ -198,7 +198,7 @@ def is_private(path):
 
 @pytest.mark.slow
 def test_a_snapshot_has_only_the_listed_fields(tmp_path, monkeypatch):
-    assert {kind for _, kind in (*EXPORTED, *KUEUE_CONFIGURATION)} == set(FIELDS)
+    assert {kind for _, kind in (*EXPORTED, *CONFIGURATION)} == set(FIELDS)
     items = list(map(filled, EXPORTED))
     assert len(surviving(json.dumps(items)) - LISTED) > 500
     path = snapshot(items, tmp_path / "cluster.json", monkeypatch)

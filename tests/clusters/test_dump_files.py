@@ -98,7 +98,7 @@ def incomplete():
     dump = small()
     dump.stateful_set("db", ["apps-0"])
     dump.pod("lost", "gone", containers=[container(70)], activeDeadlineSeconds=5, schedulingGates=[{"name": "a"}])
-    dump.add("NodePool", "spot")["apiVersion"] = "karpenter.sh/v1"
+    dump.add("NodeClaim", "spot")["apiVersion"] = "karpenter.sh/v1"
     return dump.without("PersistentVolume")
 
 
@@ -107,7 +107,7 @@ def test_a_stored_trace_has_each_warning_as_a_record_and_as_a_note(tmp_path):
     write_trace(ksched.load_trace(incomplete().write(tmp_path)), tmp_path / "trace")
     manifest = ksched.load_trace(tmp_path / "trace").manifest
     assert {one.kind: (one.count, one.names) for one in manifest.warnings} == {
-        "unmodelled-kind": (1, ("NodePool.karpenter.sh",)),
+        "unmodelled-kind": (1, ("NodeClaim.karpenter.sh",)),
         "kubelet-field": (None, ()),
         "dropped-pod-field": (None, ()),
         "missing-nodes": (1, ("gone",)),
@@ -129,7 +129,7 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
     plan["imports"] = {name: {key: one[key] for key in ("columns", "notes")} for name, one in plan["imports"].items()}
     path.write_text(json.dumps(plan), encoding="utf-8")
     screen = printed("report", tmp_path / "out", "--no-figures")
-    assert "In the imported cluster, NodePool" in screen and "activeDeadlineSeconds" in screen
+    assert "In the imported cluster, NodeClaim" in screen and "activeDeadlineSeconds" in screen
 
 
 @pytest.mark.slow
@@ -138,6 +138,6 @@ def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
     screen, whole = printed(*command), printed(*command, "--verbose")
     for once in ("PersistentVolumes are missing, so", "such as gone", "gates are left out", "`ksched snapshot`"):
         assert screen.count(once) == 1, once
-    for omitted in ("kubectl get", "activeDeadlineSeconds", "NodePool", "survivors"):
+    for omitted in ("kubectl get", "activeDeadlineSeconds", "NodeClaim", "survivors"):
         assert omitted in whole and omitted not in screen, omitted
     assert "2 more warnings" in screen

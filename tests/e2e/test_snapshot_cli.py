@@ -86,8 +86,11 @@ def test_everything_is_kept_where_that_is_wanted(cli: Cli, tmp_path: Path) -> No
 def test_what_may_not_be_read_is_said_and_without_pods_nothing_is_written(
     cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("DENIED", "namespaces")
-    assert cli("snapshot").err == "warning: left out: Error from server (Forbidden): namespaces is forbidden\n"
+    monkeypatch.setenv("DENIED", "namespaces,nodepools.karpenter.sh")
+    assert cli("snapshot").err.splitlines() == [
+        f"warning: left out: Error from server (Forbidden): {name} is forbidden"
+        for name in ("namespaces", "nodepools.karpenter.sh")
+    ]
     monkeypatch.setenv("DENIED", "pods")
     assert cli("snapshot", "-o", "new.json").complains(
         "kubectl get pods: Error from server (Forbidden): pods is forbidden\n", "list nodes and pods"

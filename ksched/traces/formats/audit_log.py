@@ -33,7 +33,7 @@ from ksched.traces.kubernetes.log_lines import (
     reordered,
     sorted_on_disk,
 )
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at, picked
 from ksched.traces.kubernetes.submissions import group_metadata
 from ksched.traces.schema import AUDIT_LOG_SOURCE
@@ -48,7 +48,7 @@ _BUILT_IN = {
 }
 _RESOURCES: dict[tuple[str | None, str], GroupKind] = {
     **{(group, plural): kind for plural, kind in _BUILT_IN.items() for group in (None, kind.group)},
-    **{(kind.group, kind.plural): kind for kind in (*SUBMISSIONS, *KUEUE_CONFIGURATION)},
+    **{(kind.group, kind.plural): kind for kind in (*SUBMISSIONS, *CONFIGURATION)},
 }
 """By API group and resource."""
 _SUBRESOURCES = (None, "", "status", "binding", "eviction", "resize")

@@ -41,7 +41,7 @@ from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
 from ksched.traces.kubernetes.node_rows import usable_node
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, namespace_of, selected_labels
 from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
@@ -56,8 +56,8 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", ManifestWarning)
         also: list[type[KubeObject]] = [HorizontalPodAutoscaler, *OF_ADMISSION]
-        objects = objects_in(dump.documents(), None, also=also, ignored=KUEUE_CONFIGURATION)
-    for manifest in dump.queues:
+        objects = objects_in(dump.documents(), None, also=also, ignored=CONFIGURATION)
+    for manifest in dump.configuration:
         try:
             record.objects.add(manifest)
         except InputError as error:

@@ -307,6 +307,32 @@ _CLUSTER_QUEUE = _QUOTAS | _fields(
     ),
 )
 
+# -- Karpenter ------------------------------------------------------------------------------------------------
+
+_KUBELET = _fields(
+    "maxPods podsPerCore cpuCFSQuota evictionMaxPodGracePeriod imageGCHighThresholdPercent imageGCLowThresholdPercent",
+    **_each("kubeReserved systemReserved evictionHard evictionSoft evictionSoftGracePeriod", _MAP),
+)
+_NODE_CLAIM = _fields(
+    "expireAfter terminationGracePeriod",
+    kubelet=_KUBELET,
+    nodeClassRef=_fields("apiVersion group kind name"),
+    requirements=_REQUIREMENT | _fields("minValues"),
+    startupTaints=_TAINT,
+    taints=_TAINT,
+)
+_NODE_POOL = _fields(
+    "replicas weight",
+    disruption=_fields(
+        "consolidateAfter consolidationPolicy expireAfter", budgets=_fields("duration nodes reasons schedule")
+    ),
+    limits=_MAP,
+    template=_fields(
+        metadata=_fields(labels=_MAP, annotations=_fields("karpenter.sh/do-not-disrupt")), spec=_NODE_CLAIM
+    ),
+)
+"""The fields of v1 and v1beta1."""
+
 # -- devices --------------------------------------------------------------------------------------------------
 
 _DEVICE_SELECTOR = _fields(cel=_fields("expression"))
@@ -391,6 +417,7 @@ _BODIES = {
     ),
     "Topology": _fields(spec=_fields(levels=_fields("nodeLabel"))),
     "WorkloadPriorityClass": _fields("value"),
+    "NodePool": _fields(spec=_NODE_POOL),
     "Service": _fields(spec=_fields("ipFamilies", ports=_fields("name port protocol targetPort"), selector=_MAP)),
     "LimitRange": _fields(
         spec=_fields(limits=_fields("type") | _each("default defaultRequest max maxLimitRequestRatio min", _MAP))

@@ -478,6 +478,7 @@ class _Builder:
             objects += self._objects.kueue.replayable(
                 QueueUse.of(jobs), self._record.warn, trace.manifest.epoch_unix_us
             )
+        objects += self._objects.node_pools.existing(end)
         for schema, rows in ((OBJECTS, objects), (CONTROLLERS, self._record.controllers)):
             columns = {"kind": [obj["kind"] for obj in rows], "manifest": list(map(canonical, rows))}
             tables[schema.name] = table_of(schema, columns)

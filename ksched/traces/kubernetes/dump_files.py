@@ -21,7 +21,7 @@ from ksched.objects.unmodelled import group_of
 from ksched.traces.known_files import STANDARD_INPUT, dump_files_in, implied_kind, refuse_known_file
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.log_lines import numbered_lines
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 from ksched.traces.kubernetes.reduction import at, namespace_of
 from ksched.traces.schema import SourceFile
 
@@ -41,7 +41,7 @@ class DumpFiles:
         bound_pods: By namespace and name, the node of each pod that has one, even if the pod cannot be parsed.
         repeated_nodes: A file with Nodes that another has too, as the dumps of two moments would.
         dumped_namespaces: How many namespaces ``kubectl cluster-info dump`` has listed; 0 for other dumps.
-        queues: The manifests of Kueue's configuration, which have no models.
+        configuration: The manifests of Kueue's configuration and of NodePools, which have no models.
     """
 
     def __init__(self, paths: Sequence[Path]) -> None:
@@ -54,7 +54,7 @@ class DumpFiles:
         self.bound_pods: dict[tuple[str, str], str] = {}
         self.repeated_nodes: str | None = None
         self.dumped_namespaces = 0
-        self.queues: list[dict[str, Any]] = []
+        self.configuration: list[dict[str, Any]] = []
 
     def documents(self) -> Iterator[Document]:
         """Yield the documents of all files. Raise InputError for a file that cannot be read."""
@@ -92,8 +92,8 @@ class DumpFiles:
         if kind.endswith("List"):
             for item in _members(data.get("items")):
                 self._note(item, file, kind.removesuffix("List"))
-        elif (group_of(data.get("apiVersion")), str(data.get("kind"))) in KUEUE_CONFIGURATION:
-            self.queues.append(data)
+        elif (group_of(data.get("apiVersion")), str(data.get("kind"))) in CONFIGURATION:
+            self.configuration.append(data)
         elif kind in ("Node", "Pod"):
             key = namespace_of(data), str(at(data, "metadata.name") or "")
             if kind == "Node" and self.files.get((kind, *key), file) != file:

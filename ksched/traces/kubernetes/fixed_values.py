@@ -19,6 +19,7 @@ _TEXTS = {
     "changed-pods": "pods whose labels or protections changed keep their first ones",
     "changed-nodes": "nodes whose protections changed keep their first ones",
     "changed-daemon-sets": "DaemonSets whose requests or nodes changed have their last template throughout",
+    "changed-node-pools": "NodePools were created, changed or deleted, but those at the end apply throughout",
     "changed-objects": "objects that changed have their last state throughout",
 }
 """By the kind of the warning."""

@@ -26,7 +26,7 @@ from ksched.traces.kubernetes.fixed_values import FixedValues, marks_of
 from ksched.traces.kubernetes.history_jobs import HistoryJobs
 from ksched.traces.kubernetes.node_history import NodeHistory
 from ksched.traces.kubernetes.queue_lifetimes import TIMED_KINDS
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, NODE_POOL, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import at, namespace_of
 from ksched.traces.kubernetes.states import (
     END_STATES,
@@ -187,6 +187,8 @@ class History:
         if GroupKind.of(manifest) in KUEUE_CONFIGURATION:
             objects.kueue.lifetimes.create(created, manifest)
             objects.kueue.lifetimes.see(time, manifest)
+        elif GroupKind.of(manifest) == NODE_POOL:
+            objects.node_pools.create(created, manifest)
         elif manifest["kind"] == PodDisruptionBudget.KIND:
             self.record.budgets.update(created if is_creation else time, manifest, created)
 
@@ -194,6 +196,8 @@ class History:
         """Note that such an object is gone. Only its kind, namespace and name are read."""
         if manifest["kind"] == PodDisruptionBudget.KIND:
             self.record.budgets.delete(time, manifest)
+        elif manifest["kind"] == NODE_POOL.kind:
+            self.record.objects.node_pools.delete(manifest)
         elif manifest["kind"] in TIMED_KINDS:
             self.record.objects.kueue.lifetimes.delete(time, manifest)
 
@@ -213,6 +217,8 @@ class History:
             self.record.warn("missing-nodes", text, count=len(names), names=names)
         for node in self.nodes.with_changed_protections():
             self._fixed.note("changed-nodes", node)
+        for pool in self.record.objects.node_pools.changed_since(self.begin):
+            self._fixed.note("changed-node-pools", pool)
         self._fixed.compare_daemons(self._all)
         self._fixed.warn(self.record)
         HistoryJobs(self.record, self.submissions, self.begin).convert(self._all)

@@ -10,7 +10,7 @@ from ksched.traces.known_files import is_pipe
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
-from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import NODE_POOL, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json, at
 from ksched.traces.kubernetes.states import END_STATES, check_timestamps
 
@@ -29,14 +29,18 @@ def read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
             raise InputError(f"a {found['kind']} has no metadata.name", where=str(path), hint=EXPORT)
         record.objects.add(found)
     budgets = [found for found in manifests if found["kind"] == "PodDisruptionBudget"]
-    for manifest in (*filter(can_change, manifests), *dump.queues, *budgets):
+    for manifest in (*filter(can_change, manifests), *dump.configuration, *budgets):
         try:
             check_timestamps(manifest)  # later, the history's own source would get the blame
         except InputError as error:
             where = f"{path}: {manifest['kind']} {at(manifest, 'metadata.name')}"
             raise InputError(error.message, where=where, hint=error.hint) from None
-    for queue in dump.queues:
-        record.objects.kueue.lifetimes.create(seconds(at(queue, "metadata.creationTimestamp")), queue)
+    for manifest in dump.configuration:
+        created = seconds(at(manifest, "metadata.creationTimestamp"))
+        if GroupKind.of(manifest) == NODE_POOL:
+            record.objects.node_pools.create(created, manifest)
+        else:
+            record.objects.kueue.lifetimes.create(created, manifest)
     for budget in budgets:
         record.budgets.add_from_snapshot(budget, seconds(at(budget, "metadata.creationTimestamp")))
     return manifests

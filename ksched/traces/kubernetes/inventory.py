@@ -10,8 +10,9 @@ from typing import Any
 from ksched.objects import PriorityClass
 from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.wellknown import RECORDED, TEMPLATE_HASH_LABEL
+from ksched.traces.kubernetes.node_pool_history import NodePoolHistory
 from ksched.traces.kubernetes.queue_configuration import QueueConfiguration
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, NODE_POOL, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at, controller_of, namespace_of, reduced_object
 
 SERVICE_OWNERS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "ReplicationController": "v1"}
@@ -64,6 +65,7 @@ class Inventory:
     def __init__(self) -> None:
         self._objects: defaultdict[str, dict[tuple[str, str], Json]] = defaultdict(dict)
         self.kueue = QueueConfiguration()
+        self.node_pools = NodePoolHistory()
         self.has_queues = False
         """Whether a workload names a queue of Kueue."""
 
@@ -71,6 +73,9 @@ class Inventory:
         """Add or replace an object. Kinds that no import reads are ignored."""
         if GroupKind.of(manifest) in KUEUE_CONFIGURATION:
             self.kueue.add(manifest)
+            return
+        if GroupKind.of(manifest) == NODE_POOL:
+            self.node_pools.add(manifest)
             return
         if not is_needed(manifest) and manifest.get("kind") != "HorizontalPodAutoscaler":
             return

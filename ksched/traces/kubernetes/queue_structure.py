@@ -1,4 +1,4 @@
-"""Check the structure of Kueue's objects, before the allow-list silently drops values of the wrong type."""
+"""Check the structure of custom resources, before the allow-list silently drops values of the wrong type."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ _SPEC = {
     **dict.fromkeys(("queueingStrategy", "stopPolicy"), str),
     **dict.fromkeys(("fairSharing", "flavorFungibility", "nodeLabels", "preemption"), dict),
 }
-"""The fields of all kinds, as no two give one name different types. The plugin Kueue checks the values."""
+"""The fields of Kueue's kinds, as no two give one name different types. The plugin Kueue checks the values."""
 _REQUIRED = ("flavors", "resources", "name", "nominalQuota")
 _TYPE_NAMES: dict[type, str] = {dict: "a map", list: "a list", str: "a string"}
 
 
-def check_structure(manifest: Mapping[str, Any], title: str) -> None:
+def check_structure(manifest: Mapping[str, Any], title: str, spec: Mapping[str, Any] = _SPEC) -> None:
     """Raise InputError if a field of an object's spec is missing or invalid. ``title`` names the object."""
-    if problem := next(_problems(manifest.get("spec"), _SPEC, "spec"), None):
+    if problem := next(_problems(manifest.get("spec"), spec, "spec"), None):
         raise InputError(f"{title} is malformed: {problem}", hint="correct this object, or remove it from the input")
 
 

@@ -1,4 +1,4 @@
-"""The kinds of object through which jobs are submitted and queued. Most are custom resources, in several versions."""
+"""The kinds through which jobs are submitted, queued and given nodes. Most are custom resources."""
 
 from __future__ import annotations
 
@@ -39,4 +39,6 @@ KUEUE_CONFIGURATION = tuple(
     GroupKind(KUEUE_GROUP, kind)
     for kind in ("ClusterQueue", "LocalQueue", "ResourceFlavor", "WorkloadPriorityClass", "Cohort", "Topology")
 )
-"""A trace keeps one state of each of these objects."""
+NODE_POOL = GroupKind("karpenter.sh", "NodePool")
+CONFIGURATION = (*KUEUE_CONFIGURATION, NODE_POOL)
+"""A trace keeps one state of each of these objects. They have no models."""

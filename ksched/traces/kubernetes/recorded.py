@@ -34,7 +34,7 @@ from ksched.objects.resources import PODS
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR_POD, RUNNING, WORKLOAD_ANNOTATION
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
 from ksched.traces.kubernetes.queue_lifetimes import move_absences
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, KUEUE_CONFIGURATION, NODE_POOL, GroupKind
 from ksched.traces.kubernetes.reduction import SCHEDULER, at
 from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
@@ -170,11 +170,11 @@ def _budget_at(states: _BudgetStates, time_us: float) -> PodDisruptionBudget | N
 
 @per_trace
 def _parsed_objects(trace: Trace) -> tuple[KubeObject, ...]:
-    """Parse the table ``objects``, without Kueue's and without the autoscalers, which must not act in a replay."""
+    """Parse the table ``objects``, without custom resources and without autoscalers, which must not act in a replay."""
     return tuple(
         parse(manifest, where=where, lenient=True)
         for manifest, where in _manifests(trace)
-        if manifest.get("kind") != HorizontalPodAutoscaler.KIND and GroupKind.of(manifest) not in KUEUE_CONFIGURATION
+        if manifest.get("kind") != HorizontalPodAutoscaler.KIND and GroupKind.of(manifest) not in CONFIGURATION
     )
 
 
@@ -191,6 +191,15 @@ def recorded_queues(trace: Trace) -> list[dict[str, Any]]:
     for manifest in by_name.values():
         move_absences(manifest, lambda time: time - first_submission(trace))
     return list(by_name.values())
+
+
+def recorded_node_pools(trace: Trace) -> list[dict[str, Any]]:
+    """List the manifests of Karpenter's NodePools, as they were at the end of the history.
+
+    Of two with one name, as after a merge, the later one counts.
+    """
+    pools = (manifest for manifest, _ in _manifests(trace) if GroupKind.of(manifest) == NODE_POOL)
+    return list({at(pool, "metadata.name"): pool for pool in pools}.values())
 
 
 def _manifests(trace: Trace) -> Iterator[tuple[dict[str, Any], str]]:

@@ -15,7 +15,7 @@ from ksched.objects.kueue_labels import POD_GROUP_NAME
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER, MIRROR_POD
 from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS, allowed
 from ksched.traces.kubernetes.chosen_annotations import chosen_annotations
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 
 Json = dict[str, Any]
 CLAIM = "persistentVolumeClaim"
@@ -61,7 +61,7 @@ _OBJECT_FIELDS: dict[str, tuple[str, ...]] = {
 KINDS = frozenset(_OBJECT_FIELDS)
 """The kinds beside nodes and pods that every import reads."""
 _OBJECT_FIELDS["HorizontalPodAutoscaler"] = ("spec",)  # only of a dump: a history has the pods that it added
-_OBJECT_FIELDS |= {kind: ("spec", "value", "status.fairSharing") for _, kind in KUEUE_CONFIGURATION}
+_OBJECT_FIELDS |= {kind: ("spec", "value", "status.fairSharing") for _, kind in CONFIGURATION}
 _OBJECT_ANNOTATIONS = ("storageclass.kubernetes.io/is-default-class", "volume.beta.kubernetes.io/storage-class")
 
 
@@ -164,7 +164,7 @@ def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
 
 
 def reduced_object(manifest: Mapping[str, Any]) -> Json:
-    """Reduce an object of one of :data:`KINDS`, a part of Kueue's configuration, or a HorizontalPodAutoscaler."""
+    """Reduce an object of one of :data:`KINDS` or ``CONFIGURATION``, or a HorizontalPodAutoscaler."""
     manifest = allowed(manifest)
     meta, kind = manifest.get("metadata") or {}, manifest["kind"]
     more = {"annotations": picked(meta.get("annotations"), _OBJECT_ANNOTATIONS)}

@@ -74,7 +74,7 @@ def read_prometheus(
     with closing(Client(url, access or Access(), progress.step)) as client:
         snapshot = [] if initial is None else read_snapshot(initial, record)
         queries = Queries(client, selectors, Spelling(snapshot))
-        names = Names(snapshot)
+        names = Names(snapshot, record.objects.node_pools.label_keys())
         progress.step(f"looking for kube-state-metrics at {client.address}")
         coverage = find_coverage(queries, since, until)
         progress.found(f"found {coverage}")

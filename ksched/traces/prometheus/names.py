@@ -40,8 +40,8 @@ class Names:
         of_karpenter: The labels of nodes, by their names in Karpenter's series (pkg/controllers/metrics/node).
     """
 
-    def __init__(self, snapshot: Iterable[Json]) -> None:
-        names: set[str] = set()
+    def __init__(self, snapshot: Iterable[Json], labels_of_pools: Iterable[str] = ()) -> None:
+        names = set(labels_of_pools)
         for manifest in snapshot:
             names.update(at(manifest, "metadata.labels") or ())
             names.update(at(manifest, "status.allocatable") or ())
