@@ -1,7 +1,5 @@
 """What an answer bills under an autoscaler, and what it describes as input."""
 
-from pathlib import Path
-
 import pandas as pd
 import pytest
 
@@ -9,13 +7,13 @@ import ksched
 from ksched.report.analysis.advantages import preference_warnings
 from ksched.report.answer.record import Obstacle
 from tests.e2e.recordings import Recording
+from tests.released.archives import unpacked
 
 pytestmark = pytest.mark.slow
 
 QUIET = {"jobs": 1, "progress": False}
 POLICIES = {"default": {}, "packed": "MostAllocated"}
 NODES = pd.DataFrame({"name": ["own"], "cpu": 8, "mem_gb": 32})
-STORED = Path(__file__).parents[1] / "released/0.9.0/autoscaled/results"
 
 
 def jobs_of(submit, run, cpu=5, **more):
@@ -96,10 +94,11 @@ def test_fewer_evictions_are_in_the_table():
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_launches_and_marks_are_not_input(is_stored, tmp_path):
     """One own node and at most two bought ones, of 8 cores. Nine jobs of 5 cores and 200 s arrive in 7,200 s."""
+    sample = unpacked("0.9.0") / "autoscaled"
     if is_stored:
-        results = ksched.open_results(STORED)
+        results = ksched.open_results(sample / "results")
     else:
-        results = ksched.run_experiment(STORED.with_name("experiment.yaml"), tmp_path, **QUIET).results
+        results = ksched.run_experiment(sample / "experiment.yaml", tmp_path, **QUIET).results
     comparison = ksched.compare(results)
     ((profile,),) = comparison.profiles.values()
     assert len(results.table("nodes", policy="default")) > 3
@@ -132,7 +131,7 @@ def test_no_metric_replaces_one_without_a_value(horizon, tmp_path):
 
 
 def test_the_summary_keeps_a_replay_apart_from_its_periods():
-    comparison = ksched.compare(ksched.open_results(STORED.parents[2] / "0.8.0/placement/results"))
+    comparison = ksched.compare(ksched.open_results(unpacked("0.8.0") / "placement/results"))
     row = comparison.summary().query("metric == 'submitted_jobs'").iloc[0]
     assert row[["n", "min", "mean", "max"]].tolist() == [1, 120, 120, 120]
     assert row[["replicate_n", "replicate_mean"]].tolist() == [2, 60]

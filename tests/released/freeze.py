@@ -1,6 +1,6 @@
 """Freeze a release. Run from the root of its source tree: ``python -m tests.released.freeze FOLDER``.
 
-``FOLDER`` must contain ``experiment.yaml`` and its trace.
+``FOLDER`` must contain ``experiment.yaml`` and its trace. A subfolder with an ``experiment.yaml`` is a further sample.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from pathlib import Path
 import ksched
 import ksched.experiments
 from docs.tools.public_names import by_module, manual, public_names, shipped_code
+from tests.released.archives import pack_results
 from tests.released.interface import interface
 from tests.released.signatures import signatures
 from tests.released.summary_columns import STUDIES, summary_columns
@@ -44,6 +45,14 @@ def freeze_interface(folder: Path) -> None:
 
 
 def freeze_results(folder: Path) -> None:
+    """Run all samples of the release, and store their results as one archive."""
+    further = [path.parent for path in folder.glob("*/experiment.yaml") if path.parent.name != "results"]
+    for sample in (folder, *further):
+        _run_sample(sample)
+    pack_results(folder)
+
+
+def _run_sample(folder: Path) -> None:
     """Run the experiment, and keep its results and metric values without paths of this machine."""
     results = folder / "results"
     shutil.rmtree(results, ignore_errors=True)

@@ -13,9 +13,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.inspection.reopen import find_run
 from ksched.inspection.stored_explanation import StoredExplanation
-
-HERE = Path(__file__).parent
-VERSIONS = sorted(path.parent.name for path in HERE.glob("*/results"))
+from tests.released.archives import VERSIONS, unpacked
 
 
 @pytest.fixture(autouse=True)
@@ -37,8 +35,8 @@ def command(*words: object) -> str:
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow
 def test_resimulation_and_tables_agree(version: str, tmp_path: Path) -> None:
-    run = first_run(HERE / version / "results")
-    alone = first_run(shutil.copytree(HERE / version / "results", tmp_path / "results"))
+    run = first_run(unpacked(version) / "results")
+    alone = first_run(shutil.copytree(unpacked(version) / "results", tmp_path / "results"))
     row = find_run(run).rows("decisions")[1]
     simulated, stored = (ksched.explain_run(folder, row["pod"], attempt=1) for folder in (run, alone))
     assert [isinstance(each, StoredExplanation) for each in (simulated, stored)] == [False, True]
@@ -52,7 +50,7 @@ def test_resimulation_and_tables_agree(version: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow
 def test_commands_report_what_was_recorded(version: str, with_inputs: bool, tmp_path: Path) -> None:
-    results = HERE / version / "results"
+    results = unpacked(version) / "results"
     results = results if with_inputs else shutil.copytree(results, tmp_path / "results")
     run = first_run(results)
     pod = find_run(run).rows("pods")[-1]
@@ -72,7 +70,7 @@ def test_commands_report_what_was_recorded(version: str, with_inputs: bool, tmp_
 
 @pytest.mark.slow
 def test_resubmitted_pods_are_told_apart(tmp_path: Path) -> None:
-    results = shutil.copytree(HERE / "4043fc3" / "results", tmp_path / "results")
+    results = shutil.copytree(unpacked("4043fc3") / "results", tmp_path / "results")
     run = find_run(results, axes={"policy": "default", "expand": "pods"}).folder
     events = [(time // 10**6, event) for time, _, event in ksched.life(run, "low-a").table.to_numpy()]
     milestones = [event for event in events if event[1] in ("created", "preempted", "deleted")]

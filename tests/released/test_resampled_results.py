@@ -2,7 +2,6 @@
 
 import json
 import shutil
-from pathlib import Path
 
 import pandas as pd
 import pytest
@@ -12,17 +11,27 @@ from ksched.inspection.reopen import find_run
 from ksched.inspection.stored_explanation import StoredExplanation
 from ksched.report.analysis.reasons import Reason
 from ksched.traces.edit import TraceEdits, edit_trace
+from tests.released.archives import unpacked
 from tests.released.test_inspection import command
 
-FOLDER = Path(__file__).parent / "0.5.0" / "resampled"
-RESULTS = FOLDER / "results"
-BOOTSTRAPPED = Path(__file__).parent / "0.6.0" / "resampled"
-PERIODS = Path(__file__).parent / "0.7.0" / "periods"
-PLACEMENT = Path(__file__).parent / "0.8.0" / "placement"
-SAVINGS = Path(__file__).parent / "0.9.0" / "savings"
-CELLS = Path(__file__).parent / "0.9.0" / "cells"
+RESAMPLED = "0.5.0/resampled"
+BOOTSTRAPPED = "0.6.0/resampled"
+PERIODS = "0.7.0/periods"
+PLACEMENT = "0.8.0/placement"
+SAVINGS = "0.9.0/savings"
+CELLS = "0.9.0/cells"
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def folder(request):
+    version, sample = request.param.split("/")
+    return unpacked(version) / sample
+
+
+def samples(*names):
+    return pytest.mark.parametrize("folder", names, indirect=True)
 
 
 def run_of(folder, policy, draw):
@@ -37,33 +46,35 @@ def assert_same_figures(folder, results):
     assert both["value_now"].tolist() == pytest.approx(both["value_then"].tolist(), nan_ok=True)
 
 
-def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_path):
-    results = shutil.copytree(RESULTS, tmp_path / "results")
+@samples(RESAMPLED)
+def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder, tmp_path):
+    results = shutil.copytree(folder / "results", tmp_path / "results")
     text = " ".join(command("report", results).split())
     assert "shortest-first" in text and Reason.FEW_BLOCKS in text
     assert "intervals come from" not in text
     verdicts = pd.read_csv(results / "report" / "tables" / "comparison.csv")["verdict"]
     assert set(verdicts) == {"untested", "equal"}
     assert "<svg" in (results / "report" / "index.html").read_text("utf-8")
-    assert_same_figures(FOLDER, results)
+    assert_same_figures(folder, results)
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@pytest.mark.parametrize("folder", [BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS], ids=lambda folder: folder.name)
+@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS)
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
     assert_same_figures(folder, results)
 
 
-def test_each_draw_keeps_its_workload():
-    trace = ksched.load_trace(FOLDER / "trace")
+@samples(RESAMPLED)
+def test_each_draw_keeps_its_workload(folder):
+    trace = ksched.load_trace(folder / "trace")
     drawn = {edit_trace(trace, TraceEdits(draw=draw)).content_hash for draw in range(1, 9)}
-    runs = [json.loads(path.read_text()) for path in RESULTS.glob("runs/*/run.json")]
+    runs = [json.loads(path.read_text()) for path in folder.glob("results/runs/*/run.json")]
     assert {run["trace"]["content_hash"] for run in runs} == drawn | {trace.content_hash}
 
 
-@pytest.mark.parametrize("folder", [FOLDER, BOOTSTRAPPED], ids=lambda folder: folder.parent.name)
+@samples(RESAMPLED, BOOTSTRAPPED)
 def test_explain_life_and_diff_simulate_a_draw_again(folder):
     """The runs have no table of decisions, so the answers need the same workload as then."""
     run = run_of(folder, "shortest-first", 3)
@@ -76,7 +87,7 @@ def test_explain_life_and_diff_simulate_a_draw_again(folder):
     assert ksched.diff(run_of(folder, "default", 3).folder, run.folder).differing > 0
 
 
-@pytest.mark.parametrize("folder", [SAVINGS, CELLS], ids=lambda folder: folder.name)
+@samples(SAVINGS, CELLS)
 def test_explain_simulates_a_run_with_prices_again(folder):
     run = run_of(folder, "packed", 2)
     decision = run.rows("decisions")[-1]

@@ -11,8 +11,8 @@ import pytest
 
 import ksched
 from ksched.report.metrics.registry import all_metrics
+from tests.released.archives import VERSIONS, unpacked
 
-VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/results"))
 KEYS = ["policy", "workload", "seed", "run_id", "metric", "part"]
 CORRECTED = {
     "follow a job across its attempts": r"(pending|completion|job_completion|waiting_by_\w+)_(mean|p\d+|censored)",
@@ -35,7 +35,10 @@ TRACES = {
 }
 """Content hash, and the numbers of nodes, workloads and pods."""
 
-pytestmark = pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
+
+@pytest.fixture(params=VERSIONS)
+def version(request: pytest.FixtureRequest) -> Path:
+    return unpacked(request.param)
 
 
 @pytest.mark.slow

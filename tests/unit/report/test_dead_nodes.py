@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pandas as pd
 import pytest
 
 import ksched
 from ksched.report.data.occupancy import _crashes, _nodes_of_old_crashes, node_intervals
 from ksched.report.data.results import RunTables
+from tests.released.archives import unpacked
 
 JOBS = pd.DataFrame({"job": ["a", "b"], "submit": [0, 7200], "cpu": 8, "mem_gb": 1, "run": [3600, 100]})
 NODES = pd.DataFrame({"name": ["n0", "n1"], "cpu": 8, "mem_gb": 64, "zone": ["x", "y"]})
@@ -46,6 +45,6 @@ def test_an_unreachable_node_keeps_its_load():
 
 
 def test_a_crash_in_stored_results_is_an_outage():
-    stored = ksched.open_results(Path(__file__).parents[2] / "released" / "4043fc3" / "results").finished[0]
+    stored = ksched.open_results(unpacked("4043fc3") / "results").finished[0]
     down = node_intervals(RunTables(stored)).query("down")
     assert (down["begin"].min(), down["end"].max(), down["pods"].sum()) == (1500e6, 2100e6, 0)

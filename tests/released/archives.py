@@ -1,0 +1,45 @@
+"""Keep all result directories of a release in one archive, and unpack them for the tests."""
+
+import functools
+import shutil
+import tarfile
+from pathlib import Path
+
+from ksched.common.files import scratch_folder
+
+ARCHIVE = "results.tar.xz"
+_HERE = Path(__file__).parent
+VERSIONS = sorted(path.parent.name for path in _HERE.glob(f"*/{ARCHIVE}"))
+
+
+def pack_results(folder):
+    """Move the result directories of a release's folder into its archive. Equal files give an equal archive."""
+    directories = [*folder.glob("results"), *folder.glob("*/results")]
+    files = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
+    with tarfile.open(folder / ARCHIVE, "w:xz") as archive:
+        for name in sorted(path.relative_to(folder).as_posix() for path in files):
+            _add(archive, name, folder / name)
+    for directory in directories:
+        shutil.rmtree(directory)
+
+
+def _add(archive, name, path):
+    """Add a file or a link, without its time, owner and permissions."""
+    member = tarfile.TarInfo(name)
+    if path.is_symlink():
+        member.type = tarfile.SYMTYPE
+        member.linkname = path.readlink().as_posix()
+        archive.addfile(member)
+        return
+    member.size = path.stat().st_size
+    with path.open("rb") as file:
+        archive.addfile(member, file)
+
+
+@functools.cache
+def unpacked(version, root=_HERE):
+    """Return a copy of a release's folder, with the results beside their inputs. Tests share it, and only read it."""
+    folder = shutil.copytree(root / version, scratch_folder() / version, ignore=shutil.ignore_patterns(ARCHIVE))
+    with tarfile.open(root / version / ARCHIVE) as archive:
+        archive.extractall(folder, filter="data")
+    return folder
