@@ -17,6 +17,8 @@ PROVISIONED: Final = ("nodes_provisioned", "capacity_provisioned", "cost_provisi
 MEAN_WAIT: Final = "job_wait_mean"
 FEW_WAITING = 0.01
 """If a smaller share of the jobs waits under the baseline, no policy can be judged by the waits."""
+SUGGESTED_CELLS = 8
+"""What an answer advises where separate periods miss most of a change."""
 
 TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "other"]
 Replicates = Literal["periods", "separate_periods", "draws"]
@@ -87,6 +89,7 @@ class TraceTraits(NamedTuple):
         has_prices: Whether all its nodes have a price.
         unequal_resources: The resources by which to weigh its nodes; none if these are all of one size.
         kubernetes: The modelled version that is nearest to its nodes', if they record one.
+        allows_cells: Whether :data:`SUGGESTED_CELLS` cells could replace its separate periods, if it has those.
     """
 
     own_metric: str = ""
@@ -94,6 +97,7 @@ class TraceTraits(NamedTuple):
     has_prices: bool = False
     unequal_resources: tuple[str, ...] = ()
     kubernetes: str = ""
+    allows_cells: bool = False
 
 
 def shared_traits(traits: Sequence[TraceTraits]) -> TraceTraits:

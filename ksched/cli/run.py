@@ -433,7 +433,8 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
         out.print("\nksched chose these keys. Set one to change it:")
         for choice in choices:
             out.print(f"  {choice}", highlight=False, markup=False, soft_wrap=True)
-    console.print(f"{len(states)} runs, {states.count('done')} of them finished in {short_path(directory.root)}")
+    finished = states.count("done")
+    console.print(f"{count(len(states), 'run')}, {finished} of them finished in {short_path(directory.root)}")
 
 
 _SHOWN_PLUGINS = 20
@@ -454,7 +455,7 @@ def print_timing(sweep: Sweep) -> None:
     table = plain_table("plugin", "point", numbers=("seconds", "share", "calls", "us/call", "rows", "reused"))
     for row in rows.head(_SHOWN_PLUGINS).to_dict("records"):
         table.add_row(*_timing_cells(row, total))
-    console.print(f"\nPlugin timing, {times['run_id'].nunique()} runs, {total:.3g} s in total")
+    console.print(f"\nPlugin timing, {count(times['run_id'].nunique(), 'run')}, {total:.3g} s in total")
     console.print(table)
     if len(rows) > _SHOWN_PLUGINS:
         console.print(f"... and {len(rows) - _SHOWN_PLUGINS} more: ksched.timing({str(sweep.directory)!r})")

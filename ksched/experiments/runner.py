@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 
+from ksched.common.nouns import count
 from ksched.experiments.executors import Executor
 from ksched.experiments.reuse import current_state
 from ksched.experiments.store import Claimed, ResultStore
@@ -41,7 +42,7 @@ class SweepResult:
     failed: dict[str, str] = field(default_factory=dict)
 
     def __str__(self) -> str:
-        return f"{len(self.done)} runs done, {len(self.kept)} kept, {len(self.failed)} failed"
+        return f"{count(len(self.done), 'run')} done, {len(self.kept)} kept, {len(self.failed)} failed"
 
     def add(self, outcome: RunOutcome) -> None:
         """Record one outcome."""
@@ -97,7 +98,7 @@ def _outcomes(
     while waiting or running or elsewhere:
         if not waiting and not running:
             # Runs claimed by another process are kept if it commits them, and executed here if it dies.
-            watcher.waiting(f"waiting for {len(elsewhere)} runs of another process")
+            watcher.waiting(f"waiting for {count(len(elsewhere), 'run')} of another process")
             time.sleep(_POLL_S)
             while elsewhere:
                 waiting.add(elsewhere.popleft())

@@ -22,13 +22,14 @@ from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.policies import ClusterTraits
-from ksched.question import TraceTraits
+from ksched.question import SUGGESTED_CELLS, TraceTraits
 from ksched.result_directory.layout import CELL, SEPARATE_PERIOD, ResultDirectory
 from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
+from ksched.traces.edit.cells import cell_of
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.kubernetes.recorded import is_cluster
@@ -39,6 +40,7 @@ from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.schema import ImportWarningRecord
 from ksched.traces.times import first_submission
+from ksched.traces.trace import per_trace
 from ksched.traces.traits import question_traits
 
 
@@ -171,6 +173,9 @@ class Workloads:
             raise InputError("the trace does not record the nodes of its pods", where=where, hint=hint)
         if estimates is None and (replay.mode or trace.replay_mode) == "timestamp":
             replay = replay.model_copy(update={"estimates": trace.default_estimates})
+        if options and options.separate_periods and not (edits.cell or edits.draw):
+            traits = trace.question_traits._replace(allows_cells=_allows_cells(self.load(trace)))
+            trace = replace(trace, question_traits=traits)
         whole = RunWorkload(trace, replay.resolved(trace.replay_mode, where=fragment.where()), seed)
         with _located(fragment):
             found = whole if options is None else self._replicate(whole, options, seed)
@@ -277,6 +282,15 @@ def study_traits(trace: Trace) -> TraceTraits:
     """Return the traits of a trace, with the version of Kubernetes that it records."""
     version = version_of_nodes(cluster_nodes(trace)) if is_cluster(trace) else None
     return question_traits(trace)._replace(kubernetes=version or "")
+
+
+@per_trace
+def _allows_cells(trace: Trace) -> bool:
+    try:
+        cell_of(trace.tables(), 1, SUGGESTED_CELLS)
+    except InputError:
+        return False
+    return True
 
 
 def _require_one_source(model: TraceFragment, where: str) -> None:

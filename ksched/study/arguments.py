@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
+from pydantic import create_model
+
 from ksched.common.nouns import did_you_mean
-from ksched.documents import load_documents
+from ksched.documents import Document, load_documents, validated
 from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
@@ -70,6 +72,7 @@ def targets_of(argument: Argument, policies: Sequence[str]) -> list[Target]:
             keys = _argument_keys(plugin.cls)
             known |= dict.fromkeys(f"{plugin.name}.{key}" if argument.plugin else key for key in keys.values())
             if argument.name in keys and argument.plugin in ("", plugin.name):
+                _check_values(plugin.cls, keys[argument.name], argument.values)
                 matches.append(Target(text, plugin.name, keys[argument.name]))
         if len(matches) > 1:
             choices = " or ".join(f"{target.plugin}.{argument.name}" for target in matches)
@@ -81,6 +84,23 @@ def targets_of(argument: Argument, policies: Sequence[str]) -> list[Target]:
     if guess := did_you_mean(argument.label, known):
         hint = f"{hint}; {guess}"
     raise InputError(f"{' or '.join(policies)} has no argument {argument.label!r}", where=OPTION, hint=hint)
+
+
+def _check_values(cls: type, key: str, values: Iterable[Any]) -> None:
+    """Check the type and range of one argument. What depends on the others is checked with the whole policy."""
+    model = registry.args_model(cls)
+    assert model is not None
+    fields: dict[str, Any] = {
+        name: (field.annotation, field) for name, field in model.model_fields.items() if key in (name, field.alias)
+    }
+    alone = create_model(model.__name__, __config__=model.model_config, **fields)
+    for value in values:
+        written = Document({key: value}, OPTION)
+        try:
+            validated(alone, written, strict=True)
+        except InputError:
+            # The plugin's own validators may convert the value, so they have the last word.
+            validated(model, written, strict=True)
 
 
 def _own_plugins(text: str) -> list[registry.PluginClass]:

@@ -530,11 +530,18 @@ class _Resolution:
         elif (fair := with_preferences(fragment, self._preference_scores())) != fragment:
             name = name + WITH_PREFERENCES
             fragment = fair
+        if fragment == self._baseline_keys():
+            return
         label = unused_label(name, self._draft.policies)
         self._draft.policies[label] = fragment
         self._rivals.append(label)
         if _MOVER in names and self._studied:
             self._match_moves(label)
+
+    def _baseline_keys(self) -> dict[str, Any]:
+        if listed := self._request.policies.get(self._baseline):
+            return listed.keys
+        return dict(self._draft.policies[self._baseline])
 
     def _preference_scores(self) -> frozenset[str]:
         return frozenset().union(*(preference_scores(given.trace) for given in self._request.traces))

@@ -14,7 +14,7 @@ from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
 from ksched.framework.configure import registry
 from ksched.policies import names_of
-from ksched.policies.names import WITH_PREFERENCES, implied_estimates
+from ksched.policies.names import WITH_PREFERENCES, fragment_of_names, implied_estimates
 from ksched.policies.recorded_queues import KUEUE, quota_policy
 from ksched.result_directory.layout import RUN_COLUMNS
 from ksched.study.arguments import parse_arguments, targets_of
@@ -167,14 +167,23 @@ def _set_policies(keys: _Options, study: TraceStudy) -> None:
     if focus:
         keys.set("--policy", ("focus",), focus)
     if study.rivals:
-        rivals = [_add_rival(keys, text) for text in study.rivals]
+        rivals = [_add_rival(keys, text, study.baseline) for text in study.rivals]
         keys.set("--rival", ("rivals",), rivals)
 
 
-def _add_rival(keys: _Options, text: str) -> str:
+def _add_rival(keys: _Options, text: str, baseline: str) -> str:
     if text.endswith(WITH_PREFERENCES):  # it depends on the trace, so the defaults build it
         return text
+    if baseline and _meaning(text, "--rival") == _meaning(baseline, "--baseline"):
+        text = baseline
     return _add_policy(keys, *_labelled(text, "--rival"), "--rival")
+
+
+def _meaning(text: str, option: str) -> dict[str, Any]:
+    """Return keys that are equal for all spellings of a policy, such as ``best-fit`` and ``BestFit``."""
+    if names := names_of(text, option):
+        return fragment_of_names(names, where=option)
+    return {"profile": text}
 
 
 def _labelled(text: str, option: str) -> tuple[str, dict[str, Any]]:

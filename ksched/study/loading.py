@@ -21,6 +21,8 @@ from ksched.study.planner import Planner, run_in_scratch, to_stderr
 from ksched.traces.known_files import is_cluster_dump, refuse_known_file
 from ksched.traces.sources import is_known_trace
 
+_TABLE_SUFFIXES = (".csv", ".tsv", ".parquet", ".xlsx")
+
 
 def load_experiment(
     path: Path | str, *, study: TraceStudy | None = None, replicate: bool | int = False, data: Path | None = None
@@ -49,9 +51,16 @@ def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | N
         return experiment_of_trace(path, study or TraceStudy(), data) or read_experiment_file(file)
     if file.suffix not in (".yaml", ".yml"):
         refuse_known_file(file, "experiment")
+        _refuse_table(file)
     for option, hint in (study or TraceStudy()).as_keys().items():
         raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
     return read_experiment_file(file)
+
+
+def _refuse_table(file: Path) -> None:
+    if file.name.lower().removesuffix(".gz").endswith(_TABLE_SUFFIXES):
+        hint = f"run: ksched traces import {file} -o TRACE, and give the folder TRACE instead"
+        raise InputError("is a table, which has to be imported as a trace first", where=str(file), hint=hint)
 
 
 def purpose_of(path: Path, study: TraceStudy | None = None) -> Purpose:

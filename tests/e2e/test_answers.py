@@ -101,13 +101,14 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
         assert cost in " ".join(text.split()) and "Moved pods" in text
 
 
-def test_periods_that_miss_most_of_a_gain_say_so(tmp_path):
+@pytest.mark.parametrize(("nodes", "advice"), [(8, "`replicates: {cells: 8}` can"), (7, "`--draws 12` can.")])
+def test_periods_that_miss_most_of_a_gain_say_so(nodes, advice, tmp_path):
     (tmp_path / "gather.py").write_text(MOVER)
     policies = {"first": "FirstFit", "gather": f"FirstFit+{tmp_path / 'gather.py'}"}
     keys = {"replicates": {"separate_periods": 8}, "primary": ["nodes_in_use_mean"], "on_preemption": "resume"}
-    answer = ksched.evaluate(policies, bursts(1), nodes=NODES, **keys, **QUIET).answer
+    answer = ksched.evaluate(policies, bursts(1), nodes=NODES[:nodes], **keys, **QUIET).answer
     assert answer.findings[0].result.change.size < -70 and answer.findings[0].result.evidence.ties == 7
-    assert "cannot see a gain that builds up; `replicates: {cells: 8}` can" in str(answer)
+    assert f"cannot see a gain that builds up; {advice}" in str(answer)
 
 
 def test_a_job_policy_that_spreads_beside_a_packing_baseline_gets_a_warning():

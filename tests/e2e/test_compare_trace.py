@@ -10,6 +10,8 @@ import pytest
 
 import ksched
 from ksched.experiments import load_experiment, make_plan
+from ksched.experiments.runner import SweepResult
+from ksched.report.page.terminal import answer_lines
 from ksched.runs.source import trace_of
 from ksched.study.flags import TraceStudy
 from ksched.traces import from_jobs, write_trace
@@ -289,3 +291,40 @@ def test_damaged_results_with_the_name_of_a_trace_get_a_message(cli, tmp_path):
     outcome = cli("compare", "quickstart", "--dry-run")
     assert outcome.code == 2
     assert "experiment.yaml" in outcome.err
+
+
+@pytest.mark.parametrize(
+    ("baseline", "rival"),
+    [("", "default"), ("", "default+prefs"), ("best-fit", "BestFit"), ("BestFit", "BestFit+prefs")],
+)
+def test_a_rival_that_equals_the_baseline_is_listed_once(baseline, rival):
+    experiment = load_experiment("jobs", study=TraceStudy(("place.py",), rivals=(rival,), baseline=baseline))
+    assert experiment.axis_values["policy"] == [baseline or "default", "place"]
+
+
+@pytest.mark.parametrize("options", [(), ("--policy", "place.py")])
+def test_a_job_table_is_sent_to_the_import(cli, options):
+    Path("jobs.csv").write_text("submit,run,cpu\n0,10,1\n")
+    done = cli("compare", "jobs.csv", *options)
+    assert done.code == 2
+    assert "ksched traces import jobs.csv" in done.err and "experiment file" not in done.err
+
+
+@pytest.mark.parametrize("values", ["many", "1,many", "true", "-1"])
+def test_a_wrong_value_is_reported_under_its_option(cli, values):
+    done = cli("compare", "jobs", "--policy", "Consolidate", "--arg", f"budget={values}")
+    assert done.code == 2
+    assert done.err.startswith("error: --arg: budget: must be")
+
+
+@pytest.mark.slow
+def test_one_replay_names_its_rival_beside_the_result_and_no_windows(cli):
+    write_jobs("longer", 110, count=200)
+    done = cli("compare", "longer", "--policy", "mine.py", "--rival", "fcfs", "--draws", "0", *OUTPUT)
+    result = answer_lines(ksched.compare(ksched.open_results("out")))[0].plain
+    assert "than default" in result and "One replay" in result and "Against fcfs" in result
+    assert not re.search(r"\bwindows?\b", done.out + done.err)
+
+
+def test_one_run_is_counted_in_the_singular():
+    assert str(SweepResult(done=["a"])) == "1 run done, 0 kept, 0 failed"

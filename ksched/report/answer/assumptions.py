@@ -32,6 +32,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         mismatches=tuple(_mismatches(comparison, findings)),
         guessed_bounds=binding_bounds(comparison.tables(run).replay for run in scaled.values()),
         cell_nodes=_cell_nodes(comparison),
+        allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
     if comparison.question.topic is SNAPSHOT:
         assumptions = _about_snapshot(comparison, assumptions)

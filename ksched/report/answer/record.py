@@ -218,6 +218,7 @@ class Assumptions:
         adds_autoscaler: Whether the replays have node groups, although the nodes of the recorded cluster never changed.
         unscaled_s: The time until the last arrival, if the autoscaler removed no node in it under any policy.
         guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
+        allows_cells: Whether the workloads could be divided into cells instead of separate periods.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -236,6 +237,7 @@ class Assumptions:
     adds_autoscaler: bool = False
     unscaled_s: float = 0.0
     guessed_bounds: tuple[GuessedBound, ...] = ()
+    allows_cells: bool = False
 
 
 class Obstacle(Enum):

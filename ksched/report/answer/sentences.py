@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from ksched.common.nouns import count
 from ksched.common.significance import SIGNIFICANT, fewest_replicates
+from ksched.question import SUGGESTED_CELLS
 from ksched.report.analysis.comparison import INCOMPARABLE
 from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.rules import Violation
@@ -462,10 +463,13 @@ def _selection(answer: Answer) -> Iterator[str]:
 def _lasting_change(answer: Answer) -> Iterator[Sentence]:
     if results := [finding.result for finding in answer.findings if finding.outlasts_periods]:
         kind = "loss" if all(result.is_worse for result in results) else "gain"
-        methods = "`replicates: {cells: 8}` can, or in a small cluster `--draws 12`"
         # A cell lacks most of the recorded nodes.
         if answer.assumptions.starts_as_recorded:
             methods = "`--draws 12` from an empty cluster can"
+        elif answer.assumptions.allows_cells:
+            methods = f"`replicates: {{cells: {SUGGESTED_CELLS}}}` can, or in a small cluster `--draws 12`"
+        else:
+            methods = "`--draws 12` can"
         yield Advised(f"Separate periods share no decision, so they cannot see a {kind} that builds up", methods)
 
 

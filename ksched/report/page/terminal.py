@@ -87,9 +87,11 @@ def comparison_table(
 
 
 def answer_lines(comparison: Comparison) -> list[Text]:
-    """Set the result, the evidence and the cost in bold, above their context."""
+    """Set the result, the evidence and the cost in bold. The rivals belong to the result, and its limits follow."""
     words = headline(comparison.answer)
-    return [Text(text, style) for text, style in ((words.lead, "bold"), (words.context, "")) if text]
+    result = Text.assemble((words.lead, "bold"), " ", words.others)
+    result.rstrip()
+    return [line for line in (result, Text(words.limits)) if line]
 
 
 def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None) -> list[Text]:

@@ -142,8 +142,8 @@ def test_noise_hides_no_other_cost_of_its_group():
 def test_cells_are_not_suggested_with_a_recorded_start():
     answer = compared({"base": BASE, "mine": BASE / 2}).answer
     answer = replace(answer, findings=(replace(answer.findings[0], outlasts_periods=True),))
-    assert "cells" in str(answer)
-    assert "cells" not in str(replace(answer, assumptions=Assumptions(starts_as_recorded=True)))
+    assert "cells" in str(replace(answer, assumptions=Assumptions(allows_cells=True)))
+    assert "cells" not in str(replace(answer, assumptions=Assumptions(allows_cells=True, starts_as_recorded=True)))
 
 
 def test_a_winner_and_its_baseline_print_differently():
