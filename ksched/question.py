@@ -44,6 +44,7 @@ class Topic(NamedTuple):
 
 _TIMES = ("job_wait_p99", "job_completion_mean", "makespan", "allocation_mean.{resource}")
 _OF_SNAPSHOT = ("nodes_freed", "pending_replicas", "service_node_share", "service_zone_share")
+OF_PRICED_SNAPSHOT: Final = ("cost_kept", *_OF_SNAPSHOT[1:])
 WAITS = Topic((MEAN_WAIT, *_TIMES), ("queue_length",))
 FILL = Topic((f"{IDLE}.{{resource}}", "scheduled_pods", "stranded_final.{resource}"), ("idle",))
 # The default profile spreads pods over all nodes, so anything would beat it.
@@ -231,7 +232,7 @@ def _own_metrics(workload: Workload) -> tuple[str, ...]:
     if workload.has_node_groups:
         return _weighed(PROVISIONED, workload.traits)
     if workload.is_snapshot:
-        return _OF_SNAPSHOT
+        return OF_PRICED_SNAPSHOT if workload.traits.has_prices else _OF_SNAPSHOT
     if not workload.is_timed:
         return ()
     own = workload.traits.own_metric or (MEAN_WAIT if workload.has_waits else NODES_IN_USE)

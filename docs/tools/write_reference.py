@@ -132,6 +132,9 @@ def trace_format() -> str:
         need = "Required." if table.required else "Optional."
         order = f" Sorted by `{table.sorted_by}`." if table.sorted_by else ""
         parts.append(f"## `{table.name}.parquet`\n\n{table.doc} {need}{order}")
+        if table is schema.PRICES:
+            parts.append("It has the columns of `nodes.parquet`.")
+            continue
         rows = [
             (f"`{c.name}`", f"`{c.type}`", c.unit or "", "yes" if c.nullable else "no", _meaning(c))
             for c in table.columns

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder
+from ksched.cli.prices import Prices, parse_prices
 from ksched.cli.run import Jobs, exiting_on_interrupt
 from ksched.errors import InputError, short_path
 
@@ -75,6 +76,7 @@ def capacity(
             "repeatable.",
         ),
     ] = None,
+    price: Prices = None,
 ) -> None:
     """Find the fewest nodes, or the highest load, at which each policy meets a target.
 
@@ -97,6 +99,8 @@ def capacity(
     inputs = (workload,) if is_experiment else ({name: name for name in policy or ["default"]}, workload)
     estimates = None if dump else implied_estimates(policy or (), "--policy")
     keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
+    if price:
+        keys["prices"] = parse_prices(price)
     folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", dump_name(dump or [path])))
     with exiting_on_interrupt():
         found = sizing.capacity(

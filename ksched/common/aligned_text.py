@@ -33,10 +33,10 @@ def find_header(head: Sequence[str], is_known: IsKnown, separators: Sequence[str
         return sum(map(is_known, cells))
 
     head = [_COLOUR.sub("", line) for line in head]
-    delimited = any(known(line.split(mark)) > 1 for line in head for mark in separators)
+    delimited = any(known(_delimited(line, mark)) > 1 for line in head for mark in separators)
     candidates: dict[int, tuple[bool, int]] = {}  # a report's summary can use the same words as its header
     for index, (line, below) in enumerate(pairwise(head)):
-        if any(mark in line and known(line.split(mark)) for mark in separators):
+        if any(mark in line and known(_delimited(line, mark)) for mark in separators):
             if not candidates:
                 return None
             break
@@ -145,6 +145,10 @@ def _known_words(names: Sequence[str], is_known: IsKnown) -> int:
 
 def _has_number(words: Sequence[str]) -> bool:
     return any(word[0].isdigit() for word in words)
+
+
+def _delimited(line: str, separator: str) -> list[str]:
+    return [cell.strip().strip('"') for cell in line.split(separator)]
 
 
 def _wide_cells(line: str) -> list[str]:

@@ -22,6 +22,7 @@ from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
 from ksched.experiments.dask_cluster import connect
 from ksched.experiments.executors import PROCESSES, default_jobs
+from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
 from ksched.experiments.inline import Inputs
 from ksched.experiments.time_limit import parse_time_limit
@@ -123,7 +124,7 @@ class Objective:
         written = experiment.document.data
         has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, [*texts, *limits]))
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
-        keys = _with_traces(written, partial(_prepared, data=data, keeps_decisions=has_own_metrics))
+        keys = _with_traces(_with_price_edit(written), partial(_prepared, data=data, keeps_decisions=has_own_metrics))
         if metric is None:
             texts.insert(0, keys["primary"][0] if is_auto and keys.get("primary") else _default_metric(keys))
         experiment_metrics(experiment, functions, texts, CALLER)
@@ -364,6 +365,14 @@ def _with_traces(keys: dict[str, Any], change: Callable[[dict[str, Any]], dict[s
     return keys | {"axes": keys["axes"] | {"trace": {name: change(one) for name, one in keys["axes"]["trace"].items()}}}
 
 
+def _with_price_edit(keys: dict[str, Any]) -> dict[str, Any]:
+    """Move a price table into the edits of the traces, so that it is read with their other files."""
+    if not isinstance(keys.get("prices"), str):
+        return keys
+    others = {key: value for key, value in keys.items() if key != "prices"}
+    return _with_traces(others, lambda trace: merge(trace, {"edit": {"prices": keys["prices"]}}))
+
+
 def _prepared(trace: dict[str, Any], *, data: Path | str | None, keeps_decisions: bool) -> dict[str, Any]:
     """Convert the files that a trace is read from once, here: their readers start threads, which rule out a fork.
 
@@ -374,7 +383,8 @@ def _prepared(trace: dict[str, Any], *, data: Path | str | None, keeps_decisions
         trace = trace | {"replay": {"decisions": "none", **trace.get("replay", {})}}
     with suppress(InputError, ValidationError):  # the workers report a mistake with its key
         given = TraceFragment.model_validate(trace)
-        if (given.name or given.path) and (given.name or given.edit.join or given.edit.nodes):
+        reads_files = given.edit.join or given.edit.nodes or isinstance(given.edit.prices, str)
+        if given.name or (given.path and reads_files):
             folder = None if data is None else Path(data)
             whole = load_trace(given.name or Path(given.path or ""), data=folder)
             if whole.manifest.generator is None:

@@ -33,12 +33,14 @@ class Answer:
         every_replicate: The same if each replicate must meet it by itself; None without replicates, or if none does.
         misses: Larger clusters or lower loads that missed the target all the same.
         at_limit: Whether the highest load that is searched still meets the target.
+        cost: The hourly price of all nodes at that size; None without prices, or if the load varied.
     """
 
     value: float | None
     every_replicate: float | None = None
     misses: tuple[float, ...] = ()
     at_limit: bool = False
+    cost: float | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, repr=False)
@@ -55,6 +57,7 @@ class Capacity:
         directory: The folder with a result directory for each size or load.
         notes: What the import of the workload inferred, changed or left out.
         baseline: The policy that is set against the recorded schedule; None for the first.
+        cost_now: The hourly price of the workload's own nodes, if the answers have a cost.
 
     Examples:
         >>> jobs, nodes = [{"submit": 0, "run": 100, "cpu": 4}] * 3, [{"name": "n", "cpu": 4}]
@@ -72,6 +75,7 @@ class Capacity:
     directory: Path
     notes: Sequence[str]
     baseline: str | None = field(default=None, kw_only=True)
+    cost_now: float | None = field(default=None, kw_only=True)
 
     @property
     def curve(self) -> pd.DataFrame:
@@ -131,6 +135,16 @@ class Capacity:
     def _amount(self, value: float) -> str:
         return f"load {value:g}" if self.vary == "load" else nouns.count(int(value), "node", ",")
 
+    def _cost_change(self, answer: Answer) -> str:
+        """Set an answer's cost against today's; "" if it has none."""
+        if answer.cost is None or not self.cost_now:
+            return ""
+        money = scale("money", answer.cost, self.cost_now)
+        if math.isclose(answer.cost, self.cost_now):
+            return f"{money.value(answer.cost)} an hour, as today"
+        change = f"{abs(answer.cost / self.cost_now - 1):.1%} {'less' if answer.cost < self.cost_now else 'more'}"
+        return f"{money.value(answer.cost)} an hour, {change} than today ({money.value(self.cost_now)})"
+
     def __repr__(self) -> str:
         width = max(map(len, self.answers))
         present = self.points[self.baseline or next(iter(self.points))].get(self.given)
@@ -163,6 +177,8 @@ class Capacity:
             return f"not reached: with {self._amount(easiest)}, {why}"
         point = points[answer.value]
         parts = [self._amount(answer.value) + " or more" * answer.at_limit]
+        if cost := self._cost_change(answer):
+            parts.append(cost)
         if point.is_resampled:
             parts[0] += " on the trace itself"
             if answer.every_replicate is not None:

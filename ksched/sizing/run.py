@@ -71,7 +71,7 @@ def capacity(
         survive: For a snapshot, "node" or "zone" to require room for the worst such loss.
         keep: For a snapshot, nodes and pools that must stay.
         release: For a snapshot, nodes and pools that may go despite a reason to stay, or such rules by name.
-        **keys: Keys of an experiment file, as for :func:`ksched.evaluate`.
+        **keys: Keys of an experiment file, as for :func:`ksched.evaluate`. With ``prices``, each size has a cost.
 
     Returns:
         Each policy's answer, and the curve that the search measured.

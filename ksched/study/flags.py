@@ -21,7 +21,7 @@ from ksched.study.arguments import parse_arguments, targets_of
 from ksched.study.policy_traits import absolute_reference
 from ksched.traces import Trace, load_trace
 from ksched.traces.known_files import is_cluster_dump
-from ksched.traces.kubernetes.recorded import recorded_queues
+from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues
 from ksched.traces.sources import is_known_trace, provide_trace
 from ksched.traces.trace import MANIFEST
 
@@ -230,13 +230,14 @@ def unused_label(label: str, taken: Container[str]) -> str:
 
 
 def _set_timed_options(keys: _Options, study: TraceStudy, trace: Trace) -> None:
-    """Set the options that need a replay by the trace's own clock."""
+    """Set the options that need a replay by the trace's own clock. Prices also apply to a cluster dump."""
     is_timed = bool(study.loads) or trace.manifest.replay_mode == "timestamp"
     if study.loads:
         _set_loads(keys, study.loads, trace)
-    for option, value in (("--autoscale", study.autoscales), ("--price", study.prices)):
-        if value and not is_timed:
-            raise InputError("this trace is not replayed by its times", where=option, hint="leave it out")
+    if study.autoscales and not is_timed:
+        raise InputError("this trace is not replayed by its times", where="--autoscale", hint="leave it out")
+    if study.prices and not (is_timed or is_cluster(trace)):
+        raise InputError("this trace is not replayed by its times", where="--price", hint="leave it out")
     if study.autoscales:
         keys.set("--autoscale", ("autoscaling",), {"recorded": True})
     if study.prices:

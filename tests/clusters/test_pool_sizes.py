@@ -213,3 +213,21 @@ def test_a_rollout_and_missing_replicas_are_named(tmp_path):
     dump.items.pop()
     found = ksched.capacity(["default"], dump.write(tmp_path), progress=False)
     assert found.warnings == (Mentions("rollout", "shop/web"), Mentions("lack pods", "shop/api"))
+
+
+def test_a_priced_dump_is_sized_and_compared_in_cost(tmp_path):
+    file = two_pools().write(tmp_path)
+    prices = tmp_path / "prices.csv"
+    prices.write_text("name,price\napps,1\ncache,10\n")
+    found = ksched.capacity(["MostAllocated"], file, prices=prices, progress=False)
+    assert (found.cost_now, found.answers["MostAllocated"].cost) == (9 + 60, 4 + 50)
+    assert found.node_actions.query("action == 'remove'")["price"].sum() == 15
+    for command in (["capacity"], ["compare", "--no-figures", "-j", "1"]):
+        options = ["--policy", "MostAllocated", "--price", str(prices), "-o", str(tmp_path / command[0])]
+        assert "54.00" in CliRunner().invoke(app, [*command, str(file), *options]).stdout
+
+
+def test_an_added_node_costs_as_much_as_its_pool(tmp_path):
+    dump = Dump()
+    dump.deployment("web", dump.pool("apps", 2), cpu=3000)
+    assert answer_of(dump, tmp_path, survive="node", prices={"apps": 2}).cost == 6

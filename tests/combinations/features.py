@@ -304,6 +304,13 @@ def prices(s, rng):
     s.has_prices = True
 
 
+@feature(0.5, needs="prices")
+def price_table(s, rng):
+    """The table has another price for the first node, and a type that no node has."""
+    s.nodes[0].labels["node.kubernetes.io/instance-type"] = "first"
+    s.files["prices.csv"] = "instance_type,price\nfirst,0.7\nspare,1\n"
+
+
 @feature(0.2, needs="direct")
 def recorded_start(s, rng):
     """The first job was running when the trace began, on a node that may be too small for it."""

@@ -148,6 +148,8 @@ class Scenario:
         }
         if self.rival is not None:
             experiment["focus"] = ["rival"]
+        if self.has("price_table"):
+            experiment["prices"] = "prices.csv"
         if self.has("studies"):
             experiment["studies"] = ["gangs"]
         if self.windowed:

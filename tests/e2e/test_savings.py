@@ -5,8 +5,10 @@ from pathlib import Path
 import pandas as pd
 import pytest
 import yaml
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.inspection.stored_explanation import StoredExplanation
 from ksched.report.charts import workload_figures
@@ -289,3 +291,19 @@ def test_explain_simulates_a_run_with_prices_again(history, tmp_path):
     explained = ksched.explain_run(next((tmp_path / "out" / "runs").iterdir()), decision["pod"])
     assert not isinstance(explained, StoredExplanation)
     assert explained.decision.node == decision["node"]
+
+
+def test_a_price_table_is_relative_to_its_experiment_and_a_change_gives_new_runs(tmp_path):
+    ksched.traces.write_trace(ksched.traces.from_jobs(JOBS, NODES), tmp_path / "trace")
+    file = tmp_path / "experiment.yaml"
+    file.write_text("name: priced\ntrace: {path: trace}\nprices: prices.csv\n")
+    for price in (10, 20):
+        (tmp_path / "prices.csv").write_text(f"name,price\nsmall,1\nlarge,{price}\n")
+        assert CliRunner().invoke(app, ["run", str(file), "-j", "1", "-o", str(tmp_path / "out")]).exit_code == 0
+        assert ksched.open_results(tmp_path / "out").table("nodes")["price"].tolist() == [price, 1, 1]
+
+
+def test_a_search_over_replays_prices_its_answer():
+    nodes = [{"name": "n", "cpu": 4, "mem_gb": 8, "count": 4, "price": 0.5}]
+    found = ksched.capacity(["default"], JOBS, nodes=nodes, target="job_wait_p95<=10s", around=0, seed=1, **QUIET)
+    assert (found.cost_now, found.answers["default"].cost) == (2, 1)

@@ -12,6 +12,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.nodes_in_use import mean_and_peak
 from ksched.report.data.redundancy import concentrated_services
 from ksched.report.data.results import RunTables
+from ksched.report.data.weighed_nodes import described_nodes, has_prices
 from ksched.report.metrics.needs import feature_need, trace_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed, scale
@@ -39,8 +40,33 @@ def _freed(run: RunTables, column: str) -> float:
 )
 def nodes_freed(run: RunTables) -> float:
     """Nodes that end up with only DaemonSet and static pods, and that no rule keeps. Defined for a snapshot of a
-    Kubernetes cluster, as are the next three."""
+    Kubernetes cluster, as are the next four."""
     return _freed(run, "replicas")
+
+
+def _cost_kept(run: RunTables, column: str) -> float:
+    nodes = run.optional("node_replicas")
+    if nodes is None or not has_prices(run.replay):
+        return math.nan
+    kept = nodes.loc[~nodes["removable"] | (nodes[column] > 0), "node"]
+    described = described_nodes(run.replay)
+    return math.fsum(described.loc[described["node"].isin(kept), "price"])
+
+
+@metric(
+    "cost_kept",
+    title="Cost of nodes kept",
+    unit="money",
+    better="lower",
+    term="hourly cost of nodes kept",
+    topic="snapshot",
+    beside=("nodes_freed",),
+    needs=(_NEED, trace_need("a price for every node", "give --price or the key `prices`", "prices")),
+    recorded=lambda run: _cost_kept(run, "recorded_replicas"),
+)
+def cost_kept(run: RunTables) -> float:
+    """The hourly price of the nodes that are not freed, in the currency of the prices."""
+    return _cost_kept(run, "replicas")
 
 
 @metric(
@@ -135,6 +161,7 @@ def _wholly(run: RunTables, domain: str, prefix: str = "") -> float:
 
 METRICS = (
     nodes_freed,
+    cost_kept,
     pending_replicas,
     service_node_share,
     service_zone_share,

@@ -10,7 +10,7 @@ import pandas as pd
 
 from ksched.common.plugin_warnings import ABOVE_RATE_LIMIT
 from ksched.common.significance import fewest_replicates
-from ksched.question import SNAPSHOT
+from ksched.question import OF_PRICED_SNAPSHOT, SNAPSHOT
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
@@ -91,7 +91,8 @@ def _without_values(comparison: Comparison) -> list[str]:
     """Name the declared metrics that no run has, where others answer the question."""
     if not (comparison.declared and comparison.primary):
         return []
-    if comparison.question.metrics == SNAPSHOT.columns:  # `compare` names these even without zones or services
+    # `compare` names these even without zones or services.
+    if comparison.question.metrics in (SNAPSHOT.columns, OF_PRICED_SNAPSHOT):
         return []
     answered = {name for key in comparison.primary for name in (key[0], ".".join(key))}
     missing = [name for name in comparison.question.metrics if name not in (*answered, *comparison.failed_metrics)]

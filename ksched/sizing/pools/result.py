@@ -75,6 +75,7 @@ class PoolCapacity(Capacity):
         warnings: What could make the answers wrong.
         pending_now: The number of replicas that have no node in the snapshot.
         unready_now: The number of those that have one and are not ready.
+        prices: The hourly price of each present or added node; empty without prices.
     """
 
     answers: Mapping[str, PoolAnswer]
@@ -84,6 +85,7 @@ class PoolCapacity(Capacity):
     warnings: tuple[str, ...] = ()
     pending_now: int = 0
     unready_now: int = 0
+    prices: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def pools(self) -> pd.DataFrame:
@@ -98,7 +100,7 @@ class PoolCapacity(Capacity):
         """A row per policy and node, whose ``action`` is keep, remove or add.
 
         ``reason`` says why a node is kept, and ``rule`` names a reason other than the pods' need for it. In a drain,
-        ``step`` numbers the nodes to remove.
+        ``step`` numbers the nodes to remove. With prices, ``price`` has the hourly one.
         """
         rows: list[tuple[object, ...]] = []
         for policy, answer in self.answers.items():
@@ -114,7 +116,10 @@ class PoolCapacity(Capacity):
                 (policy, name, "add", pool, answer.pools[pool].limit, "", None) for name, pool in answer.added.items()
             ]
         columns = ["policy", "node", "action", "pool", "reason", "rule", "step"]
-        return pd.DataFrame(rows, columns=columns).astype({"step": "Int64"})
+        actions = pd.DataFrame(rows, columns=columns).astype({"step": "Int64"})
+        if self.prices:
+            actions["price"] = actions["node"].map(self.prices)
+        return actions
 
     @property
     def placements(self) -> pd.DataFrame:
@@ -144,6 +149,8 @@ class PoolCapacity(Capacity):
         if answer.unplaceable:
             size = f"no size is enough for {count(len(answer.unplaceable), 'pod', ',')}; the others need {size}"
         yield f"{policy}: {size} (lower bound {answer.lower_bound:,})"
+        if cost := self._cost_change(answer):
+            yield f"  They cost {cost}."
         rows: list[tuple[str, ...]] = [("pool", "now", "needed", "lower bound", "what prevents one fewer")]
         rows += [(name, *(f"{n:,}" for n in astuple(pool)[:3]), pool.limit) for name, pool in answer.pools.items()]
         widths = [max(map(len, cells)) for cells in zip_longest(*rows)]

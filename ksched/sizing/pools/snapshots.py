@@ -22,7 +22,7 @@ from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
 from ksched.objects import Node
 from ksched.objects.apis.policy import PodDisruptionBudget
-from ksched.objects.wellknown import ZONE_LABEL
+from ksched.objects.wellknown import PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
@@ -138,7 +138,20 @@ def size_pools(
     pending_now = sum(replica.node is None for replica in cluster.replicas)
     unready_now = sum(not is_ready(replica.pod) for replica in cluster.replicas if replica.node is not None)
     facts = (answers, points, [target], "nodes", None, len(present), folder, trace.notes)
-    return PoolCapacity(*facts, present, drain, survive, warnings, pending_now, unready_now)
+    result = PoolCapacity(*facts, present, drain, survive, warnings, pending_now, unready_now)
+    return result if trace.nodes["price"].null_count else _with_costs(result, cluster)
+
+
+def _with_costs(result: PoolCapacity, cluster: SizedCluster) -> PoolCapacity:
+    """Price today's nodes and those of each answer. An added node costs as much as the one that it copies."""
+    nodes = list(cluster.present.values())
+    for answer in result.answers.values():
+        nodes += answer.nodes
+    prices = {node.name: float(node.metadata.annotations[PRICE_ANNOTATION]) for node in nodes}
+    answers = {}
+    for policy, answer in result.answers.items():
+        answers[policy] = replace(answer, cost=math.fsum(prices[node.name] for node in answer.nodes))
+    return replace(result, answers=answers, prices=prices, cost_now=math.fsum(prices[name] for name in result.present))
 
 
 def _planner(

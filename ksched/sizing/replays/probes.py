@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
+
+import numpy as np
+import pyarrow as pa
 
 import ksched
 from ksched.common import limits
@@ -17,12 +21,13 @@ from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.progress import show_import_notes
 from ksched.experiments.sweep import run_on
+from ksched.question import has_node_groups
 from ksched.report.metrics.registry import Metric
 from ksched.sizing.replays.search import Probe, Scale, boundary, check_around
 from ksched.sizing.result import Answer, Capacity
 from ksched.sizing.targets import Point, Target, measure
 from ksched.traces import Trace
-from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
+from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind, resized
 from ksched.traces.edit.scaling import NodeCounts
 from ksched.traces.recorded_schedule import never_ran_replicas, recorded_schedule
 from ksched.traces.replicates import suggest_replicates
@@ -58,7 +63,28 @@ def search_replays(
             answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
     curve = {policy: study.curve(policy) for policy in study.policies}
     given = study.scale.value(study.scale.start)
-    return Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline=baseline)
+    result = Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline=baseline)
+    # What an autoscaler buys is not in the trace.
+    if vary == "load" or trace.nodes["price"].null_count or has_node_groups(plan.selected[0].config):
+        return result
+    return _with_costs(result, trace)
+
+
+def _with_costs(result: Capacity, trace: Trace) -> Capacity:
+    answers = dict(result.answers)
+    for policy, answer in answers.items():
+        if answer.value is not None:
+            nodes = resized(trace.tables(), result.kind or ALL_NODES, str(int(answer.value))).tables["nodes"]
+            answers[policy] = replace(answer, cost=_hourly_cost(nodes, trace))
+    return replace(result, answers=answers, cost_now=_hourly_cost(trace.nodes, trace))
+
+
+def _hourly_cost(nodes: pa.Table, trace: Trace) -> float:
+    """Return the price of the nodes that exist, as a mean over the time of a trace."""
+    end = max(trace.manifest.t_end_us, 1)
+    joins = np.minimum(column(nodes, "t_add"), end)
+    leaves = np.minimum(nodes["t_remove"].fill_null(end).to_numpy(), end)
+    return float(((leaves - joins) / end * column(nodes, "count") * column(nodes, "price")).sum())
 
 
 def _answer(probe: Probe, study: _Study, policy: str, hint: int | None, around: int) -> tuple[Answer, int | None]:

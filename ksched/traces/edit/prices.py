@@ -69,11 +69,12 @@ def _by_table(tables: Tables, nodes: Sequence[_Node], file: str) -> Change:
     names = [node.instance_type or node.pool_label or node.pool for node in nodes]
     stored, notes = read_prices(file, names)
     table = PriceTable(stored.select(["labels", "zone", "price"]).to_pylist())
+    spellings = {name.casefold(): name for name in table.types}  # the nodes may have several
     values = []
     missing = []
     spot_types = []
     for node, name in zip(nodes, names, strict=True):
-        row = table.row_for(name, node.capacity_type, node.zone)
+        row = table.row_for(spellings.get(name.casefold(), name), node.capacity_type, node.zone)
         values.append(node.price if row is None else row["price"])
         if values[-1] is None:
             called = node.instance_type or f"the nodes of {name!r} that have no instance type"

@@ -16,7 +16,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.cells import Clock, amounts
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.jobs.usual_columns import Taken, states_unit
-from ksched.traces.jobs.vocabulary import ALLOCATED, CAPACITY, MEANINGS, REQUESTED, USAGE, suggests, words_of
+from ksched.traces.jobs.vocabulary import ALLOCATED, CAPACITY, MEANINGS, PLACE, REQUESTED, USAGE, suggests, words_of
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import WARNING
 
@@ -55,12 +55,14 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     name = option.removeprefix("nodes.")
     named = [key for key in ignored if suggests(name, rows.names[key])]
     if option in REQUESTS:
-        named = [key for key in named if not re.search(CAPACITY, words_of(rows.names[key]))]
+        named = [key for key in named if not _describes_place(rows, key)]
     named.sort(key=lambda key: (not re.search(REQUESTED, key), not re.search(ALLOCATED, key)))
     if name in _TIMES:
         named.sort(key=lambda key: rows.text(key).null_count > len(rows) / 2)
         columns = (Taken(MEANINGS[name], rows.names[key]) for key in named)
         units = {column.column: "" for column in columns if is_time(rows, column, first_time)}
+    elif name == "price":
+        units = {rows.names[key]: "" for key in named if matches(rows.text(key), r"^\W*\d").any()}
     elif name == "pods":
         units = {rows.names[key]: "" for key in named if _is_count(rows, key)}
     else:
@@ -72,6 +74,14 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     text = f"if {best} is, give --column {quoted}" + (f" --unit {option}={unit}" if unit else "")
     more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
     return text + (f" (also possible: {more})" if more else "")
+
+
+def _describes_place(rows: Rows, key: str) -> bool:
+    """Tell whether a job's column is about where it ran. If none names a place, a capacity may be the job's own."""
+    words = words_of(rows.names[key])
+    if not any(re.search(PLACE, words_of(name)) for name in rows.names.values()):
+        words = words.replace("capacity", "")
+    return re.search(CAPACITY, words) is not None
 
 
 def _is_count(rows: Rows, key: str) -> bool:

@@ -25,7 +25,7 @@ from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
-from ksched.traces.jobs.prices import hourly_prices
+from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usual_columns import Taken, assign, capacity_type, usual_names
@@ -65,6 +65,8 @@ def read_nodes(
         table.rows = table.rows.without_totals(taken["name"].column, ())
     if not len(table.rows):
         raise InputError("has no nodes", where=rows.where)
+    if "price" in taken and "price" not in {*columns, *units}:
+        taken["price"] = unit_price(table.rows, taken["price"], _whole(table.rows, taken, "count", 1))
     return table, taken | _totals(table, taken)
 
 
@@ -163,7 +165,10 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
         if name in taken:
             times, present = clock.read(rows, taken[name])
             columns[column] = masked(np.maximum(times - zero, 0), present & (times > zero))
-    if (further := extended(rows, np.arange(n))) is not None:
+    # The key of a label looks like the name of a resource.
+    texts = {column.column for column in taken.values() if column.meaning.kind == "text"}
+    others = replace(rows, names={key: name for key, name in rows.names.items() if name not in texts})
+    if (further := extended(others, np.arange(n))) is not None:
         columns["extended"] = further
     table = table_of(NODES, columns)
     if "leave" not in taken:

@@ -9,7 +9,6 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.objects.validation.names import qualified_name
 from ksched.objects.wellknown import ARCH_LABEL, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
@@ -39,8 +38,6 @@ def read_prices(file: str, node_types: Iterable[str]) -> tuple[pa.Table, tuple[s
         InputError: The file lacks types or prices, has an invalid cell, or has rows that contradict each other.
     """
     rows = rows_of(file, usual_names([*NODE_COLUMNS, *PRICE_COLUMNS]), called="nodes")
-    if not len(rows):
-        raise InputError("has no prices", where=rows.where, hint="write a header and a row for each instance type")
     own = assign(rows, PRICE_COLUMNS, {}, {})
     if "instance_type" not in own:
         raise _lacks(rows, "instance_type")
@@ -91,11 +88,7 @@ def _machine_columns(rows: Rows, of_nodes: Mapping[str, Taken], prices: Mapping[
     of_prices = {price.column for price in prices.values()}
     for header in rows.names.values():
         # A node table ignores a column with unknown capacity types, but here a price would apply to the wrong nodes.
-        if (
-            header not in of_prices
-            and is_alias(header, meaning)
-            and matches(rows.text(header), r"(?i)spot|demand").any()
-        ):
+        if header not in of_prices and _has_capacity_types(rows, header):
             taken.setdefault(meaning.name, Taken(meaning, header))
     taken = {name: replace(column, has_options=False) for name, column in taken.items()}
     if "disk" in taken:
@@ -104,6 +97,12 @@ def _machine_columns(rows: Rows, of_nodes: Mapping[str, Taken], prices: Mapping[
         except InputError:  # catalogues describe disks in words, such as "2 x 900 NVMe SSD"
             del taken["disk"]
     return taken
+
+
+def _has_capacity_types(rows: Rows, header: str) -> bool:
+    if not is_alias(header, NODE_MEANINGS["capacity_type"]):
+        return False
+    return "capacity" in header.casefold() or bool(matches(rows.text(header), r"(?i)spot|demand").any())
 
 
 def _label_columns(rows: Rows, taken: Mapping[str, Taken], own: Mapping[str, Taken]) -> dict[str, Taken]:
@@ -131,10 +130,7 @@ def _priced_rows(rows: Rows, taken: dict[str, Taken], labels: Mapping[str, Taken
     values = {}
     for key, label in labels.items():
         values[key] = renamed(rows, label.column, _architecture if key == ARCH_LABEL else valid_label).to_pylist()
-    # A node table would take a label's key for the name of a resource.
-    hidden = {column_key(label.column) for label in labels.values()}
-    rows = replace(rows, names={key: name for key, name in rows.names.items() if key not in hidden})
-    machines = conform(node_table(rows, taken, Clock(), 0), PRICES, rows.where)
+    machines = conform(node_table(rows, {**taken, **labels}, Clock(), 0), PRICES, rows.where)
     filled = [name for name in machines.column_names if pc.count(machines[name]).as_py()]
     for number, row in enumerate(machines.select(filled).drop_columns(["node_id", "name", "count"]).to_pylist()):
         row["labels"] = dict(row["labels"]) | {key: cells[number] for key, cells in values.items() if cells[number]}

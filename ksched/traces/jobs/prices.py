@@ -11,11 +11,14 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import CURRENCIES, CURRENCY, UNITS
+from ksched.errors import InputError
+from ksched.traces.jobs.usual_columns import Taken, assign, bare_name
+from ksched.traces.jobs.vocabulary import CURRENCIES, CURRENCY, UNITS, has_word_for
 from ksched.traces.rows import Array, Rows
 
 _PERIODS = UNITS["price"]
+_TOTAL_TOLERANCE = 0.03
+"""A total is rounded, and its month may have 720 to 744 hours."""
 _CELL = re.compile(
     rf"(?P<before>{CURRENCY})?\s*(?P<number>[-+]?[.,]?\d[\d.,]*(e[-+]?\d+)?)\s*(?P<after>{CURRENCY})?"
     rf"\s*((/|per)?\s*(?P<period>{'|'.join(_PERIODS)}))?"
@@ -53,10 +56,52 @@ def hourly_prices(rows: Rows, taken: Taken) -> tuple[Array, Taken]:
         first = rows.place(int(np.isnan(values).argmax()))
         rows.note(column, f"warning: empty in {np.isnan(values).sum():,} of {len(rows):,} rows; first: {first}")
 
+    if taken.unit is None and any(_PERIODS[price.period or period] != 1 for price in distinct):
+        is_bare = np.array([price.period is None for price in prices])[codes] & (values > 0)
+        if is_bare.any():
+            first = rows.place(int(is_bare.argmax()))
+            rows.note(column, f"warning: prices without a period are read as hourly, unlike others; first: {first}")
     factors = np.array([_PERIODS[price.period or period] for price in prices])[codes]
     if (factors != 1).any():
         rows.note(column, "converted to prices per hour; a month has 730 hours")
     return values * factors, replace(taken, unit=period)
+
+
+def unit_price(rows: Rows, taken: Taken, count: Array) -> Taken:
+    """Return the column with the price of one node, since ``taken`` may be the total of a row's ``count`` nodes."""
+    if (count == 1).all():
+        return taken
+    prices = _hourly_or_nan(rows, taken)
+    for header in rows.names.values():
+        if header == taken.column or not has_word_for("price", header):
+            continue
+        other = assign(rows, [taken.meaning], {"price": header}, {})["price"]
+        of_other = _hourly_or_nan(rows, other)
+        if _is_total(of_other, prices, count):
+            return taken
+        if _is_total(prices, of_other, count):
+            rows.note(taken.column, f"the total of each row, so the price of a node is read from {header}")
+            return other
+    if bare_name(taken.column, taken.meaning) == "cost":
+        advice = "if it is the total of a row, divide it by the count; otherwise put 'Unit' before 'Cost'"
+        rows.note(taken.column, f"warning: read as the price of one node; {advice}")
+    return taken
+
+
+def _hourly_or_nan(rows: Rows, taken: Taken) -> Array:
+    try:
+        return hourly_prices(replace(rows, notes={}), taken)[0]
+    except InputError:  # reported if the column is read
+        return np.full(len(rows), np.nan)
+
+
+def _is_total(totals: Array, prices: Array, count: Array) -> bool:
+    """Tell whether ``totals`` are the count times the price, perhaps for a period that their header omits."""
+    given = (totals > 0) & (prices > 0)
+    if not (count[given] > 1).any():
+        return False
+    hours = totals[given] / prices[given] / count[given]
+    return any(np.allclose(hours * factor, 1, rtol=_TOTAL_TOLERANCE) for factor in _PERIODS.values())
 
 
 def hourly_price(text: str) -> float:

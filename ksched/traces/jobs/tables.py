@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Container, Iterator
 from typing import Any
 
 import numpy as np
@@ -123,18 +124,30 @@ def _dependencies(jobs: JobRows) -> pa.Array:
     number = dict(zip(jobs.names.take(pa.array(jobs.first)).to_pylist(), range(len(jobs.first)), strict=True))
     waits: dict[int, dict[int, None]] = {}
     missing = 0
+    has_spaced_names = any(" " in name for name in number if name)
     texts = jobs.texts("after")
     rows = np.flatnonzero(texts.is_valid())
     for job, text in zip(jobs.job[rows].tolist(), texts.drop_null().to_pylist(), strict=True):
-        for part in text.replace(";", "|").replace(",", "|").split("|"):
-            if part.strip() in number:
-                waits.setdefault(job, {})[number[part.strip()]] = None
-            elif part.strip():
+        for name in _listed_jobs(text, number, has_spaced_names):
+            if name in number:
+                waits.setdefault(job, {})[number[name]] = None
+            else:
                 missing += 1
     jobs.changes["dependencies left out: there is no such job"] = missing
     return pa.array(
         [list(waits[job]) if job in waits else None for job in range(len(jobs.first))], pa.list_(pa.int64())
     )
+
+
+def _listed_jobs(cell: str, known: Container[str], has_spaced_names: bool) -> Iterator[str]:
+    """Split a list of jobs at bars, semicolons and commas, and at the spaces that belong to no name."""
+    for part in cell.replace(";", "|").replace(",", "|").split("|"):
+        name = part.strip()
+        words = name.split()
+        if name in known or (has_spaced_names and not all(word in known for word in words)):
+            yield name
+        else:
+            yield from words
 
 
 def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, owned: list[str]) -> pa.Table:

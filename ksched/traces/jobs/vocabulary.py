@@ -190,7 +190,8 @@ NODE_COLUMNS = (
     _meaning("pool", "text", "node pool, which becomes the label `pool`", "node_pool node_group"),
     _meaning("instance_type", "text", "instance type, which becomes Kubernetes' label for it", "machine_type vm_size"),
     _meaning("capacity_type", "text", "`spot`, `on-demand` or `reserved`, which becomes Karpenter's label for it",
-             "karpenter.sh/capacity-type lifecycle purchase_option market pricing_model spot is_spot preemptible"),
+             "karpenter.sh/capacity-type eks.amazonaws.com/capacitytype "
+             "lifecycle purchase_option market pricing_model spot is_spot preemptible"),
     _meaning("price", "price", "price of one node per hour, in any one currency; the name or the cells may give the "
              "currency or another period: `Cost (USD/month)`, `$0.19/h`", "unit_price unit_cost node_price node_cost "
              "instance_price instance_cost price_per_node cost_per_node price_per_instance cost_per_instance "
@@ -294,6 +295,7 @@ _SUGGESTING = {
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
     "disk": r"disk|ssd|hdd|nvme|storage|ephemeral|scratch",
     "gpu": r"(?<!per_)gpu|accel|(num|(?<![a-z])n)_?accs?$|(?<![a-z])[gt]res(?![a-z])",
+    "price": r"price|cost|(?<![a-z])(rate|usd|eur)(?![a-z])|[$€£]|hourly|monthly|demand",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)|"
     r"life_?(time|span)|up_?time|time_?to_?live|(?<![a-z])(life|ttl|lt|lease)(?![a-z])",
     "pods": rf"({_COUNT}|#|(?<![a-z])(n|nr|nb|no))[_.]*(of_?)?{_PARTS}(s|(?![a-z]))|{_PARTS}s?_?{_COUNT}|"
@@ -310,10 +312,8 @@ USAGE = (
 )
 REQUESTED = r"req|plan|ask|need|demand"
 ALLOCATED = r"alloc|provision|assign|num|count|(?<![a-z])n[a-z]?pus"
-CAPACITY = (
-    r"capacity|allocatable|quota|(?<![a-z])(cap|avail(able)?|free)(?![a-z])|"
-    r"(?<!per_)(?<![a-z])(node|host|machine|server|cluster)(?![a-z])(?!.*req)"
-)
+PLACE = r"(?<!per_)(?<![a-z])(node|host|machine|server|cluster)(?![a-z])(?!.*req)"
+CAPACITY = rf"capacity|allocatable|quota|(?<![a-z])(cap|avail(able)?|free)(?![a-z])|{PLACE}"
 """In a job table, such a column describes the place where a job ran."""
 _NOT_AN_AMOUNT = (
     r"type|model|spec|name|(?<![a-z])ids?(?![a-z])|index|freq|speed|bandwidth|arch|score|flag|^(is|has)_|"
@@ -329,6 +329,7 @@ _EXCLUDING = {
     "disk": f"{USAGE}|{_NOT_AN_AMOUNT}|read|writ|iops|(?<![a-z])(io|in|out|bw)(?![a-z])|i/o|rate|throughput|"
     "latency|free|avail|count|num|class|tier",
     "gpu": f"{USAGE}|{_NOT_AN_AMOUNT}|mem|cpu",
+    "price": r"total|sum|cpu|core|gpu|gi?b|kwh|cent(er|re)",
     "run": r"cpu|gpu|core|node|limit|req|estim|predict|expect|max|avg|mean|wait|queue|pend|suspend|total|turnaround",
     "pods": f"{USAGE}|{_NOT_AN_AMOUNT}|(?<![a-z])(per|min)|per_?{_PARTS}|fail|free|idle|avail|cluster|[cg]pu|core|mem",
     **dict.fromkeys(_STEPS_OF_COLUMN, _NOT_A_TIME),

@@ -38,7 +38,7 @@ _GROUPS = {
     ZONE_LABEL: re.compile(r"[/.]zone(-id)?$"),
     INSTANCE_TYPE_LABEL: re.compile(r"/(instance-|sku-|machine-family|gke-cpu-|gke-memory-|arch$)|^nvidia\.com/"),
     CAPACITY_TYPE_LABEL: re.compile(
-        r"/(capacity-?[tT]ype|capacity-reservation-|gke-spot|gke-provisioning|scalesetprio)"
+        r"/(capacity-?[tT]ype|capacity-reservation-|gke-(spot|preemptible|provisioning)|scalesetprio)|azure\.com/priority"
     ),
 }
 """The keys of each group, by the label that decides the others."""

@@ -17,7 +17,7 @@ from ksched.objects.wellknown import (
     ZONE_LABEL,
 )
 from ksched.traces.kubernetes.reduction import Json, at, selected_labels
-from ksched.traces.kubernetes.vendor_labels import POOL_LABELS
+from ksched.traces.kubernetes.vendor_labels import POOL_LABELS, SPOT_NODE
 
 _OF_KARPENTER = (
     NODE_POOL_LABEL,
@@ -30,7 +30,7 @@ _OF_KARPENTER = (
 )
 _OF_ITS_PROVIDERS = re.compile(r"(karpenter\.[\w.]+|eks\.amazonaws\.com)/(instance|sku)-.+|topology\.k8s\.aws/zone-id")
 _DOMAIN = re.compile(r"(.+?_(?:com|io|net|org|ai|dev|sh|aws))_(.+)")
-_WELL_KNOWN = (*GPU_RESOURCES, *MODEL_LABELS, *POOL_LABELS)
+_WELL_KNOWN = (*GPU_RESOURCES, *MODEL_LABELS, *POOL_LABELS, *dict(SPOT_NODE))
 
 
 class Names:

@@ -85,7 +85,9 @@ def snapshot():
     nodes = {"replicas": [6, 0, 0, 0], "removable": [True, True, True, False], "zone": list("xxyy")}
     spread = {"service": list("abc"), "placed": [4, 2, 1], "most_on_node": [1, 2, 1], "most_in_zone": [4, 2, 1]}
     pods = [{}, {"node": None, "t_scheduled_us": None, "outcome": "unschedulable"}, {"outcome": "preempted"}]
-    return small_run(pods, end_us=1, timed=False, node_replicas=nodes, service_spread=spread)
+    nodes["node"] = list("abcd")
+    priced = [{"node": node, "price": price} for node, price in zip("abcd", (1.0, 2.0, 4.0, 8.0), strict=True)]
+    return small_run(pods, priced, end_us=1, timed=False, node_replicas=nodes, service_spread=spread)
 
 
 @cache
@@ -126,6 +128,7 @@ BY_HAND = [
     (service, "services_on_one_node", 1 / 4),
     (service, "services_in_one_zone", 3 / 4),
     (snapshot, "nodes_freed", 2),
+    (snapshot, "cost_kept", 1 + 8),
     (snapshot, "pending_replicas", 2),
     (snapshot, "service_node_share", (25 + 100) / 2),
     (snapshot, "service_zone_share", 100),

@@ -13,6 +13,7 @@ from ksched.errors import InputError
 from ksched.traces import Trace, from_jobs
 from ksched.traces.schema import EndState, Quality
 from tests.unit.messages import Mentions, count_of
+from tests.unit.traces.job_tables import imported, noted
 
 S, GIB = 1_000_000, 2**30
 PLAIN = "job,submitted,seconds,cores,gib,gpus\na,0,60,2,4,1\nb,30,90,0.5,0.1,0\n"
@@ -211,3 +212,27 @@ def test_attempts_end_as_the_last_one_did_and_times_come_in_order_where_clocks_g
     made = from_jobs(jobs, timezone="America/Los_Angeles")
     assert pods(made, "attempt", "t_submit", "run_us") == [(0, 0, 1200 * S), (1, 1860 * S, 9600 * S)]
     assert made.workloads.column("final_state").to_pylist() == [EndState.FINISH]
+
+
+@pytest.mark.parametrize(
+    ("names", "after", "expected"),
+    [
+        (["1", "2", "3"], "1 2 9", [0, 1]),
+        (["a", "a b", "c"], "a b", [1]),
+        (["1", "step 2", "c"], "step 1", None),
+    ],
+)
+def test_spaces_separate_dependencies_unless_they_belong_to_a_name(names, after, expected):
+    made = imported({"job": names, "cpu": 1, "after": [None, None, after]})
+    assert made.workloads["deps"].to_pylist() == [None, None, expected]
+
+
+def test_a_cell_with_the_names_of_columns_does_not_replace_a_quoted_header(tmp_path):
+    (tmp_path / "jobs.csv").write_text('"submit","run","cpu","note"\n0,5,2,"a gpu model test"\n1,5,3,"none"\n')
+    assert from_jobs(tmp_path / "jobs.csv").pods["cpu_milli"].to_pylist() == [2000, 3000]
+
+
+def test_a_capacity_is_offered_as_a_request_unless_the_table_names_nodes():
+    jobs = {"cpu": 1, "mem_capacity": [2048, 4096]}
+    assert noted(imported(jobs), "warning", "memory=mem_capacity")
+    assert not noted(imported(jobs | {"host": "a"}), "memory=mem_capacity")

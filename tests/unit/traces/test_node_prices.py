@@ -90,3 +90,24 @@ def test_edits_keep_the_price_of_each_size(edits):
 def test_an_edit_reads_the_prices_of_another_node_table(tmp_path):
     (tmp_path / "nodes.csv").write_text("name;cpu;mem_gb;price\nn;8;32;0,384 €\n")
     assert column(edit_trace(priced({}), TraceEdits(nodes=str(tmp_path / "nodes.csv"))).nodes, "price") == [0.384]
+
+
+@pytest.mark.parametrize(
+    "columns",
+    [
+        {"Monthly Cost": [547.5, 4380], "Unit Price": [0.25, 3]},
+        {"Monthly price": [540, 4320], "Linux rate": [0.25, 3]},
+        {"price": [547.5, 4380], "price per node": [0.25, 3]},
+        {"cost": [0.25, 3], "total cost": [0.75, 6]},
+    ],
+)
+def test_the_total_of_a_row_is_not_the_price_of_a_node(columns):
+    trace = priced(columns)
+    assert column(trace.nodes, "price") == [0.25, 3]
+    assert not noted(trace, "warning", "price")
+
+
+def test_doubtful_prices_get_a_warning():
+    assert noted(priced({"Monthly Cost": [547.5, 4380]}), "warning", "total")
+    assert noted(priced({"price": ["$280/mo", "560"]}), "warning", "hourly", "row 2")
+    assert noted(priced({"Linux rate": [1, 2]}), "warning", "nodes.price=Linux rate")
