@@ -156,8 +156,8 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
         distinct, codes = parsed(rows, taken[name])
         columns[name] = [distinct[code] for code in codes]
     for name in filter(taken.__contains__, _LABEL_COLUMNS):
-        values = _label_values(rows, taken[name])
-        pairs = zip(columns.get("labels") or [None] * n, values, strict=True)
+        cells = _label_values(rows, taken[name])
+        pairs = zip(columns.get("labels") or [None] * n, cells, strict=True)
         columns["labels"] = [_with_label(labels, _LABEL_COLUMNS[name], value) for labels, value in pairs]
     if "gpu_model" in columns:
         columns["gpu_model"] = pc.if_else(pa.array(gpu > 0), columns["gpu_model"], None)
