@@ -34,6 +34,7 @@ from ksched.framework.normalizers import BestOnlyNormalizer, DefaultNormalizer, 
 from ksched.framework.protocols import Handle, PostFilterResult, PreFilterResult, Reject, Rejections
 from ksched.framework.queue import QueuedPod, QueueOptions, SchedulingQueue
 from ksched.framework.queue_view import Batch
+from ksched.framework.scaling import ConsolidationProposal, OfferingView
 from ksched.framework.status import Code, Status
 
 __all__ = [
@@ -46,6 +47,7 @@ __all__ = [
     "ClusterEvent",
     "Code",
     "CompletedJobs",
+    "ConsolidationProposal",
     "Cycle",
     "Decision",
     "DefaultNormalizer",
@@ -59,6 +61,7 @@ __all__ = [
     "MinMaxNormalizer",
     "NodeRequest",
     "Normalizer",
+    "OfferingView",
     "Outcome",
     "PostFilterResult",
     "PreFilterResult",

@@ -12,6 +12,7 @@ import numpy as np
 from ksched.common.plugin_warnings import about_plugin
 from ksched.framework.mistakes import line_of, misspelt
 from ksched.framework.plugin_record import PluginRecord, changes_since
+from ksched.framework.protocols import SCALING_POINTS
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import UnknownNames
@@ -86,10 +87,13 @@ class PluginWatch:
                 self.narrow_scores[plugin.name, method] = ScoreRange()
 
     def deciding_points(self) -> dict[str, list[str]]:
-        """Return the points ``filter`` and ``score`` of each plugin that has no other way to change a schedule."""
+        """Return the points of each plugin at which an effect is expected."""
         points = {}
         for name, plugin in self._plugins.items():
-            if plugin.hooks.isdisjoint(_OTHER_DECISIONS) and (own := sorted(plugin.hooks & {"filter", "score"})):
+            own = [point for point in SCALING_POINTS if plugin.implements(point)]
+            if plugin.hooks.isdisjoint(_OTHER_DECISIONS):
+                own += sorted(plugin.hooks & {"filter", "score"})
+            if own:
                 points[name] = own
         return points
 

@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from ksched.framework.jobs.plan import JobPlan
     from ksched.framework.jobs.table import JobTable
     from ksched.framework.queue_view import Batch
+    from ksched.framework.scaling import ConsolidationProposal, OfferingView
 
 Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
 
@@ -561,6 +562,29 @@ class SignaturePlugin(Protocol):
     def signature(self, pod: PodView) -> Hashable: ...
 
 
+@runtime_checkable
+class OfferingScorePlugin(Protocol):
+    """Scores the machines that an autoscaler could buy for pending ``pods``; ``nodes`` is the cluster as it is.
+
+    Return any number for each offering, and the highest is bought. Nothing is rounded or weighted: a later plugin only
+    breaks ties, and the autoscaler's own choice breaks the rest. Karpenter also asks which of the cheaper machines
+    should replace a node.
+    """
+
+    def score_offerings(self, pods: Sequence[PodView], offerings: OfferingView, nodes: NodeView) -> Scores: ...
+
+
+@runtime_checkable
+class ConsolidationPlugin(Protocol):
+    """Accepts or refuses the removal of nodes that an autoscaler proposes; ``nodes`` is the cluster as it is.
+
+    The autoscaler enforces fit, budgets and protections itself, so it may not carry out all that is accepted. It
+    proposes again within about five minutes. It does not ask about nodes that have expired or drifted.
+    """
+
+    def accept_consolidation(self, proposal: ConsolidationProposal, nodes: NodeView) -> bool: ...
+
+
 POINTS: dict[str, str] = {
     "jobs": "plan_jobs",
     "preEnqueue": "pre_enqueue",
@@ -578,11 +602,12 @@ POINTS: dict[str, str] = {
     "postBind": "post_bind",
     "placementGenerate": "generate_placements",
     "placementScore": "score_placement",
+    "offeringScore": "score_offerings",
+    "consolidation": "accept_consolidation",
 }
-"""Extension points as KubeSchedulerConfiguration names them, in the order they run, and the method of each.
-
-The last two are for pod groups.
-"""
+"""Extension points as KubeSchedulerConfiguration names them, in the order they run, and the method of each."""
+SCALING_POINTS = ("offeringScore", "consolidation")
+"""The points that an autoscaler calls, and not the scheduler."""
 GROUP_POINTS = ("placementGenerate", "placementScore")
 """Points that kube-scheduler has since v1.36: a configuration shows them only where they have plugins."""
 
@@ -593,6 +618,8 @@ _LATER: dict[str, tuple[str, ...]] = {
     "generate_placements": ("cycle", "group", "nodes"),
     "score_placement": ("cycle", "group", "placement"),
     "placement_feasible": ("cycle", "group", "progress"),
+    "score_offerings": ("pods", "offerings", "nodes"),
+    "accept_consolidation": ("proposal", "nodes"),
     "sign_pod": ("pod",),
     "retry_signature": ("cycle", "pod"),
     "pod_ended": ("pod", "node_name", "phase"),

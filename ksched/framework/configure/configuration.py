@@ -55,6 +55,7 @@ class Plugins(CamelOptions):
 
     ``place``, for a plugin that places several pods at once, is ksched's own; kube-scheduler does not know it.
     ``placementGenerate`` and ``placementScore`` apply to pod groups.
+    ``offeringScore`` and ``consolidation``, which an autoscaler calls, are ksched's own too.
     ``podGroupPostFilter``: accepted and ignored.
     """
 
@@ -75,6 +76,8 @@ class Plugins(CamelOptions):
     multi_point: PluginSet = PluginSet()
     placement_generate: PluginSet = PluginSet()
     placement_score: PluginSet = PluginSet()
+    offering_score: PluginSet = PluginSet()
+    consolidation: PluginSet = PluginSet()
     pod_group_post_filter: PluginSet = PluginSet()
 
     def at(self, point: str) -> PluginSet:
@@ -205,6 +208,7 @@ class ConfigurationSpec(CamelOptions):
     ``podInitialBackoffSeconds``, ``podMaxBackoffSeconds``: back-off of an unschedulable pod, doubled each time.
     ``clientConnection``: its ``qps`` (default 50; negative: no limit) and ``burst`` (default 100) apply with the
     cluster option ``scheduler.rate_limit``, which the preset ``realistic`` sets; upstream's other keys are ignored.
+    ``autoscaler``: ksched's own, with the settings that a policy gives its autoscaler.
     ``parallelism``, ``leaderElection``, ``enableProfiling``, ``enableContentionProfiling``,
     ``delayCacheUntilActive``: accepted and ignored.
     """
@@ -218,6 +222,7 @@ class ConfigurationSpec(CamelOptions):
     pod_max_backoff_seconds: int = Field(default=10, gt=0)
     profiles: tuple[ProfileSpec, ...] = (ProfileSpec(),)
     extenders: tuple[ExtenderSpec, ...] = ()
+    autoscaler: dict[str, Any] = Field(default={})
     leader_election: dict[str, Any] = Field(default={})
     client_connection: dict[str, Any] = Field(default={})
     enable_profiling: bool = True

@@ -33,7 +33,7 @@ from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
 from ksched.framework.plugin_record import PluginRecord, read_plugin
-from ksched.framework.protocols import GROUP_POINTS, POINTS
+from ksched.framework.protocols import GROUP_POINTS, POINTS, SCALING_POINTS
 from ksched.objects.machinery.base import camel
 from ksched.objects.manifests import ManifestWarning
 
@@ -111,7 +111,7 @@ class Profile:
         """
         plugins: dict[str, Any] = {}
         for point, entries in (self.listed or self.points).items():
-            if point in (*GROUP_POINTS, "place", "jobs") and not entries:
+            if point in (*GROUP_POINTS, *SCALING_POINTS, "place", "jobs") and not entries:
                 continue
             enabled = [
                 {"name": entry.plugin.reference} | ({"weight": entry.weight} if point in _SCORING else {})
@@ -151,6 +151,21 @@ class SchedulerConfiguration:
     """The rate limit, if the configuration sets ``qps`` or ``burst``."""
     declarations: tuple[PluginRecord, ...] = field(default=(), compare=False, repr=False)
     """What the plugins of all profiles declare with their arguments, for the checks before a run."""
+    autoscaler: Mapping[str, Any] = field(default_factory=dict)
+    """The settings that the policy gives its autoscaler."""
+
+    def without_autoscaler(self, hint: str) -> SchedulerConfiguration:
+        """Return the configuration for a runner that has no autoscaler. Raise InputError if it needs one."""
+        for profile in self.profiles:
+            if self.autoscaler:
+                raise InputError(
+                    "this policy has an autoscaler's settings, but none runs", where=profile.where, hint=hint
+                )
+            for point in SCALING_POINTS:
+                for entry in profile.points.get(point, ()):
+                    problem = f"plugin {entry.plugin.name}: only an autoscaler calls {POINTS[point]}, but none runs"
+                    raise InputError(problem, where=profile.where, hint=hint)
+        return self
 
     @property
     def rate_limit(self) -> ClientRateLimit:
@@ -183,6 +198,7 @@ class SchedulerConfiguration:
             "podMaxBackoffSeconds": self.pod_max_backoff_seconds,
             "profiles": [profile.effective(self.kubernetes) for profile in self.profiles],
             **({"extenders": extenders} if extenders else {}),
+            **({"autoscaler": dict(self.autoscaler)} if self.autoscaler else {}),
             **({} if self.client_connection is None else {"clientConnection": self.client_connection._asdict()}),
         }
 
@@ -251,7 +267,13 @@ def load_configuration(
     connection = spec.client_connection
     limit = ClientRateLimit.of(connection) if connection.keys() & set(ClientRateLimit._fields) else None
     return SchedulerConfiguration(
-        profiles, spec.pod_initial_backoff_seconds, spec.pod_max_backoff_seconds, version, limit, tuple(declarations)
+        profiles,
+        spec.pod_initial_backoff_seconds,
+        spec.pod_max_backoff_seconds,
+        version,
+        limit,
+        tuple(declarations),
+        spec.autoscaler,
     )
 
 

@@ -1,0 +1,1 @@
+"""Plugins of an autoscaler: what to buy, and when to consolidate."""
