@@ -10,9 +10,9 @@ from ksched.benchmark.measurements import CANDIDATE, Measurements, measure
 from ksched.benchmark.scorecard import Scorecard
 from ksched.benchmark.suite import DEFAULT_SUITE, JOB_SUITE, MAIN, PLACEMENT_SUITE, Suite, load_suite
 from ksched.common.user_cache import cache_directory
+from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.evaluation.run import label_of
-from ksched.experiments.expand import merge
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import INPUTS

@@ -118,7 +118,7 @@ def _of_manifests(
     completed = complete(choose_policy(profile), ClusterTraits.of_objects(objects), version)
     for route in completed.routes:
         typer.echo(route, err=True)
-    configuration = completed.load()
+    configuration = completed.load_scheduler()
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:

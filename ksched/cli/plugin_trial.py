@@ -12,14 +12,17 @@ from typing import Any
 import pandas as pd
 from rich.table import Table
 
-from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS
+from ksched.accounting.effect_names import FILTER_EFFECTS, OFFERING_EFFECTS, RULE_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.cli.explain_text import print_explanation
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table
 from ksched.errors import InputError
 from ksched.experiments.plan import make_plan
+from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.protocols import SCALING_POINTS
 from ksched.inspection.specs import one_cell
 from ksched.inspection.trial import first_decisions
+from ksched.question import has_node_groups
 from ksched.report.analysis.plugin_effects import HEADINGS, share_texts, shares_of, telling, warnings_of
 from ksched.runs.run_spec import RunSpec
 from ksched.study.flags import TraceStudy, experiment_of_trace
@@ -27,12 +30,27 @@ from ksched.study.planner import Planner
 from ksched.traces import load_trace
 
 _SHOWN_NODES = 3
+_TABLES = (
+    ("filter", ["filter"], FILTER_EFFECTS),
+    ("score", ["score", TIE_BREAK], SCORE_EFFECTS),
+    ("score for offerings", ["offeringScore"], OFFERING_EFFECTS),
+    ("consolidation", ["consolidation"], RULE_EFFECTS),
+)
 
 
-def trial_run(reference: str, name: str, args: dict[str, Any], trace: Path, data: Path | None) -> RunSpec:
+def trial_run(
+    reference: str,
+    plugin: PluginRecord,
+    args: dict[str, Any],
+    trace: Path,
+    data: Path | None,
+    prices: dict[str, float] | str,
+) -> RunSpec:
     """Plan the first run that ``ksched compare TRACE`` would give a plugin."""
-    arguments = tuple(f"{name}.{key}={json.dumps(value)}" for key, value in args.items())
-    given = experiment_of_trace(trace, TraceStudy((reference,), draws=0, arguments=arguments), data)
+    arguments = tuple(f"{plugin.name}.{key}={json.dumps(value)}" for key, value in args.items())
+    autoscales = any(map(plugin.implements, SCALING_POINTS))
+    study = TraceStudy((reference,), draws=0, arguments=arguments, autoscales=autoscales, prices=prices)
+    given = experiment_of_trace(trace, study, data)
     if given is None:
         load_trace(trace, data=data)  # says what is there instead
         raise InputError(f"{trace} is not a trace", where="--trace", hint="see `ksched traces list`")
@@ -47,9 +65,11 @@ def print_trial(spec: RunSpec, name: str, trace: Path) -> None:
     out = Console(highlight=False)
     out.print(f"\nWhat each plugin did for the first {count(trial.pods, 'pod', ',')} of {trace}:", markup=False)
     shown = telling(shares, [name])
-    out.print(_table(shown[shown["point"] == "filter"], "filter", FILTER_EFFECTS))
-    out.print(_table(shown[shown["point"] != "filter"], "score", SCORE_EFFECTS))
-    if trial.example is not None:
+    for title, points, effects in _TABLES:
+        if len(rows := shown[shown["point"].isin(points)]):
+            out.print(_table(rows, title, effects))
+    only_scales = set(shown.loc[shown["plugin"] == name, "point"]) <= set(SCALING_POINTS)
+    if trial.example is not None and not (only_scales and has_node_groups(spec.config)):
         out.print("\nOne of these decisions:")
         best = [candidate.node for candidate in trial.example.decision.top][:_SHOWN_NODES]
         print_explanation(trial.example, frozenset(best), limit=_SHOWN_NODES, seed=None)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder, output_option
+from ksched.cli.prices import Prices, parse_prices
 from ksched.common.plugin_warnings import about_plugin, mark_printed, not_printed
 from ksched.common.terminal import Console, indented
 from ksched.errors import InputError
@@ -42,6 +43,7 @@ def check(
         Path | None, typer.Option(metavar="NAME", help="Also show what it does for the first pods of this workload.")
     ] = None,
     data: DataFolder = None,
+    price: Prices = None,
 ) -> None:
     """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
     from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
@@ -59,7 +61,9 @@ def check(
     if trace is not None:
         from ksched.cli.plugin_trial import print_trial, trial_run
 
-        spec = trial_run(reference, found.name, parse_arguments(args), trace, data)
+        spec = trial_run(reference, found.record, parse_arguments(args), trace, data, parse_prices(price or ()))
+    elif price:
+        raise InputError("prices apply to a workload", where="--price", hint="add --trace NAME")
     checks = plugin_checks(found.cls, arguments)
     with printing() as printed:
         raise_violations(checks)

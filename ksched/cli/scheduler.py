@@ -57,7 +57,7 @@ def scheduler(
     policy = choose_policy(profile)
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return complete(policy, ANY_CLUSTER, kubernetes).load().named(scheduler_name)
+        return complete(policy, ANY_CLUSTER, kubernetes).load_scheduler().named(scheduler_name)
 
     names = [one.scheduler_name for one in configure(None).profiles]
     if bind and scheduler_name is None and "default-scheduler" in names:
@@ -129,7 +129,7 @@ def extender(
     cluster = ClusterTraits(shares_gpus=True)  # gangs are left to the calling scheduler, which owns the queue
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return complete(policy, cluster, kubernetes).load()
+        return complete(policy, cluster, kubernetes).load_scheduler()
 
     answering = configure(None).profiles[0]
     with listen(host, port) as listening:

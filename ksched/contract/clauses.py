@@ -27,6 +27,7 @@ from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_watch import ScoreRange, final_score_method, has_nan, nan_rank_warning, watching_plugins
+from ksched.framework.protocols import SCALING_POINTS
 from ksched.framework.status import Status
 from ksched.tables import EndedPod, NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
 from ksched.tables.factories import make_table
@@ -459,19 +460,32 @@ def job_plans(subject: Subject) -> Iterator[str]:
         return
     from ksched.contract.job_policies import job_decisions  # it imports the whole simulator
 
+    yield from _repeatable(subject, job_decisions, "time, job, action, size")
+
+
+def scaling(subject: Subject) -> Iterator[str]:
+    """An autoscaler's plugin gives both autoscalers valid answers, and the same ones when the run is repeated."""
+    if not any(map(subject.found.record.implements, SCALING_POINTS)):
+        return
+    from ksched.contract.scaling import scaling_decisions  # it imports the whole simulator
+
+    yield from _repeatable(subject, scaling_decisions, "time, action, node")
+
+
+def _repeatable(subject: Subject, simulate: Callable[..., list[tuple[Any, ...]]], fields: str) -> Iterator[str]:
     try:
         with Watchdog() as watchdog, watching_plugins() as watch:
-            first = job_decisions(subject.found, subject.args, watchdog.next)
-        subject.run_warnings = list(watch.nan_ranks.values())
+            first = simulate(subject.found, subject.args, watchdog.next)
+        subject.run_warnings += watch.nan_ranks.values()
         with _shifted_clocks():
-            second = job_decisions(subject.found, subject.args)
+            second = simulate(subject.found, subject.args)
     except KschedError as error:
         subject.endless = isinstance(error.__cause__, TakesTooLong)
         yield _without_hint(error)
         return
     for one, other in zip_longest(first, second):
         if one != other:
-            yield f"two runs diverge, as (time, job, action, size): {one} and {other}; seed any random generator"
+            yield f"two runs diverge, as ({fields}): {one} and {other}; seed any random generator"
 
 
 CLAUSES: tuple[Clause, ...] = (
@@ -491,6 +505,7 @@ CLAUSES: tuple[Clause, ...] = (
     queueing,
     plans,
     job_plans,
+    scaling,
     arguments,
     pickling,
 )

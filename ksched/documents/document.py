@@ -323,3 +323,13 @@ def odd_space(text: str) -> str | None:
             name = unicodedata.name(character, "invisible character").lower()
             return f"a {name} (U+{ord(character):04X})"
     return None
+
+
+def merge(ground: Any, over: Any) -> Any:
+    """Merge ``over`` into ``ground``: mappings key by key, other values by replacement."""
+    if not (isinstance(ground, dict) and isinstance(over, dict)):
+        return over
+    merged = dict(ground)
+    for key, value in over.items():
+        merged[key] = merge(ground[key], value) if key in ground else value
+    return merged

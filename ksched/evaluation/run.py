@@ -9,10 +9,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.evaluation.result import Evaluation
 from ksched.experiments.executors import PROCESSES
-from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from ksched.documents import Document, KeyPath
+from ksched.documents import Document, KeyPath, merge
 from ksched.errors import InputError, nearest
 from ksched.experiments.file import LATER_TARGETS, SEED, Axis, AxisValue, Experiment
 
@@ -133,16 +133,6 @@ def _merge_order(axes: Mapping[str, Any], kind: str) -> Iterator[str]:
     if kind in axes:
         yield kind
     yield from (name for name, axis in axes.items() if name != kind and axis.target in targets)
-
-
-def merge(ground: Any, over: Any) -> Any:
-    """Merge ``over`` into ``ground``: mappings key by key, other values by replacement."""
-    if not (isinstance(ground, dict) and isinstance(over, dict)):
-        return over
-    merged = dict(ground)
-    for key, value in over.items():
-        merged[key] = merge(ground[key], value) if key in ground else value
-    return merged
 
 
 def _filled(fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, AxisValue], used: set[str]) -> Fragment:

@@ -17,8 +17,8 @@ from ksched.cluster.scheduler.stepper import Stepper
 from ksched.common.encoding import printable
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.times import parse_duration
+from ksched.documents import merge
 from ksched.errors import InputError
-from ksched.experiments.expand import merge
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any, cast
 
 from ksched._version import __version__
-from ksched.documents import Document
+from ksched.documents import Document, merge
 from ksched.errors import InputError
-from ksched.experiments.expand import Cell, Fragment, expand, merge
+from ksched.experiments.expand import Cell, Fragment, expand
 from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, read_experiment_file
 from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated

@@ -53,7 +53,7 @@ class _CountingSession(RunSession):
             if candidate is not None and (example is None or decision.feasible > 1):
                 example = candidate
         own_points = PluginWatch(simulation.plugins()).deciding_points()
-        effects = effects_table(simulation.frameworks())
+        effects = effects_table(simulation.frameworks(), simulation.cluster.features)
         return Trial(len(pods), effects, example, own_points, simulation.unknown_names.warned)
 
 

@@ -46,6 +46,10 @@ class CompletedPolicy(NamedTuple):
         """Return the checked configuration."""
         return self.source.load()
 
+    def load_scheduler(self) -> SchedulerConfiguration:
+        """Return the configuration for a scheduler alone. Raise InputError if the policy needs an autoscaler."""
+        return self.load().without_autoscaler("only a simulation has one: use `ksched compare TRACE --autoscale`")
+
 
 def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = None) -> CompletedPolicy:
     """Expand a policy for a cluster and a version of Kubernetes, by default the policy's own.

@@ -45,6 +45,8 @@ def scheduler_source(
             profile["pluginConfig"] = fragment.plugin_config
         data = {"apiVersion": configuration.API_VERSION, "kind": configuration.KIND, "profiles": [profile]}
     data = {**data, **fragment.configuration}
+    if fragment.autoscaler:
+        data["autoscaler"] = fragment.autoscaler
     if fragment.args:
         data["profiles"] = [_with_args(profile, fragment.args) for profile in data["profiles"]]
     return SchedulerSource(data, base, where, kubernetes)
@@ -58,7 +60,7 @@ def _check_form(fragment: PolicyFragment, where: str) -> None:
             where=where,
             hint="'args' and 'configuration' can be combined with any of these",
         )
-    for key in ("apiVersion", "kind", "profiles"):
+    for key in ("apiVersion", "kind", "profiles", "autoscaler"):
         if key in fragment.configuration:
             raise InputError(f"{key!r} does not belong under 'configuration'", where=where)
 

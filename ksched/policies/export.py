@@ -79,8 +79,9 @@ def smallest_configuration(
 
 def export_policy(policy: Policy, kubernetes: str | None = None, scheduler_name: str | None = None) -> Export:
     """Return the result of :func:`smallest_configuration` with its notes."""
-    source = complete(policy, ClusterTraits(), kubernetes).source
-    whole = source.load()
+    completed = complete(policy, ClusterTraits(), kubernetes)
+    source = completed.source
+    whole = completed.load_scheduler()
     named = whole.named(scheduler_name)
     loaded = replace(named, profiles=tuple(map(without_gpu_share, named.profiles)))
     check_exportable(loaded, policy.where)

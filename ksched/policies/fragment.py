@@ -11,10 +11,11 @@ from __future__ import annotations
 
 from typing import Any, Self
 
-from pydantic import ConfigDict, Field, NonNegativeInt, model_validator
+from pydantic import ConfigDict, Field, NonNegativeInt, ValidationInfo, field_validator, model_validator
 
 from ksched.common.options import Options
 from ksched.framework.protocols import POINTS
+from ksched.scaler_options.settings import MODELS, as_settings
 from ksched.sim.delays import Duration
 
 _SHORT_FORM = ("score", "filter", "place", "disable")
@@ -51,6 +52,11 @@ class PolicyFragment(Options):
     disable: list[str] | None = Field(None, description="plugins disabled at every extension point")
     args: dict[str, dict[str, Any]] = Field({}, description="plugin -> arguments that override the profile's")
     configuration: dict[str, Any] = Field({}, description="top-level keys of the scheduler configuration")
+    autoscaler: str | dict[str, Any] | None = Field(
+        None,
+        description="its autoscaler's settings: the keys of `autoscaling.scaler` that it changes, `karpenter` or "
+        "`cluster-autoscaler`, or a file with NodePools or the cluster-autoscaler's flags. That file is a policy too",
+    )
     oracle: bool = Field(
         False,
         description="its `estimates` are the true run times, unless `replay` sets others. The names that end in "
@@ -73,10 +79,25 @@ class PolicyFragment(Options):
         description="with `command`: how long the scheduler may take to start, or ignore a pod that fits (default 2m)",
     )
 
+    @field_validator("autoscaler")
+    @classmethod
+    def _valid_settings(cls, value: str | dict[str, Any] | None, info: ValidationInfo) -> Any:
+        if not isinstance(value, dict):
+            return {"kind": value} if value in MODELS else value
+        if not value:
+            return None
+        settings = as_settings(value)
+        if str(settings["kind"]) not in MODELS:
+            raise ValueError(f"'kind' is {' or '.join(MODELS)}; to use a NodePool's manifest, name its file")
+        MODELS[settings["kind"]].model_validate(settings, context=info.context)
+        return settings
+
     @model_validator(mode="after")
     def _times_need_a_command(self) -> Self:
         if self.command is None and (self.skip_after or self.timeout):
             raise ValueError("'skip_after' and 'timeout' apply only to a policy with a 'command'")
+        if self.command is not None and self.autoscaler:
+            raise ValueError("a policy with a 'command' cannot set 'autoscaler'")
         return self
 
     @model_validator(mode="before")

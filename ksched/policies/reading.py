@@ -8,12 +8,13 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.common.files import scratch_folder
-from ksched.documents import Document, read_documents, read_text, validated
+from ksched.documents import Document, merge, read_documents, read_text, validated
 from ksched.errors import InputError
 from ksched.framework.configure.configuration import has_configuration
 from ksched.framework.configure.registry import SCORING_STRATEGIES, registered
 from ksched.policies.fragment import PolicyFragment
 from ksched.policies.names import DEFAULT, is_profile_file, names_in_profile, plugins_of
+from ksched.scaler_options.settings import read_settings
 
 _EXPERIMENT_FILE = "experiment.yaml"
 _FRAGMENT_KEYS = {field.alias or name for name, field in PolicyFragment.model_fields.items()}
@@ -48,7 +49,7 @@ def read_policy(given: str | Path | Mapping[str, Any] | None, *, where: str = ""
         raise InputError("Is a directory", where=text, hint="name a policy or its file")
     text = rereadable(text)
     if given and is_profile_file(Path(text)):
-        sole_mapping(Path(text))  # reports a file that is missing or malformed
+        read_settings(Path(text))  # reports a file that is missing or malformed
     return policy_of(PolicyFragment.model_validate({"profile": text} if given else {}), Path(), where or text)
 
 
@@ -69,7 +70,7 @@ def names_of(text: str, where: str = "") -> list[str]:
 
 def policy_of(fragment: PolicyFragment, folder: Path, where: str, kubernetes: str | None = None) -> Policy:
     """Read the keys of a policy. If ``profile`` is a file with such keys, the others are merged over them."""
-    policy = Policy(fragment, folder, where, kubernetes)
+    policy = _with_settings(Policy(fragment, folder, where, kubernetes))
     followed: set[Path] = set()
     while (inner := _follow_file(policy)) is not None:
         path = Path(inner.where).resolve()
@@ -78,6 +79,22 @@ def policy_of(fragment: PolicyFragment, folder: Path, where: str, kubernetes: st
         followed.add(path)
         policy = inner
     return policy
+
+
+def _with_settings(policy: Policy) -> Policy:
+    """Read the file of an autoscaler's settings, which ``autoscaler`` or ``profile`` may name."""
+    fragment = policy.fragment
+    if isinstance(fragment.autoscaler, str):
+        path = policy.folder / fragment.autoscaler
+        if (settings := read_settings(path)) is None:
+            raise InputError("has neither a NodePool nor flags of the cluster-autoscaler", where=str(path))
+        fragment = fragment.model_copy(update={"autoscaler": settings})
+    path = policy.folder / (fragment.profile or "")
+    if not (is_profile_file(path) and os.path.isfile(path)) or (settings := read_settings(path)) is None:
+        return policy._replace(fragment=fragment)
+    keys = fragment.model_dump(exclude_unset=True, exclude={"profile"})
+    keys["autoscaler"] = merge(settings, fragment.autoscaler or {})
+    return policy._replace(fragment=validated(PolicyFragment, Document(keys, policy.where)), where=str(path))
 
 
 def _follow_file(policy: Policy) -> Policy | None:
@@ -94,10 +111,12 @@ def _follow_file(policy: Policy) -> Policy | None:
         return None
     if document.data.keys() - _FRAGMENT_KEYS and has_configuration(document):  # a chart's values may have 'args'
         return None
-    inner = validated(PolicyFragment, document)
+    inner = _with_settings(Policy(validated(PolicyFragment, document), path.parent, str(path))).fragment
     keys = {key: getattr(outer, key) for key in outer.model_fields_set - {"profile"}}
     if outer.args:
         keys["args"] = inner.args | {name: inner.args.get(name, {}) | args for name, args in outer.args.items()}
+    if outer.autoscaler:
+        keys["autoscaler"] = merge(inner.autoscaler, outer.autoscaler)
     if outer.configuration:
         keys["configuration"] = inner.configuration | outer.configuration
     return Policy(inner.model_copy(update=keys), path.parent, str(path), policy.kubernetes)

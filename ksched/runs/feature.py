@@ -183,6 +183,10 @@ class Feature(Generic[OptionsT]):
         """Return warnings about settings that may not do what the author intended."""
         return ()
 
+    def plugin_effects(self) -> list[dict[str, Any]]:
+        """Return the rows of the table ``plugin_effects`` for the plugins that it calls."""
+        return []
+
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         """Build its result tables."""
         return {}

@@ -348,7 +348,7 @@ class Simulation:
             optional["recorded_nodes"] = lifetimes
         if self._mode == "timestamp" and (usage := recorded_usage(self.trace)) is not None:
             optional["recorded_usage"] = usage
-        optional["plugin_effects"] = effects_table(self.frameworks())
+        optional["plugin_effects"] = effects_table(self.frameworks(), self.cluster.features)
         if self._plugin_values.rows:
             optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None

@@ -1,4 +1,4 @@
-"""``--arg NAME=VALUES``: set an argument of the plugins under study, or sweep it."""
+"""``--arg NAME=VALUES``: set an argument of the plugins under study or a setting of their autoscaler, or sweep it."""
 
 from __future__ import annotations
 
@@ -6,8 +6,10 @@ from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from pydantic import create_model
+from pydantic.alias_generators import to_snake
 
 from ksched.common.nouns import did_you_mean
+from ksched.common.options import Options
 from ksched.documents import Document, load_documents, validated
 from ksched.errors import InputError
 from ksched.framework.configure import registry
@@ -15,8 +17,11 @@ from ksched.framework.configure.private_copy import own_copy
 from ksched.policies import read_policy
 from ksched.policies.completion import as_written
 from ksched.policies.recorded_queues import names_under
+from ksched.scaler_options.karpenter import NodePool
+from ksched.scaler_options.settings import MODELS
 
 OPTION = "--arg"
+_NO_SETTINGS = ("kind", "pools", "groups", "is_manifest", "unmodelled")
 _EXAMPLE = "write one value or several, as in memory=0.3 or memory=0,0.3,3"
 
 
@@ -34,11 +39,11 @@ class Argument(NamedTuple):
 
 
 class Target(NamedTuple):
-    """A plugin of a policy, and the key under which it takes an argument."""
+    """A plugin or NodePool of a policy, and the path in the policy's keys at which it takes an argument."""
 
     policy: str
     plugin: str
-    key: str
+    path: tuple[str, ...]
 
 
 def parse_arguments(texts: Iterable[str]) -> list[Argument]:
@@ -73,11 +78,18 @@ def targets_of(argument: Argument, policies: Sequence[str]) -> list[Target]:
             known |= dict.fromkeys(f"{plugin.name}.{key}" if argument.plugin else key for key in keys.values())
             if argument.name in keys and argument.plugin in ("", plugin.name):
                 _check_values(plugin.cls, keys[argument.name], argument.values)
-                matches.append(Target(text, plugin.name, keys[argument.name]))
+                matches.append(Target(text, plugin.name, ("args", plugin.name, keys[argument.name])))
         if len(matches) > 1:
             choices = " or ".join(f"{target.plugin}.{argument.name}" for target in matches)
             raise InputError(f"several plugins of {text} take {argument.name}", where=OPTION, hint=f"write {choices}")
         targets += matches
+        for owner, path, model in _autoscaler_parts(text):
+            known |= dict.fromkeys(key for key in model.model_fields if key not in _NO_SETTINGS)
+            key = to_snake(argument.name).replace("-", "_")
+            if key in model.model_fields and key not in _NO_SETTINGS and argument.plugin in ("", owner):
+                for value in argument.values:
+                    validated(model, Document({key: value}, OPTION))
+                targets.append(Target(text, owner, (*path, key)))
     if targets:
         return targets
     hint = f"the arguments are {', '.join(known)}" if known else "it takes none: give its class an __init__ with some"
@@ -101,6 +113,15 @@ def _check_values(cls: type, key: str, values: Iterable[Any]) -> None:
         except InputError:
             # The plugin's own validators may convert the value, so they have the last word.
             validated(model, written, strict=True)
+
+
+def _autoscaler_parts(text: str) -> list[tuple[str, tuple[str, ...], type[Options]]]:
+    """List the autoscaler and the NodePools that a policy has settings for, each with its path and its keys."""
+    settings = read_policy(text, where="--policy").fragment.autoscaler
+    if not isinstance(settings, dict):
+        return []
+    pools = [(name, ("autoscaler", "pools", name), NodePool) for name in settings.get("pools", ())]
+    return [(settings["kind"], ("autoscaler",), MODELS[settings["kind"]]), *pools]
 
 
 def _own_plugins(text: str) -> list[registry.PluginClass]:

@@ -35,6 +35,7 @@ from ksched.traces.load import capacities, requests
 from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.replicates import PERIODS, RECORDED_SEED
+from ksched.traces.scaled_pools import recorded_autoscaler
 from ksched.traces.trace import valid
 from ksched.traces.traits import has_virtual_machines
 
@@ -56,6 +57,9 @@ _ORDERING_RIVALS = {"requested": "shortest-first+Backfill", "run-time": "shortes
 """By the source of the run time estimates."""
 _PREEMPTIVE_RIVAL = "shortest-remaining-time"
 _MOVER = "Consolidate"
+_CONSOLIDATION_RIVAL = "BalancedConsolidation"
+_BUYING_RIVALS = {"karpenter": "LeastWasteExpander", "cluster-autoscaler": "PriceExpander"}
+"""Karpenter itself buys by price, and the cluster-autoscaler by waste."""
 _SIMILAR_MOVES = 1.25
 """The factor within which two policies make about as many moves."""
 _LONGEST_ROUND_S = 3600
@@ -120,6 +124,7 @@ class _Resolution:
             self._choose_baseline()
             self._share_scores()
             self._choose_rivals()
+            self._share_autoscaler()
             self._choose_title()
         elif not self._draft.policies:
             self._draft.policies[DEFAULT] = {}
@@ -453,6 +458,22 @@ class _Resolution:
                 reason = "it has no score, so it gets the baseline's"
                 self._draft.explain(f"axes.policy.{label}.score", self._baseline, reason)
 
+    @property
+    def _baseline_autoscaler(self) -> dict[str, Any]:
+        baseline = self._request.policies.get(self._baseline)
+        return (baseline and baseline.keys.get("autoscaler")) or {}
+
+    def _share_autoscaler(self) -> None:
+        """The baseline's settings describe today's cluster, and a score must not be credited with changing them."""
+        if not self._baseline_autoscaler:
+            return
+        for label, fragment in self._draft.policies.items():
+            policy = self._request.policies.get(label)
+            if policy is None or not policy.keys.keys() & {"autoscaler", "command"}:
+                self._draft.policies[label] = fragment | {"autoscaler": self._baseline_autoscaler}
+                reason = "it has no settings for the autoscaler, so it gets the baseline's"
+                self._draft.explain(f"axes.policy.{label}.autoscaler", self._baseline, reason)
+
     def _choose_rivals(self) -> None:
         self._rivals = [label for label in self._request.policies if label not in (self._baseline, *self._studied)]
         named = self._request.given.rivals
@@ -493,11 +514,28 @@ class _Resolution:
         return names
 
     def _rival_names(self) -> list[str]:
-        names = [self._rival_of(policy) for policy in self._schedulers]
+        names = [self._rival_of(policy) for policy in self._schedulers if not policy.only_scales]
         if not self._studied:  # the baseline is under study
             names = [self._question.rival]
         # The usual rival may be the baseline, or under study itself.
-        return [self._question.topic.rival if self._is_taken(name) else name for name in names]
+        names = [self._question.topic.rival if self._is_taken(name) else name for name in names]
+        return names + self._scaling_rivals()
+
+    def _scaling_rivals(self) -> list[str]:
+        """Name a rival for each of an autoscaler's points that is under study. Settings have only today's to beat."""
+        points = {point for policy in self._schedulers for point in policy.points}
+        names = []
+        if "consolidation" in points:
+            names.append(_CONSOLIDATION_RIVAL)
+        if "offeringScore" in points:
+            names.append(_BUYING_RIVALS[self._scaler_kind()])
+        return names
+
+    def _scaler_kind(self) -> str:
+        given = [self._baseline_autoscaler, *self._request.cluster_values("autoscaling.scaler")]
+        kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in given]
+        kinds.append(recorded_autoscaler(self._request.traces[0].trace))
+        return "karpenter" if next(filter(None, kinds), None) == "karpenter" else "cluster-autoscaler"
 
     def _rival_of(self, policy: PolicyTraits) -> str:
         """Name a rival that orders jobs, places pods or moves them, as the policy does."""

@@ -10,9 +10,8 @@ from typing import Any
 
 import yaml
 
-from ksched.documents import Document, KeyPath
+from ksched.documents import Document, KeyPath, merge
 from ksched.documents.yaml_dialect import dump
-from ksched.experiments.expand import merge
 from ksched.experiments.file import Choice, Experiment, read_experiment
 
 

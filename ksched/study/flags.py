@@ -94,10 +94,7 @@ class _Options(Document):
 
     def set(self, option: str, path: tuple[str, ...], value: Any) -> None:
         """Give a key the value of an option."""
-        parent = self.data
-        for step in path[:-1]:
-            parent = parent.setdefault(step, {})
-        parent[path[-1]] = value
+        _set_key(self.data, path, value)
         self.options[path] = option
 
     def place(self, path: Sequence[str | int] = ()) -> str | None:
@@ -106,6 +103,12 @@ class _Options(Document):
 
     def name(self, path: Sequence[str | int]) -> str:
         return ""
+
+
+def _set_key(keys: dict[str, Any], path: tuple[str, ...], value: Any) -> None:
+    for step in path[:-1]:
+        keys = keys.setdefault(step, {})
+    keys[path[-1]] = value
 
 
 def advice(given: Experiment, option: str, key: str) -> str:
@@ -205,7 +208,7 @@ def _set_arguments(keys: _Options, texts: Sequence[str], fragments: dict[str, di
             keys.set("--arg", ("axes", axis), list(argument.values))
             value = f"${{{axis}}}"
         for target in targets:
-            fragments[target.policy].setdefault("args", {}).setdefault(target.plugin, {})[target.key] = value
+            _set_key(fragments[target.policy], target.path, value)
 
 
 def _add_policy(keys: _Options, label: str, fragment: dict[str, Any], option: str) -> str:

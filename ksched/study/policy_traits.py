@@ -6,11 +6,12 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched.documents import validated
-from ksched.experiments.expand import Fragment, merge
+from ksched.documents import merge, validated
+from ksched.experiments.expand import Fragment
 from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.protocols import SCALING_POINTS
 from ksched.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
 from ksched.policies.names import DEFAULT, expand_profile_name, plugins_of
 from ksched.runs.recording.preferences import Preferences, soft_taints
@@ -18,6 +19,8 @@ from ksched.runs.source import expected_pods
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.trace import Trace, per_trace
 
+_SETTINGS = "autoscaler"
+_SCALING = {_SETTINGS, *SCALING_POINTS}
 _ORDERING_POINTS = {"jobs", "preEnqueue", "queueSort"}
 _CHOOSING_POINTS = {"place", "score", "placementGenerate", "placementScore"}
 
@@ -26,7 +29,8 @@ class PolicyTraits(NamedTuple):
     """What the defaults of a study have to know of a policy.
 
     Attributes:
-        points: The extension points at which it differs from the default profile.
+        points: The extension points at which it differs from the default profile; also ``autoscaler`` if it has
+            settings for one.
         names: The names by which it was given, if any.
         keys: Its keys, with those names expanded.
         scores: The keys that give its scores to another policy; none for the default scores.
@@ -43,6 +47,11 @@ class PolicyTraits(NamedTuple):
     def orders_jobs(self) -> bool:
         """Whether it decides when jobs start."""
         return bool(self.points & _ORDERING_POINTS)
+
+    @property
+    def only_scales(self) -> bool:
+        """Whether it changes the autoscaler and nothing else."""
+        return bool(self.points) and self.points <= _SCALING
 
     @property
     def chooses_nodes(self) -> bool:
@@ -69,6 +78,8 @@ def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kube
                 points.add(point)
     if _sets_scores(keys):
         points.add("score")
+    if loaded.autoscaler:
+        points.add(_SETTINGS)
     return PolicyTraits(
         frozenset(points), tuple(policy.names), keys, _score_keys(completed), _lacks_scores(policy, points)
     )

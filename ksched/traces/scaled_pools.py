@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import statistics
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import accumulate
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate, compress
 from typing import NamedTuple
 
 import numpy as np
@@ -14,9 +14,11 @@ import pyarrow as pa
 
 from ksched.objects.protection import AUTOSCALER_MARKS, REMOVAL_TAINTS, protecting_annotation
 from ksched.objects.wellknown import INSTANCE_TYPE_LABEL, OS_LABEL
+from ksched.traces.kubernetes.recorded import recorded_node_pools
 from ksched.traces.kubernetes.vendor_labels import CONTROL_PLANE, VIRTUAL_NODE, has_mark
 from ksched.traces.nodes import Lifetime, node_lifetimes, node_names, node_of_row
 from ksched.traces.pools import NodePools, Row, pool_label
+from ksched.traces.price_table import capacity_type_of
 from ksched.traces.recorded_placement import bound_at, busy_periods
 from ksched.traces.recorded_schedule import is_as_recorded
 from ksched.traces.schema import Departure
@@ -30,11 +32,12 @@ _PROVISION_US = 15 * 60 * 10**6
 
 
 class ScaledPool(NamedTuple):
-    """The nodes of an autoscaled pool in one zone.
+    """The nodes of an autoscaled pool in one zone, of one type and price.
 
     Attributes:
         name: The pool's name.
         zone: The zone, or "" if the pool has only one.
+        variant: What sets them apart from the pool's other nodes in the zone, or "" if there are none.
         nodes: The names of its recorded nodes.
         machine: The row of a new node.
         sizes: Its number of nodes at the start, and after each change.
@@ -46,6 +49,7 @@ class ScaledPool(NamedTuple):
 
     name: str
     zone: str
+    variant: str
     nodes: list[str]
     machine: Row
     sizes: list[int]
@@ -87,6 +91,8 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
         if not pools.is_tied[life.row] and _is_replaceable(trace, pools.rows[life.row]):
             members[int(pools.pool[life.row])].append(life)
     orders = list(map(_Order.of, pools.rows))
+    # Only prices and NodePools tell machines apart that are equal to the pods.
+    by_machine = bool(column(trace.nodes, "price").any() or recorded_node_pools(trace))
     scaled = []
     for number, lives in members.items():
         rows = [pools.rows[life.row] for life in lives]
@@ -98,13 +104,13 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
         if not (every or is_marked or has_grown or departures == {Departure.SCALE_DOWN}):
             continue
         zones = sorted({pools.zones[life.row] for life in lives})
-        for zone in zones:
-            in_zone = [life for life in lives if pools.zones[life.row] == zone]
+        for zone, variant, in_zone in _divided(pools, lives, by_machine):
             numbers = np.unique([life.row for life in in_zone])
             history = _sizes(pools, in_zone)
             pool = ScaledPool(
                 name=pools.names[number],
                 zone=zone if len(zones) > 1 else "",
+                variant=variant,
                 nodes=[name for row in numbers for name in node_names(pools.rows[row])],
                 machine=pools.new_node(numbers),
                 sizes=list(history.values()),
@@ -115,6 +121,24 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
             )
             scaled.append(pool)
     return scaled
+
+
+def _divided(
+    pools: NodePools, lives: Sequence[Lifetime], by_machine: bool
+) -> Iterator[tuple[str, str, list[Lifetime]]]:
+    """Yield the zone, the variant and the nodes of each part of a pool."""
+    zones: dict[str, dict[tuple[str, ...], list[Lifetime]]] = {}
+    for life in lives:
+        row = pools.rows[life.row]
+        labels = dict(row["labels"] or ())
+        machine = (labels.get(INSTANCE_TYPE_LABEL, ""), capacity_type_of(labels), f"at {row['price'] or 0}")
+        zones.setdefault(pools.zones[life.row], {}).setdefault(machine if by_machine else (), []).append(life)
+    for zone, parts in sorted(zones.items()):
+        is_named = len({machine[:2] for machine in parts}) == len(parts)
+        differs = [len(set(values)) > 1 for values in zip(*parts, strict=True)]
+        for traits in sorted(parts):
+            words = compress(traits[:2] if is_named else traits, differs)
+            yield zone, " ".join(words), parts[traits]
 
 
 def _is_replaceable(trace: Trace, row: Row) -> bool:

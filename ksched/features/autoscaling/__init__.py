@@ -2,7 +2,9 @@
 
 Where to change what:
 
-- To add an autoscaler: a folder in this package; ``cloud.py`` has the machines and their prices.
+- What can be bought: ``fleet.py`` resolves the groups, from ``recorded.py`` and ``karpenter/supply.py``.
+- What is bought, and whether a node goes: a policy's plugins, which ``plugins.py`` calls for both autoscalers.
+- An autoscaler's loop: its folder. Its options are in :mod:`ksched.scaler_options`.
 """
 
-TABLES = ("node_costs", "recorded_groups")
+TABLES = ("node_costs", "recorded_groups", "node_pools")

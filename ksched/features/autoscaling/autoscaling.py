@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from ksched.cluster.clock import Clock
 from ksched.cluster.scaling_port import ScalingPort
@@ -10,16 +10,17 @@ from ksched.common.times import parse_go_duration
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import SCALE_UP_DELAY, ClusterAutoscaler
 from ksched.features.autoscaling.descheduler.descheduler import Descheduler, Strategy
+from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
+from ksched.features.autoscaling.fleet import Fleet
 from ksched.features.autoscaling.karpenter.karpenter import Karpenter
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
-from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.jobs.node_limits import Labels
-from ksched.objects.core.node import Node
+from ksched.framework.plugin_record import PluginRecord
 from ksched.objects.core.pod import Pod
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.protection import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES
+from ksched.scaler_options.karpenter import KarpenterOptions
 from ksched.sim.streams import Streams
 
 
@@ -27,8 +28,8 @@ class Autoscaling:
     """Node groups, their autoscaler and the descheduler.
 
     ``connect`` opens the port of a component. ``configuration`` is the scheduler's, whose filters decide whether a pod
-    fits. ``shapes`` are the groups' template nodes, ``strategies`` the descheduler's plugins. For ``required_labels``,
-    see :class:`ClusterSnapshot`.
+    fits. ``implied`` are the plugins that the autoscaler's settings stand for, and ``strategies`` the descheduler's.
+    For ``required_labels``, see :class:`ClusterSnapshot`.
     """
 
     def __init__(
@@ -36,17 +37,18 @@ class Autoscaling:
         connect: Callable[[str], ScalingPort],
         clock: Clock,
         streams: Streams,
-        options: AutoscalingOptions,
+        fleet: Fleet,
         configuration: SchedulerConfiguration,
-        shapes: Mapping[str, Node],
+        implied: Sequence[PluginRecord],
+        descheduler: DeschedulerOptions | None,
         strategies: Sequence[Strategy] = (),
         required_labels: Callable[[str], Labels] = lambda uid: (),
     ) -> None:
-        self.cloud = Cloud(clock.kernel, connect("cloud-controller-manager"), streams, options.groups, shapes)
+        self.cloud = Cloud(clock.kernel, connect("cloud-controller-manager"), streams, fleet.groups, fleet.shapes)
         self.scaler: ClusterAutoscaler | Karpenter | None = None
         self.warnings: dict[str, None] = {}
-        if options.scaler is not None:
-            kind = options.scaler.kind
+        if fleet.scaler is not None:
+            kind = fleet.scaler.kind
             port = connect(kind)
             snapshot = ClusterSnapshot(
                 port, configuration, seed=streams.seed, on_change=self._changed, required_labels=required_labels
@@ -54,16 +56,16 @@ class Autoscaling:
             snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(ignored_annotations(pod, kind))))
             if any(plugin.job_stage == "topology" for plugin in configuration.declarations):
                 snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(unplanned_levels(pod))))
-            if isinstance(options.scaler, KarpenterOptions):
-                self.scaler = Karpenter(clock, port, snapshot, self.cloud, options.scaler)
+            if isinstance(fleet.scaler, KarpenterOptions):
+                self.scaler = Karpenter(clock, port, snapshot, self.cloud, fleet, implied)
             else:
-                self.scaler = ClusterAutoscaler(clock, port, streams, snapshot, self.cloud, options.scaler)
+                self.scaler = ClusterAutoscaler(clock, port, streams, snapshot, self.cloud, fleet.scaler, implied)
         self.cloud.changed = self._changed
         self.descheduler: Descheduler | None = None
-        if options.descheduler is not None:
+        if descheduler is not None:
             port = connect("descheduler")
             snapshot = ClusterSnapshot(port, configuration, seed=streams.seed, required_labels=required_labels)
-            self.descheduler = Descheduler(clock, port, snapshot, options.descheduler, strategies)
+            self.descheduler = Descheduler(clock, port, snapshot, descheduler, strategies)
 
     def _changed(self) -> None:
         if self.scaler is not None:

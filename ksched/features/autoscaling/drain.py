@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.scaling_port import ScalingPort
@@ -11,6 +12,7 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_SCHEDULE
+from ksched.objects.wellknown import DELETION_COST
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
 
@@ -113,3 +115,23 @@ def taint(
         return node.replaced(spec=node.spec.replaced(taints=(*others, *added)))
 
     port.change_node(node_name, change, retries=retries)
+
+
+def needs_a_node(pod: PodView) -> bool:
+    """Test whether a pod of a leaving node has no successor yet. Only a StatefulSet is known to wait for its end."""
+    owner = pod.pod.metadata.controller
+    return not pod.terminating or (owner is not None and owner.kind == "StatefulSet")
+
+
+def eviction_cost(pod: PodView) -> float:
+    """Compute a pod's eviction cost: 1, adjusted by its deletion cost and priority."""
+    cost = 1.0 + pod.priority / 2**25
+    if (deletion_cost := pod.annotations.get(DELETION_COST)) is not None:
+        with suppress(ValueError):  # ignore a non-numeric annotation
+            cost += float(deletion_cost) / 2**27
+    return min(max(cost, -10.0), 10.0)
+
+
+def disruption_cost(pods: Iterable[PodView]) -> float:
+    """Return Karpenter's cost of removing a node from which these pods have to move."""
+    return 1 + sum(max(0.0, eviction_cost(pod)) for pod in pods)

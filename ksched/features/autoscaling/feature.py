@@ -7,32 +7,28 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
-from ksched.common.nouns import did_you_mean
 from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
-from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
+from ksched.features.autoscaling.fleet import Fleet
+from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.recorded import (
     groups_table,
-    recorded_groups,
     resubmitting_bare_pods,
     starting_on,
     without_nodes,
 )
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
+from ksched.framework.plugin_record import read_plugin
 from ksched.framework.strategy_args import StrategyArgs
 from ksched.objects.core.node import Node
-from ksched.objects.manifests import parse
-from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
 from ksched.objects.resources import allocatable_amounts
-from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
+from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.ledger import Attempt, Replica
@@ -40,13 +36,7 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import Source, expected_pods
 from ksched.tables import ExpectedPod, SpecInfo
-from ksched.traces import Trace
-from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
-from ksched.traces.pod_metadata import gang_count, label_text
-from ksched.traces.pools import NodePools, lasting_taints
-from ksched.traces.recorded_placement import pools_and_prices
-from ksched.traces.scaled_pools import ScaledPool
+from ksched.traces.pod_metadata import gang_count
 from ksched.traces.traits import has_virtual_machines
 
 if TYPE_CHECKING:
@@ -62,46 +52,34 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def __init__(self, setup: Setup) -> None:
         super().__init__(setup)
-        self._pools: dict[str, ScaledPool] = {}
-        self._successors: dict[str, str] = {}
+        self._has_scaler = self.options.recorded or self.options.scaler is not None
+        if setup.scheduler is not None and not self._has_scaler:
+            setup.scheduler.without_autoscaler(
+                "add --autoscale to `ksched compare`, or `autoscaling: {recorded: true}`"
+            )
         if self.options.recorded:
             if setup.replay is None:
                 hint = "define 'groups' instead"
                 raise InputError("this cluster replays no history", where=self._where("recorded"), hint=hint)
             self.require_timed_replay(setup.replay)
-            self.options, self._pools, self._successors = recorded_groups(setup.trace(), self.options, self._where)
-        if setup.replay is not None and any(group.like and not group.price for group in self.options.groups.values()):
-            self.options = _with_trace_prices(self.options, setup.trace())
-        self._replaced = {name for pool in self._pools.values() for name in pool.nodes}
 
     @property
     def is_enabled(self) -> bool:
-        return bool(self.options.groups) or self.options.descheduler is not None
+        return self.options.recorded or bool(self.options.groups) or self.options.descheduler is not None
 
     @cached_property
-    def _shapes(self) -> dict[str, Node]:
-        groups = self.options.groups
-        known = self._machines() if any(group.like for group in groups.values()) else {}
-        scaler, shapes = self.options.scaler, {}
-        for name, group in groups.items():
-            labels = scaler.node_labels(name) if isinstance(scaler, KarpenterOptions) else {}
-            shapes[name] = shape_of(name, group, known, labels=labels, where=self._where("groups", name))
-        return shapes
+    def _fleet(self) -> Fleet:
+        return Fleet(self.setup, self.options)
 
-    def _machines(self) -> dict[str, Node]:
-        """Return the nodes that groups can be ``like``. A recorded one is taken from the middle of its life."""
-        known = {node.name: node for node in self.setup.nodes()}
-        if self.setup.replay is None:
-            return known
-        trace = self.setup.trace()
-        rows = {pool.nodes[0]: pool.machine for pool in self._pools.values()}
-        wanted = {group.like for group in self.options.groups.values()} - rows.keys()
-        if wanted and is_cluster(trace):
-            pools = NodePools(trace.tables())
-            for number, row in enumerate(pools.rows):
-                rows |= {name: pools.new_node(np.array([number])) for name in node_names(row) if name in wanted}
-        max_pods = self.setup.replay["max_pods"]
-        return known | {name: node_of_row(trace, row, name, max_pods=max_pods) for name, row in rows.items()}
+    @cached_property
+    def _replaced(self) -> set[str]:
+        return {name for pool in self._fleet.recorded.values() for name in pool.nodes}
+
+    @cached_property
+    def _implied_plugins(self) -> list[tuple[PluginClass, dict[str, Any]]]:
+        """The shipped plugins that the autoscaler's settings stand for, with their arguments."""
+        implied = {} if self._fleet.scaler is None else self._fleet.scaler.implied_plugins()
+        return [(find(reference), args) for reference, args in implied.items()]
 
     @cached_property
     def _strategies(self) -> list[tuple[PluginClass, Strategy]]:
@@ -126,12 +104,13 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def check(self, replay: Mapping[str, Any]) -> None:
         self.require_timed_replay(replay)
-        if not self._shapes:
+        if not self._fleet.shapes:
             return
         if claims_gpus(replay):
             hint = "choose gpus: resource for the replay"
             raise InputError("nodes of node groups publish no devices to claim", where=self._where(), hint=hint)
-        options, grows = self.options, self.options.scaler is not None
+        options = self.options
+        grows = self._has_scaler
         if not (options.has_trace_nodes or any(one.max if grows else one.at_start for one in options.groups.values())):
             reason = (
                 "every group has a maximum of 0" if grows else "groups start with none, and no autoscaler adds to them"
@@ -152,7 +131,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def possible_nodes(self, nodes: Sequence[Node]) -> Sequence[Node]:
         examples = [node for node in nodes if node.name not in self._replaced] if self.options.has_trace_nodes else []
-        for group, shape in self._shapes.items():
+        for group, shape in self._fleet.shapes.items():
             labels = shape.metadata.labels | {GROUP_LABEL: group, HOSTNAME_LABEL: f"{group}-0"}
             metadata = shape.metadata.replaced(name=f"{group}-0", generate_name=f"{group}-", labels=labels)
             examples.append(shape.replaced(metadata=metadata))
@@ -169,7 +148,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return {plugin.name: place_of(plugin, self.setup.folder) for plugin, _ in self._strategies}
 
     def source_hashes(self) -> dict[str, str]:
-        return {f"descheduler {plugin.name}": plugin.source_hash() for plugin, _ in self._strategies}
+        hashes = {f"autoscaler {plugin.name}": plugin.source_hash() for plugin, _ in self._implied_plugins}
+        return hashes | {f"descheduler {plugin.name}": plugin.source_hash() for plugin, _ in self._strategies}
 
     def needs_full_model(self) -> str | None:
         return None
@@ -190,9 +170,10 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             cluster.connect_scaler,
             cluster.clock,
             cluster.streams,
-            self.options,
+            self._fleet,
             self.setup.scheduler,
-            self._shapes,
+            [read_plugin(plugin.make(args)) for plugin, args in self._implied_plugins],
+            self.options.descheduler,
             strategies,
             required_labels,
         )
@@ -202,10 +183,10 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             source = without_nodes(source, {node.name for node in self.setup.nodes()})
         elif self._replaced:
             source = without_nodes(source, self._replaced)
-        if source.replay is not None and self.options.scaler is not None:
+        if source.replay is not None and self._has_scaler:
             replay = resubmitting_bare_pods(source.replay) if self._replaces_bare_pods else source.replay
-            source = source._replace(replay=starting_on(replay, self._successors))
-        if self.options.groups:
+            source = source._replace(replay=starting_on(replay, self._fleet.successors))
+        if self._fleet.groups:
             source = source._replace(autoscaler=None)
         return source._replace(objects=(*source.objects, *self.components.cloud.at_start()))
 
@@ -250,7 +231,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     def scenario_warnings(self) -> Sequence[str]:
         from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 
-        found, scaler = list(self.components.warnings), self.components.scaler
+        found = [*self._fleet.warnings, *self.components.warnings]
+        scaler = self.components.scaler
         if self.options.descheduler is not None and not self._strategies:
             found.append("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance")
         for plugin, strategy in self._strategies:
@@ -272,62 +254,25 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             found += too_large(self.components.cloud, expected_pods(self.setup.trace()))
         return found
 
+    def plugin_effects(self) -> list[dict[str, Any]]:
+        scaler = self.components.scaler
+        return [] if scaler is None else list(scaler.plugins.effects())
+
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         tables = {}
-        if self.options.groups:
+        if self._fleet.groups:
             tables["node_costs"] = node_costs(self.components.cloud, end_ns)
-        if self._pools:
+        if self._fleet.recorded:
             kept = self.components.cloud.kept_by_minimum
-            tables["recorded_groups"] = groups_table(self.setup.trace(), self.options, self._pools, kept)
+            tables["recorded_groups"] = groups_table(
+                self.setup.trace(), self.options, self._fleet.groups, self._fleet.recorded, kept
+            )
+        if self._fleet.pool_rows:
+            tables["node_pools"] = pa.Table.from_pylist(self._fleet.pool_rows)
         return tables
 
 
 FEATURE = AutoscalingFeature
-
-
-def _with_trace_prices(options: AutoscalingOptions, trace: Trace) -> AutoscalingOptions:
-    """Give each group without a price that of the node that it is like."""
-    known = pools_and_prices(trace)
-    groups = dict(options.groups)
-    for name, group in options.groups.items():
-        if group.like in known and not group.price:
-            groups[name] = group.model_copy(update={"price": known[group.like][1] or 0.0})
-    return options.model_copy(update={"groups": groups})
-
-
-def shape_of(
-    name: str,
-    group: NodeGroup,
-    known: Mapping[str, Node],
-    *,
-    labels: Mapping[str, str] | None = None,
-    where: str | None = None,
-) -> Node:
-    """Build a group's template node, with the autoscaler's ``labels``; raise InputError if it names an unknown node."""
-    blank = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}}
-    if group.like is None:
-        shape = parse(blank)
-    elif group.like in known:
-        shape = known[group.like]
-        shape = shape.replaced(spec=shape.spec.replaced(taints=tuple(lasting_taints(shape)), unschedulable=None))
-    else:
-        hint = did_you_mean(group.like, known) or f"there are {', '.join(sorted(known)[:10]) or 'no nodes'}"
-        raise InputError(
-            f"node group {name!r} is like node {group.like!r}, which does not exist", where=where, hint=hint
-        )
-    assert isinstance(shape, Node)
-    offered = {"pods": str(DEFAULT_MAX_PODS)} | {key: str(amount) for key, amount in shape.status.allocatable.items()}
-    offered |= {key: str(amount) for key, amount in group.resources.items()}
-    zone = {} if group.zone is None else {ZONE_LABEL: group.zone}
-    status = parse(blank | {"status": {"capacity": offered}}).status  # type: ignore[attr-defined]
-    outdated = {beta for beta, label in BETA_LABELS if label in group.labels}
-    copied = {key: value for key, value in shape.metadata.labels.items() if key not in outdated}
-    own = {**(labels or {}), **copied, **zone, **group.labels}
-    return shape.replaced(
-        metadata=shape.metadata.replaced(labels=with_well_known_labels(own, name, instance_type=label_text(name))),
-        spec=shape.spec.replaced(taints=(*shape.spec.taints, *(taint.as_taint() for taint in group.taints))),
-        status=shape.status.replaced(capacity=status.capacity, allocatable=status.allocatable or status.capacity),
-    )
 
 
 def too_large(cloud: Cloud, pods: Iterable[ExpectedPod]) -> tuple[str, ...]:

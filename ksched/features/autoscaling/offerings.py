@@ -6,7 +6,8 @@ requests narrow it for all rows at once. The other filters depend on the cluster
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from typing import Any
 
 import numpy as np
 
@@ -15,7 +16,7 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
 from ksched.objects import CSIStorageCapacity, PersistentVolume, Pod, PodSpec, StorageClass, allocatable_amounts
 from ksched.objects.node_labels import BETA_LABELS
 from ksched.objects.wellknown import HOSTNAME_LABEL, REGION_LABEL, ZONE_LABEL
-from ksched.tables import Memo, NodeView, PodView
+from ksched.tables import Memo, NodeTable, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.traces.pools import numbered
 
@@ -26,7 +27,7 @@ _LOCATION = {ZONE_LABEL, REGION_LABEL, *(beta for beta, label in BETA_LABELS if 
 
 
 class Offerings:
-    """The groups of a cloud, by ascending price.
+    """The groups of a cloud, by ascending price unless ``order`` gives each group another key.
 
     Attributes:
         groups: The group of each row.
@@ -35,8 +36,8 @@ class Offerings:
         most: The maximum of its group.
     """
 
-    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
-        self.groups = sorted(cloud.groups, key=cloud.price)
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, order: Callable[[str], Any] | None = None) -> None:
+        self.groups = sorted(cloud.groups, key=order or cloud.price)
         self.rows = {group: row for row, group in enumerate(self.groups)}
         self.prices = np.array([cloud.price(group) for group in self.groups], dtype=np.float64)
         self.most = np.array([cloud.groups[group].max for group in self.groups], dtype=np.int64)
@@ -67,6 +68,12 @@ class Offerings:
     def _refresh(self) -> None:
         if self._version != self._snapshot.daemons.version:
             self._build()
+
+    @property
+    def table(self) -> NodeTable:
+        """The empty machines, each named after its group."""
+        self._refresh()
+        return self._machines.table
 
     def allocatable(self, resource: str) -> Int64Array:
         """Return each offering's amount of a resource."""

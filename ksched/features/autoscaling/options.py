@@ -17,32 +17,12 @@ from pydantic import (
 
 from ksched.common import limits
 from ksched.common.options import Options
-from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.descheduler.policy import Descheduling, with_policy_file
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
-from ksched.objects.core.node import Taint
-from ksched.objects.core.tolerations import TAINT_EFFECTS
 from ksched.objects.machinery.quantity import Quantity
+from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
+from ksched.scaler_options.karpenter import GroupTaint, KarpenterOptions
 from ksched.sim.delays import Constant, Delay
 from ksched.sim.kernel import MINUTE
-
-
-class GroupTaint(Options):
-    """A taint of a group's nodes."""
-
-    key: str = Field(description="its key")
-    value: str | None = Field(None, description="its value")
-    effect: str = Field("NoSchedule", description="`NoSchedule`, `PreferNoSchedule` or `NoExecute`")
-
-    @model_validator(mode="after")
-    def _known(self) -> GroupTaint:
-        if self.effect not in TAINT_EFFECTS:
-            raise ValueError(f"effect {self.effect!r} is not one of {', '.join(TAINT_EFFECTS)}")
-        return self
-
-    def as_taint(self) -> Taint:
-        """Convert to a node taint."""
-        return Taint(key=self.key, value=self.value, effect=self.effect)
 
 
 class NodeGroup(Options):

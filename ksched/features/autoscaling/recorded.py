@@ -11,17 +11,19 @@ import pyarrow as pa
 
 from ksched.common import limits
 from ksched.errors import InputError
-from ksched.features.autoscaling.cluster_autoscaler.options import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, GroupOverrides, NodeGroup
 from ksched.objects import CSINode, Node
 from ksched.objects.protection import RESUBMITTED, WAS_BARE
 from ksched.runs.source import Source
+from ksched.scaler_options.cluster_autoscaler import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
+from ksched.scaler_options.karpenter import KarpenterOptions
+from ksched.scaler_options.settings import ScalerOptions
 from ksched.sim.delays import Constant
 from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
 from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pod_templates import with_pods
+from ksched.traces.price_table import price_table
 from ksched.traces.replay import Arrival, Replay
 from ksched.traces.scaled_pools import ScaledPool, recorded_autoscaler, scaled_pools
 
@@ -31,15 +33,23 @@ _LONGEST_NAME = 50
 
 
 class RecordedGroups(NamedTuple):
-    """The ``options`` with the derived groups and autoscaler, by group the recorded ``pools``, and by recorded node
-    the machine that takes its place at the start."""
+    """The derived and the given ``groups``, by group the recorded ``pools``, and by recorded node the machine that
+    takes its place at the start."""
 
-    options: AutoscalingOptions
+    groups: dict[str, NodeGroup]
     pools: dict[str, ScaledPool]
     successors: dict[str, str]
 
 
-def recorded_groups(trace: Trace, options: AutoscalingOptions, where: Callable[..., str]) -> RecordedGroups:
+def recorded_scaler(trace: Trace) -> ScalerOptions:
+    """Return the autoscaler that a trace shows, or else the cluster-autoscaler."""
+    is_karpenter = recorded_autoscaler(trace.whole or trace) == "karpenter"
+    return KarpenterOptions() if is_karpenter else ClusterAutoscalerOptions()
+
+
+def recorded_groups(
+    trace: Trace, options: AutoscalingOptions, scaler: ScalerOptions, where: Callable[..., str]
+) -> RecordedGroups:
     """Add a group for each autoscaled pool and zone, or for every one if the trace shows no autoscaler.
 
     A period has the groups of its whole trace, with the nodes that it begins with. ``where`` names the place of a key.
@@ -54,47 +64,74 @@ def recorded_groups(trace: Trace, options: AutoscalingOptions, where: Callable[.
             hint="leave out --autoscale or 'recorded', and define 'groups' to try an autoscaler",
         )
     for name in options.overrides:
-        if name not in pools:
+        if name not in pools and name not in map(_undivided_name, pools.values()):
             hint = f"the recorded groups are {', '.join(pools)}"
             raise InputError(f"there is no recorded group {name!r}", where=where("overrides", name), hint=hint)
+    overrides = _overrides_by_group(pools, options.overrides)
     is_karpenter = recorded_autoscaler(whole) == "karpenter"
-    scaler = options.scaler or (KarpenterOptions() if is_karpenter else ClusterAutoscalerOptions())
     has_bounds = not (is_karpenter or isinstance(scaler, KarpenterOptions))
+    # A limit on the recorded types would only make Karpenter buy the table's others.
+    is_on_offer = isinstance(scaler, KarpenterOptions) and price_table(trace) is not None
     present = {node.name for node in cluster_nodes(trace)}
     groups = {}
     successors: dict[str, str] = {}
     for name, pool in pools.items():
         first_nodes = [node for node in pool.nodes if node in present]
-        overrides = options.overrides.get(name, GroupOverrides())
         # Recorded sizes are outcomes of the recorded policy. They are bounds only where the autoscaler stopped at them.
         least = min(pool.sizes) if has_bounds and pool.shows_minimum else 0
-        most = max(pool.sizes) if is_fixed or (has_bounds and pool.shows_maximum) else UNBOUNDED
-        groups[name] = _group(pool, overrides, (least, most), len(first_nodes), is_karpenter=is_karpenter)
+        is_capped = (is_fixed and not is_on_offer) or (has_bounds and pool.shows_maximum)
+        most = max(pool.sizes) if is_capped else UNBOUNDED
+        groups[name] = _group(pool, overrides[name], (least, most), len(first_nodes), is_karpenter=is_karpenter)
         successors |= {node: f"{name}-{number}" for number, node in enumerate(first_nodes)}
-    groups |= options.groups
-    try:
-        scaler.check_groups(groups)
-    except ValueError as error:
-        raise InputError(str(error), where=where("scaler")) from None
-    return RecordedGroups(options.model_copy(update={"groups": groups, "scaler": scaler}), pools, successors)
+    return RecordedGroups(groups | options.groups, pools, successors)
 
 
-def _named_pools(trace: Trace, scaled: Sequence[ScaledPool], other_groups: Container[str]) -> dict[str, ScaledPool]:
+def _named_pools(trace: Trace, scaled: Sequence[ScaledPool], other_groups: Collection[str]) -> dict[str, ScaledPool]:
     """Name the groups so that their nodes differ from those that stay. Karpenter takes the first of equal price."""
     pools = sorted(scaled, key=_size)
     staying = {name for row in trace.nodes.select(["name", "count"]).to_pylist() for name in node_names(row)}
     staying.difference_update(*(pool.nodes for pool in pools))
-    stems = {match[1] for name in staying if (match := re.fullmatch(r"(.*)-\d+", name))}
+    taken = {match[1] for name in staying if (match := re.fullmatch(r"(.*)-\d+", name))}.union(other_groups)
     named: dict[str, ScaledPool] = {}
     for pool in pools:
-        stem = re.sub(r"[^a-z0-9]+", "-", f"{pool.name} {pool.zone}".lower())[:_LONGEST_NAME].strip("-")
-        name = stem
-        number = 1
-        while name in named or name in stems or name in other_groups:
-            number += 1
-            name = f"{stem}-v{number}"
+        name = unused_name(f"{pool.name} {pool.zone} {pool.variant}", taken)
+        taken.add(name)
         named[name] = pool
     return named
+
+
+def unused_name(words: str, taken: Container[str]) -> str:
+    """Make a group's name of some words."""
+    stem = re.sub(r"[^a-z0-9]+", "-", words.lower())[:_LONGEST_NAME].strip("-")
+    name = stem
+    number = 1
+    while name in taken:
+        number += 1
+        name = f"{stem}-v{number}"
+    return name
+
+
+def _undivided_name(pool: ScaledPool) -> str:
+    return unused_name(f"{pool.name} {pool.zone}", ())
+
+
+def _overrides_by_group(
+    pools: Mapping[str, ScaledPool], given: Mapping[str, GroupOverrides]
+) -> dict[str, GroupOverrides]:
+    """Return each group's overrides. The variants of a pool share its bounds, in proportion to their recorded nodes."""
+    overrides = dict.fromkeys(pools, GroupOverrides())
+    for whole, keys in given.items():
+        parts = {
+            name: len(pool.nodes) for name, pool in pools.items() if pool.variant and _undivided_name(pool) == whole
+        }
+        bounds = keys.model_dump(include={"min", "max"}, exclude_none=True)
+        nodes = sum(parts.values())
+        for name, own in parts.items():
+            shares = {key: bound * own // nodes for key, bound in bounds.items()}
+            overrides[name] = keys.model_copy(update=shares)
+            bounds = {key: bound - shares[key] for key, bound in bounds.items()}
+            nodes -= own
+    return overrides | {name: keys for name, keys in given.items() if name in pools}
 
 
 def _size(pool: ScaledPool) -> tuple[int, float, int]:
@@ -126,14 +163,18 @@ def _reaction_time(pool: ScaledPool, *, is_karpenter: bool) -> int:
 
 
 def groups_table(
-    trace: Trace, options: AutoscalingOptions, pools: Mapping[str, ScaledPool], kept: Mapping[str, Collection[str]]
+    trace: Trace,
+    options: AutoscalingOptions,
+    groups: Mapping[str, NodeGroup],
+    pools: Mapping[str, ScaledPool],
+    kept: Mapping[str, Collection[str]],
 ) -> pa.Table:
     """Build the table ``recorded_groups``. ``kept`` has the nodes that each group's minimum has kept."""
     is_karpenter = recorded_autoscaler(trace.whole or trace) == "karpenter"
     rows = []
-    for name, pool in pools.items():
-        group = options.groups[name]
-        overrides = options.overrides.get(name, GroupOverrides())
+    for name, overrides in _overrides_by_group(pools, options.overrides).items():
+        pool = pools[name]
+        group = groups[name]
         lead = round((pool.join_s or 0) * SECOND) - _reaction_time(pool, is_karpenter=is_karpenter)
         guesses = {
             "kept_nodes": len(kept.get(name, ())) if overrides.min is None else 0,

@@ -9,7 +9,7 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.common import limits
-from ksched.common.nouns import first_of
+from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
@@ -103,12 +103,34 @@ METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
 
 
 def explanation(comparison: Comparison) -> list[str]:
-    """Name the groups that were derived from the trace."""
+    """Name the NodePools, or else the groups that were derived from the trace."""
     sentences = []
     for workload in comparison.workloads[:_MOST_WORKLOADS]:
         runs = comparison.runs[workload]
-        sentences.append(_derived_groups({policy: [comparison.tables(own[0])] for policy, own in runs.items()}))
+        tables = {policy: [comparison.tables(own[0])] for policy, own in runs.items()}
+        sentences += _node_pools(tables) or [_derived_groups(tables)]
     return list(dict.fromkeys(filter(None, sentences)))
+
+
+def _node_pools(runs: Mapping[str, Sequence[RunTables]]) -> list[str]:
+    """Say what the pools may buy under each policy, and which of their fields have no effect."""
+    offers: dict[str, list[str]] = {}
+    unmodelled: set[str] = set()
+    for policy, own in runs.items():
+        if (pools := own[0].optional("node_pools")) is None:
+            continue
+        sizes = []
+        for pool in pools.to_dict("records"):
+            sizes.append(f"{pool['pool']} ({count(pool['offerings'], 'offering')} of {count(pool['types'], 'type')})")
+            unmodelled.update(filter(None, pool["unmodelled"].split(", ")))
+        offers.setdefault(first_of(sizes, _MOST_NAMES), []).append(policy)
+    sentences = []
+    for sizes_text, policies in offers.items():
+        under = f" under {first_of(policies, _MOST_NAMES)}" if len(policies) < len(runs) else ""
+        sentences.append(f"NodePools{under}: {sizes_text}.")
+    if unmodelled:
+        sentences.append(f"Not modelled: {', '.join(sorted(unmodelled))}.")
+    return sentences
 
 
 def _derived_groups(runs: Mapping[str, Sequence[RunTables]]) -> str:

@@ -17,11 +17,12 @@ from ksched.cluster.controllers.apps.daemon_pods import is_updated, unpinned_pod
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.cluster.scheduler.port import Handlers
 from ksched.framework import Framework, SchedulerConfiguration
-from ksched.framework.cache import SchedulerCache, node_table
+from ksched.framework.cache import node_table
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import PlainEvaluation
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
+from ksched.framework.plugin_record import PluginRecord
 from ksched.objects import DeviceClass, default
 from ksched.objects.apis.apps import DaemonSet
 from ksched.objects.core.node import Node
@@ -137,6 +138,14 @@ class Trials:
         if outcome.node_names is None:
             return passes
         return passes & np.isin(self.table.node_names, list(outcome.node_names))
+
+    def plugins_at(self, point: str) -> list[PluginRecord]:
+        """List the plugins of all profiles at an extension point, each once."""
+        plugins: dict[str, PluginRecord] = {}
+        for framework in self._frameworks.values():
+            for plugin in framework.at.get(point, ()):
+                plugins.setdefault(plugin.name, plugin)
+        return list(plugins.values())
 
     def node(self, name: str) -> Node:
         """Return the node of this name."""
@@ -307,8 +316,11 @@ class ClusterSnapshot(Trials):
         on_change: Callable[[], object] = lambda: None,
         required_labels: Callable[[str], Labels] = lambda uid: (),
     ) -> None:
-        self._cache = SchedulerCache(node_table(configuration.kubernetes.features))
-        super().__init__(self._cache.table, configuration, Listers(), seed)
+        super().__init__(node_table(configuration.kubernetes.features), configuration, Listers(), seed)
+        self.actual = node_table(configuration.kubernetes.features)
+        """The cluster without tentative changes, as plugins see it."""
+        self.version = 0
+        """Increases whenever that changes."""
         self.pending: dict[str, PodView] = {}
         """Pods without a node, by uid, in order of creation."""
         self._finished: dict[str, Pod] = {}
@@ -390,17 +402,25 @@ class ClusterSnapshot(Trials):
 
     # -- following the cluster --------------------------------------------------------------------------------
 
+    def _changing(self) -> tuple[NodeTable, NodeTable]:
+        """Return the tables to which a real change applies."""
+        self.version += 1
+        return self.table, self.actual
+
     def _node_added(self, node: Node) -> None:
-        self._cache.add_node(node)
+        for table in self._changing():
+            table.add_node(node)
         self.last_pod_event[node.name] = self._kernel.now
         self._on_change()
 
     def _node_changed(self, old: Node, new: Node) -> None:
-        self._cache.update_node(new)
+        for table in self._changing():
+            table.update_node(new)
         self._on_change()
 
     def _node_gone(self, node: Node) -> None:
-        self._cache.remove_node(node.name)
+        for table in self._changing():
+            table.remove_node(node.name)
         del self.last_pod_event[node.name]
         self._on_change()
 
@@ -436,14 +456,21 @@ class ClusterSnapshot(Trials):
         known = self.pending.pop(uid, None)
         if known is None and self.table.node_of(uid) == node_name:
             if not self._counts_differently(pod):
-                self._cache.renew_pod(pod)
+                for table in self._changing():
+                    table.renew_pod(uid, pod)
                 return
-            self._cache.remove_pod(uid)
+            self._remove_pod(uid)
         # Its view is of a pod without a node, so that it can be tried elsewhere.
         view = self._restricted(known if known is not None else PodView(unplaced(pod)))
-        self.table.add_pod(view, node_name, device_indices(pod) or None)
-        self._cache.renew_pod(pod)
+        for table in self._changing():
+            table.add_pod(view, node_name, device_indices(pod) or None)
+            table.renew_pod(uid, pod)
         self._pod_event(pod)
+
+    def _remove_pod(self, uid: str) -> None:
+        for table in self._changing():
+            if table.node_of(uid) is not None:
+                table.remove_pod(uid)
 
     def _restricted(self, pod: PodView) -> PodView:
         labels = dict(self._required_labels(pod.uid))
@@ -462,7 +489,7 @@ class ClusterSnapshot(Trials):
     def _pod_gone(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
         if self._finished.pop(uid, None) is None and self.pending.pop(uid, None) is None:
-            self._cache.remove_pod(uid)
+            self._remove_pod(uid)
             self._pod_event(pod)
 
     def _pod_event(self, pod: Pod) -> None:

@@ -18,3 +18,13 @@ recorded:
       kept_nodes: [integer, "The unneeded nodes that a guessed minimum kept from being removed.", nodes]
       is_max_guessed: [integer, "1 if the maximum is its largest recorded size, otherwise 0."]
       order_lead_us: [time, "How long before their creation the recorded nodes were probably ordered, and so billed."]
+  node_pools:
+    row: "One row per NodePool. Requires Karpenter, with a price table or a NodePool's manifest."
+    columns:
+      pool: [text, "Name."]
+      source: [text, "Where its requirements come from: `recorded`, `given`, or `guessed` from its nodes."]
+      offerings: [integer, "The combinations of instance type, capacity type and zone that it may buy."]
+      types: [integer, "The instance types among them."]
+      estimated_types: [integer, "Those that the trace lacks, and that get the reservations of recorded nodes."]
+      drifted_nodes: [integer, "The initial nodes that it no longer describes, and so replaces.", nodes]
+      unmodelled: [text, "The fields of its manifest that have no effect."]

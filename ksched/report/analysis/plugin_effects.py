@@ -7,7 +7,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
+from ksched.accounting.effect_names import EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
 from ksched.report.data.results import Results, Run
 
@@ -19,10 +19,16 @@ HEADINGS = {
     "decided": "decided",
     "outvoted": "outvoted",
     "truncated": "truncated",
+    "refused": "refused",
 }
-_EFFECTS = [*FILTER_EFFECTS, *SCORE_EFFECTS]
+_EFFECTS = list(EFFECTS)
 _FEWEST_DECISIONS = 10
 """Fewer say too little about a plugin."""
+_UNASKED = {
+    "offeringScore": "the autoscaler never had a choice of machines; give it several types, as with --price FILE",
+    "consolidation": "the autoscaler proposed no consolidation; the workload may be too short, or may never shrink",
+}
+"""An autoscaler's decisions are all counted, so it is certain that a plugin was not asked."""
 _OFTEN = 0.01
 """A small share matters: one pod on an empty node keeps it in use, and draws others to it."""
 
@@ -51,6 +57,7 @@ def effect_shares(runs_by_policy: Mapping[str, Iterable[Run]]) -> pd.DataFrame:
 def telling(shares: pd.DataFrame, own: Collection[str]) -> pd.DataFrame:
     """Select the rows of the user's ``own`` plugins, of the tie-break, and of the others that did anything."""
     has_acted = (shares["rejected_some"] > 0) | (shares["tied"] < 1) | (shares["truncated"] > 0)
+    has_acted |= shares["refused"] > 0
     return shares[has_acted | shares["plugin"].isin(list(own)) | (shares["point"] == TIE_BREAK)]
 
 
@@ -89,9 +96,13 @@ def warnings_of(
     warnings = {}
     for row in shares.to_dict("records"):
         name = row["plugin"]
-        if row["point"] not in own.get(name, ()) or row["decisions"] < _FEWEST_DECISIONS:
+        if row["point"] not in own.get(name, ()):
             continue
-        had_effect = row["rejected_some"] > 0 or row["decided"] > 0
+        if row["point"] in _UNASKED and not row["decisions"]:
+            warnings[name, row["point"]] = about_plugin(name, _UNASKED[row["point"]])
+        if row["decisions"] < _FEWEST_DECISIONS:
+            continue
+        had_effect = row["rejected_some"] > 0 or row["decided"] > 0 or row["refused"] > 0
         if name in explained and not had_effect:
             continue
         if row["truncated"] >= _OFTEN:
@@ -110,6 +121,11 @@ def _truncation(row: Mapping[Any, Any]) -> str:
 
 
 def _no_effect(row: Mapping[Any, Any]) -> str:
+    if row["point"] == "consolidation":
+        return f"it accepted all {row['decisions']:,} proposals; check the units of its limit: a saving is per hour"
+    if row["point"] == "offeringScore":
+        reason = "it gave all offerings the same score" if row["tied"] == 1 else "the autoscaler chooses the same"
+        return f"its score changed none of {row['decisions']:,} choices of a machine: {reason}"
     sample = f"in {row['decisions']:,} sampled decisions"
     if row["point"] == "filter":
         advice = "if this workload should reach its limit, check the units: CPU is in millicores, and memory in bytes"

@@ -34,12 +34,24 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         cell_nodes=_cell_nodes(comparison),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
+    assumptions = _about_node_pools(comparison, assumptions)
     if comparison.question.topic is SNAPSHOT:
         assumptions = _about_snapshot(comparison, assumptions)
     runs = [own[0] for by_policy in comparison.runs.values() for own in list(by_policy.values())[:1]]
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
+
+
+def _about_node_pools(comparison: Comparison, assumptions: Assumptions) -> Assumptions:
+    """Add what had to be guessed of Karpenter's NodePools and machines."""
+    runs = [own[0] for by_policy in comparison.runs.values() for own in by_policy.values()]
+    pools = [row for run in runs if "node_pools" in run.counts for row in run.table("node_pools").to_dict("records")]
+    return replace(
+        assumptions,
+        guessed_pools=tuple(sorted({pool["pool"] for pool in pools if pool["source"] == "guessed"})),
+        estimated_types=max((pool["estimated_types"] for pool in pools), default=0),
+    )
 
 
 def _about_snapshot(comparison: Comparison, assumptions: Assumptions) -> Assumptions:

@@ -218,6 +218,8 @@ class Assumptions:
         adds_autoscaler: Whether the replays have node groups, although the nodes of the recorded cluster never changed.
         unscaled_s: The time until the last arrival, if the autoscaler removed no node in it under any policy.
         guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
+        guessed_pools: The NodePools whose settings were not recorded.
+        estimated_types: How many instance types a NodePool may buy that the trace lacks, at most.
         allows_cells: Whether the workloads could be divided into cells instead of separate periods.
     """
 
@@ -237,6 +239,8 @@ class Assumptions:
     adds_autoscaler: bool = False
     unscaled_s: float = 0.0
     guessed_bounds: tuple[GuessedBound, ...] = ()
+    guessed_pools: tuple[str, ...] = ()
+    estimated_types: int = 0
     allows_cells: bool = False
 
 

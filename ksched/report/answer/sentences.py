@@ -513,6 +513,12 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
     yield from _guessed_bounds(answer)
+    if assumptions.guessed_pools:
+        guess = f"The trace lacks today's NodePools ({names(assumptions.guessed_pools)}), so they are guessed"
+        yield Advised(guess, "`--baseline FILE` gives the real ones")
+    if assumptions.estimated_types:
+        types = count(assumptions.estimated_types, "instance type")
+        yield f"The reservations of recorded nodes are assumed for {types} that the trace lacks."
     yield from foresight(assumptions.foresight)
     if any(assumptions.suspension_costs_s):
         yield f"A suspension costs {' or '.join(f'{cost_s:g} s' for cost_s in assumptions.suspension_costs_s)}."

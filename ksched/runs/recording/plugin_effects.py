@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Any
 
 import pyarrow as pa
 
-from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS
+from ksched.accounting.effect_names import EFFECTS
 from ksched.framework import Framework
 from ksched.framework.decide.effects import EffectCounter
+from ksched.runs.feature import Feature
 
 _USUAL_SHARE = 1 / 200
 """A counted decision takes none of the cheaper routes, and so costs several others."""
 _FEWEST_PODS = 32
 _LARGEST_SHARE = 1 / 2
 _SCHEMA = pa.schema(
-    dict.fromkeys(("profile", "plugin", "point"), pa.string())
-    | dict.fromkeys(("decisions", *FILTER_EFFECTS, *SCORE_EFFECTS), pa.int64())
+    dict.fromkeys(("profile", "plugin", "point"), pa.string()) | dict.fromkeys(("decisions", *EFFECTS), pa.int64())
 )
 
 
@@ -31,10 +32,12 @@ def count_effects(frameworks: Iterable[Framework], share: float) -> None:
         framework.effects = EffectCounter(framework.deciding, framework.seed, share)
 
 
-def effects_table(frameworks: Sequence[Framework]) -> pa.Table:
+def effects_table(frameworks: Sequence[Framework], features: Iterable[Feature[Any]] = ()) -> pa.Table:
     """Tabulate the counts so far. Each of several schedulers has its own rows."""
     rows = []
     for framework in frameworks:
         if framework.effects is not None:
             rows += [row | {"profile": framework.profile.scheduler_name} for row in framework.effects.rows()]
+    for feature in features:
+        rows += feature.plugin_effects()
     return pa.Table.from_pylist(rows, _SCHEMA)

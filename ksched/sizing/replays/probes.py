@@ -14,9 +14,9 @@ import pyarrow as pa
 
 import ksched
 from ksched.common import limits
+from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
-from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.progress import show_import_notes

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
+
+import numpy as np
 
 from ksched.cluster.clock import Clock
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.common.times import parse_go_duration
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.cluster_autoscaler.options import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import ScaleDown
-from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, Market, best, unschedulable_pods
+from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, unschedulable_pods
+from ksched.features.autoscaling.offerings import Offerings
+from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.framework.plugin_record import PluginRecord
+from ksched.scaler_options.cluster_autoscaler import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
 from ksched.sim.kernel import HOUR
 from ksched.sim.streams import Streams
 from ksched.tables import PodView
@@ -35,6 +41,7 @@ class ClusterAutoscaler:
         snapshot: ClusterSnapshot,
         cloud: Cloud,
         options: ClusterAutoscalerOptions,
+        implied: Sequence[PluginRecord],
     ) -> None:
         self._clock = clock
         self._kernel = clock.kernel
@@ -44,8 +51,10 @@ class ClusterAutoscaler:
         self._options = options
         self._backoff: dict[str, tuple[int, int]] = {}
         """End and duration of each group's backoff."""
-        self._estimator = Estimator(snapshot, cloud)
-        self.scale_down = ScaleDown(clock, port, snapshot, cloud, options)
+        self._offerings = Offerings(snapshot, cloud)
+        self.plugins = ScalingPlugins(clock, snapshot, cloud, self._offerings, implied)
+        self._estimator = Estimator(snapshot, cloud, self._offerings)
+        self.scale_down = ScaleDown(clock, port, snapshot, cloud, options, self.plugins)
         self._rounds = Rounds(clock.kernel, options.scan_interval, self._look)
         self.changed = self._rounds.changed
 
@@ -103,7 +112,7 @@ class ClusterAutoscaler:
         return age < (POD_BUFFER if pod.gpu is None else GPU_POD_BUFFER)
 
     def _scale_up(self, pods: list[PodView]) -> bool:
-        """Order nodes of the group that the expander chooses; False where none would help."""
+        """Order nodes of the group with the best scores; False where none would help."""
         cloud, options = self._cloud, self._options
         node_count = self._snapshot.table.n
         most = min(_UNLIMITED, options.max_nodes_total - node_count) if options.max_nodes_total else _UNLIMITED
@@ -112,11 +121,9 @@ class ClusterAutoscaler:
         found = list(self._estimator.options(groups, pods, most)) if most > 0 else []
         if not found:
             return False
-        shapes = {option.group: cloud.node(option.group, "") for option in found}
-        prices = {option.group: cloud.price(option.group) for option in found}
-        market = Market(shapes, prices, options.priorities, node_count)
-        chosen = best(options.expander, found, market, self._draw)
-        cloud.order(chosen.group, chosen.nodes)
+        best = np.flatnonzero(best_of(self.plugins.score(pods, found, takes_first=False))).tolist()
+        chosen = found[best[self._draw(len(best)) if len(best) > 1 else 0]]
+        cloud.order(self._offerings.groups[chosen.row], chosen.nodes)
         return True
 
     def _draw(self, number: int) -> int:

@@ -10,8 +10,8 @@ from typing import NamedTuple
 from ksched.cluster.clock import Clock
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.drain import HEADROOM, Drain, grace_of, release, taint
+from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_daemon, is_of_node, is_ready
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.budgets import budgets_of
@@ -26,6 +26,7 @@ from ksched.objects.protection import (
     Protection,
     protections,
 )
+from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
 from ksched.tables import PodView
 
 _SYSTEM = "kube-system"
@@ -103,6 +104,7 @@ class ScaleDown:
         snapshot: ClusterSnapshot,
         cloud: Cloud,
         options: ClusterAutoscalerOptions,
+        plugins: ScalingPlugins,
     ) -> None:
         self.unneeded: dict[str, Unneeded] = {}
         self.going: dict[str, bool] = {}
@@ -115,6 +117,7 @@ class ScaleDown:
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
+        self._plugins = plugins
         self._recheck: dict[str, int] = {}
         """Time of the next check for each node whose pods could not be moved."""
         self._disrupted: Counter[str] = Counter()
@@ -237,7 +240,7 @@ class ScaleDown:
         return self._kernel.now - self._clock.parse(timestamp)
 
     def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
-        """Move the node's pods to other nodes; if one cannot move, change nothing and return None."""
+        """Move the node's pods to other nodes; if one cannot move or a rule refuses, return None."""
         pods = tuple(self._movable(name))
         if any(self._verdict(pod) is Drainability.BLOCKS for pod in pods):
             return None
@@ -245,10 +248,13 @@ class ScaleDown:
         with self._snapshot.trying() as keep:
             for pod in pods:
                 self._snapshot.take_off(pod)
-            if all(self._snapshot.place(pod, others) is not None for pod in pods):
-                keep()
-                return pods
-        return None
+            if any(self._snapshot.place(pod, others) is None for pod in pods):
+                return None
+            # The simulation has put pending pods, and those of other unneeded nodes, on this node too.
+            if not self._plugins.accept([name], (pod for pod in pods if pod.pod.spec.node_name == name)):
+                return None
+            keep()
+        return pods
 
     # -- removal ----------------------------------------------------------------------------------------------
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from itertools import zip_longest
@@ -15,19 +13,20 @@ import numpy as np
 from ksched.cluster.clock import Clock
 from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Claim, Packing, PoolOfferings
 from ksched.features.autoscaling.karpenter.termination import (
     DISRUPTED,
     is_held_by_budget,
     protected_until,
 )
+from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects import CPU, MEMORY, DeviceClass
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.protection import DO_NOT_DISRUPT
-from ksched.objects.wellknown import DELETION_COST
+from ksched.scaler_options.karpenter import KarpenterOptions, Reason
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray
 
@@ -55,20 +54,22 @@ class DisruptionCandidate:
 
 
 class Method(IntEnum):
-    """The kinds of consolidation, in the order in which they are tried."""
+    """The kinds of disruption, in the order in which they are tried."""
 
     EMPTY = 0
-    SEVERAL = 1
-    SINGLE = 2
+    DRIFT = 1
+    SEVERAL = 2
+    SINGLE = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """The removal of ``nodes``, after a machine of ``replacement`` (if any) has joined."""
+    """The removal of ``nodes``, with their ``pods`` (uids), after the ``replacements`` (groups) have joined."""
 
     method: Method
     nodes: tuple[str, ...]
-    replacement: str | None = None
+    replacements: tuple[str, ...] = ()
+    pods: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,10 +85,16 @@ class _NodePods:
 
 
 class Consolidation:
-    """Finds commands: first empty nodes, then several nodes at once, then one."""
+    """Finds commands: first empty nodes, then drifted ones, then several at once, then one."""
 
     def __init__(
-        self, clock: Clock, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, offerings: PoolOfferings
+        self,
+        clock: Clock,
+        snapshot: ClusterSnapshot,
+        cloud: Cloud,
+        options: KarpenterOptions,
+        offerings: PoolOfferings,
+        plugins: ScalingPlugins,
     ) -> None:
         self.protection_ends: int | None = None
         """The next time at which a node loses the protection of its pods."""
@@ -100,6 +107,7 @@ class Consolidation:
         self._cloud = cloud
         self._options = options
         self._offerings = offerings
+        self._plugins = plugins
         self._node_pods: dict[str, _NodePods] = {}
 
     def candidate(self, name: str) -> DisruptionCandidate | None:
@@ -141,22 +149,33 @@ class Consolidation:
             protected_until=max((protected_until(pod.pod, self._clock) for pod in pods), default=0),
             is_held_by_budget=has_budgets and any(is_held_by_budget(pod.pod, objects) for pod in pods),
             moving=frozenset(moving),
-            cost=1 + sum(max(0.0, eviction_cost(pod)) for pod in moving),
+            cost=disruption_cost(moving),
             demand=Demand(self._snapshot, moving),
         )
         return known
 
     def find(
-        self, candidates: Sequence[DisruptionCandidate], allowed: Allowance, places: Collection[str], first: Method
+        self,
+        candidates: Sequence[DisruptionCandidate],
+        drifted: Sequence[DisruptionCandidate],
+        allowance: Callable[[Reason], Allowance],
+        places: Collection[str],
+        first: Method,
     ) -> Command | None:
         """Find the best command, if any, of the methods from the ``first`` on.
 
         ``places`` are the nodes that pods may move to.
         """
         by_worth = sorted(candidates, key=lambda one: -one.price / one.cost)
-        empty = _within([one for one in by_worth if one.is_empty], allowed)
-        if empty and first is Method.EMPTY:
-            return Command(Method.EMPTY, tuple(one.name for one in empty))
+        if first is Method.EMPTY and (empty := [one for one in by_worth if one.is_empty]):
+            empty = _within(empty, allowance("Empty"), lambda one: self._plugins.accept([one.name], one.pods))
+            if empty:
+                return Command(Method.EMPTY, tuple(one.name for one in empty))
+        if first <= Method.DRIFT and drifted:
+            command = self._replace_drifted(drifted, allowance("Drifted"), places)
+            if command is not None:
+                return command
+        allowed = allowance("Underutilized")
         used = [
             one for one in by_worth if self._may_move(one) and allowed.pools[one.pool] and allowed.groups[one.group] > 0
         ]
@@ -173,18 +192,33 @@ class Consolidation:
         self,
         command: Command,
         candidates: Sequence[DisruptionCandidate],
-        allowed: Allowance,
+        allowance: Callable[[Reason], Allowance],
         places: Collection[str],
     ) -> Command | None:
         """Revalidate a command; keep all of it, only its still empty nodes, or nothing."""
+        allowed = allowance("Empty" if command.method is Method.EMPTY else "Underutilized")
         current = _within([one for one in candidates if one.name in command.nodes], allowed)
         if command.method is Method.EMPTY:
             empty = tuple(one.name for one in current if one.is_empty)
             return Command(Method.EMPTY, empty) if empty else None
         if len(current) < len(command.nodes) or not all(map(self._may_move, current)):
             return None
-        found = self._without(current, places, self._free_capacity(places), command.replacement)
-        return command if found is not None and found.replacement == command.replacement else None
+        found = self._without(current, places, self._free_capacity(places), command)
+        return command if found is not None and found.replacements == command.replacements else None
+
+    def _replace_drifted(
+        self, drifted: Sequence[DisruptionCandidate], allowed: Allowance, places: Collection[str]
+    ) -> Command | None:
+        """Replace one node, an empty one first, by as many machines as its pods need, whatever they cost."""
+        for one in sorted(drifted, key=lambda one: bool(one.pods)):
+            if not _within([one], allowed):
+                continue
+            with self._snapshot.trying():
+                packing = self._repack([one], places, (), None)
+                if packing is not None:
+                    groups = tuple(packing.choose(claim, self._plugins) for claim in packing.claims)
+                    return Command(Method.DRIFT, (one.name,), groups)
+        return None
 
     def _may_move(self, one: DisruptionCandidate) -> bool:
         return not one.is_empty and self._options.node_pools[one.pool].consolidation_policy != "WhenEmpty"
@@ -213,11 +247,11 @@ class Consolidation:
         candidates: Sequence[DisruptionCandidate],
         places: Collection[str],
         free: FreeCapacity,
-        proposed: str | None = None,
+        proposed: Command | None = None,
     ) -> Command | None:
         """Plan the removal of these nodes; return None if one cheaper machine cannot replace them.
 
-        A ``proposed`` replacement is kept as long as the pods fit on it.
+        The replacement of a ``proposed`` command is kept as long as the pods fit on it.
         """
         saving = sum(one.price for one in candidates)
         offerings = self._offerings
@@ -227,28 +261,48 @@ class Consolidation:
             return None
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
+        replacement = None
         with self._snapshot.trying():
-            for pod in moving:
-                self._snapshot.take_off(pod)
-            targets = set(places).difference(names, self.settling)
             # If no machine is cheaper, the first claim ends the trial.
-            packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, most=int(cheaper.any()))
-            # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
-            remaining = set(places).difference(names) if self.settling else targets
-            packing.place([*moving, *self.in_flight], targets, {pod.uid: remaining for pod in self.in_flight})
-            starting = {machine.name for machine in self._cloud.upcoming()}
-            if packing.left or len(packing.claims) > 1:
+            packing = self._repack(candidates, places, self.settling, int(cheaper.any()))
+            if packing is None or len(packing.claims) > 1:
                 return None
-            if any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
-                return None
-            claim = next(iter(packing.claims), None)
-            if claim is not None and not self._is_cheaper(packing, claim, candidates):
-                return None
-            replacement = None if claim is None else offerings.groups[claim.row]
-            if claim is not None and proposed and packing.could_be(claim, self._rows_of([proposed])) is not None:
-                replacement = proposed
-        command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, replacement)
+            for claim in packing.claims:
+                if not self._is_cheaper(packing, claim, candidates):
+                    return None
+                if proposed is None:
+                    packing.choose(claim, self._plugins, cheaper)
+                    replacement = claim.row
+                elif (replacement := packing.could_be(claim, self._rows_of(proposed.replacements))) is None:
+                    return None
+        uids = frozenset(pod.uid for pod in moving)
+        is_accepted = proposed is not None and uids <= proposed.pods
+        if not (is_accepted or self._plugins.accept(names, moving, replacement)):
+            return None
+        groups = () if replacement is None else (offerings.groups[replacement],)
+        command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, groups, uids)
         return command if self._scheduler_agrees(command, moving, places) else None
+
+    def _repack(
+        self,
+        candidates: Sequence[DisruptionCandidate],
+        places: Collection[str],
+        closed: Collection[str],
+        most: int | None,
+    ) -> Packing | None:
+        """Move the candidates' pods to the ``places`` that are not ``closed``, or to claims; None if one finds none."""
+        moving = [pod for one in candidates for pod in one.pods]
+        for pod in moving:
+            self._snapshot.take_off(pod)
+        remaining = set(places).difference(one.name for one in candidates)
+        packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, most=most)
+        # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
+        nodes_of = {pod.uid: remaining for pod in self.in_flight}
+        packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of)
+        starting = {machine.name for machine in self._cloud.upcoming()}
+        if packing.left or any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
+            return None
+        return packing
 
     def _scheduler_agrees(self, command: Command, moving: Sequence[PodView], places: Collection[str]) -> bool:
         """Test whether the scheduler's own choices leave a place for every evicted pod.
@@ -266,8 +320,8 @@ class Consolidation:
                 node for node in snapshot.table.nodes if node.name in command.nodes or node.name not in places
             ]:
                 snapshot.change_node(node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, DISRUPTED))))
-            if command.replacement is not None:
-                snapshot.add_new_node(self._cloud.node(command.replacement, f"{command.replacement}/replacement"))
+            for group in command.replacements:
+                snapshot.add_new_node(self._cloud.node(group, f"{group}/replacement"))
             try:
                 return all(map(self._are_scheduled, _orders_of_return(returning)))
             except PluginError:  # a score may need what only the scheduler has, such as usage
@@ -298,12 +352,6 @@ class Consolidation:
         return len(candidates) == 1 or packing.could_be(claim, present & (offerings.prices <= price)) is None
 
 
-def needs_a_node(pod: PodView) -> bool:
-    """Test whether a pod of a leaving node has no successor yet. Only a StatefulSet is known to wait for its end."""
-    owner = pod.pod.metadata.controller
-    return not pod.terminating or (owner is not None and owner.kind == "StatefulSet")
-
-
 def _orders_of_return(pods: Sequence[PodView]) -> list[list[PodView]]:
     """Order evicted pods by their replacement: at once, after they have terminated, or after a Job's back-off.
 
@@ -316,15 +364,6 @@ def _orders_of_return(pods: Sequence[PodView]) -> list[list[PodView]]:
     return [early + jobs] if by_size == jobs else [early + by_size, early + jobs]
 
 
-def eviction_cost(pod: PodView) -> float:
-    """Compute a pod's eviction cost: 1, adjusted by its deletion cost and priority."""
-    cost = 1.0 + pod.priority / 2**25
-    if (deletion_cost := pod.annotations.get(DELETION_COST)) is not None:
-        with suppress(ValueError):  # ignore a non-numeric annotation
-            cost += float(deletion_cost) / 2**27
-    return min(max(cost, -10.0), 10.0)
-
-
 @dataclass(frozen=True, slots=True)
 class Allowance:
     """How many more nodes may go: by pool within its budgets, and by group down to its least size."""
@@ -333,64 +372,18 @@ class Allowance:
     groups: Mapping[str, int]
 
 
-def _within(candidates: Sequence[DisruptionCandidate], allowed: Allowance) -> list[DisruptionCandidate]:
+def _within(
+    candidates: Sequence[DisruptionCandidate],
+    allowed: Allowance,
+    accepts: Callable[[DisruptionCandidate], bool] = lambda one: True,
+) -> list[DisruptionCandidate]:
     """Select candidates in order, as many as may go together."""
     pools = dict(allowed.pools)
     groups = dict(allowed.groups)
     chosen = []
     for one in candidates:
-        if pools[one.pool] > 0 and groups[one.group] > 0:
+        if pools[one.pool] > 0 and groups[one.group] > 0 and accepts(one):
             pools[one.pool] -= 1
             groups[one.group] -= 1
             chosen.append(one)
     return chosen
-
-
-class Cycles:
-    """Detects consolidations that lead back to the state they started from.
-
-    Evicted pods may return in another order than consolidation expected, so that a node has to be bought again.
-    Upstream retries until differences in timing end this. A deterministic run would repeat the same cycle forever.
-    The commands executed since demand last grew are remembered. ``found``: whether one came up again.
-    """
-
-    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, going: Collection[str]) -> None:
-        self.found = False
-        self._going = going
-        self._snapshot = snapshot
-        self._cloud = cloud
-        self._executed: set[Hashable] = set()
-        self._demand: Counter[str] = Counter()
-
-    def executing(self, command: Command) -> None:
-        """Record a command that evicts pods."""
-        if any(_by_owner(self._snapshot.workload_on(name)) for name in command.nodes):
-            self._executed.add(self._situation(command))
-            self._demand = self._present_demand()
-
-    def buying(self) -> None:
-        """Forget the commands if the purchase is for new pods, rather than for those that they evicted."""
-        if self._executed and not self._present_demand() <= self._demand:
-            self._executed.clear()
-
-    def repeats(self, command: Command) -> bool:
-        """Test whether the command was already executed with the same pods on the same kinds of nodes."""
-        repeated = bool(self._executed) and self._situation(command) in self._executed
-        self.found |= repeated
-        return repeated
-
-    def _present_demand(self) -> Counter[str]:
-        snapshot = self._snapshot
-        placed = (pod for name in snapshot.table.index for pod in snapshot.workload_on(name))
-        return _by_owner((*placed, *snapshot.waiting()))
-
-    def _situation(self, command: Command) -> Hashable:
-        nodes: Counter[Hashable] = Counter()
-        for name in self._snapshot.table.index:
-            pods = frozenset(_by_owner(self._snapshot.workload_on(name)).items())
-            nodes[self._cloud.group_of(name) or name, pods, name in command.nodes, name in self._going] += 1
-        return frozenset(nodes.items()), command.replacement
-
-
-def _by_owner(pods: Iterable[PodView]) -> Counter[str]:
-    return Counter(pod.owner or pod.workload for pod in pods if not pod.terminating)

@@ -8,46 +8,63 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import PERIODIC
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.drain import needs_a_node
+from ksched.features.autoscaling.fleet import Fleet
+from ksched.features.autoscaling.karpenter.budgets import Budgets
 from ksched.features.autoscaling.karpenter.consolidation import (
     Allowance,
     Command,
     Consolidation,
-    Cycles,
     DisruptionCandidate,
     Method,
-    needs_a_node,
 )
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.features.autoscaling.karpenter.cycles import Cycles
 from ksched.features.autoscaling.karpenter.packing import Packing, PoolOfferings
 from ksched.features.autoscaling.karpenter.termination import Termination, is_held_by_budget, protected_until
+from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
+from ksched.framework.plugin_record import PluginRecord
+from ksched.scaler_options.karpenter import KarpenterOptions, Reason
 from ksched.sim.kernel import SECOND, Timer
 from ksched.tables import PodView
 
 POLLING = 10 * SECOND
 VALIDATION = 15 * SECOND
 """Time for which a command must stay valid before it is executed."""
+_RECHECK = 300 * SECOND
+"""Upstream searches an unchanged cluster again after this time. Only a plugin's answer can differ then."""
 
 
 class Karpenter:
     """``node_pools`` of the options over the node groups of the cloud."""
 
     def __init__(
-        self, clock: Clock, port: ScalingPort, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions
+        self,
+        clock: Clock,
+        port: ScalingPort,
+        snapshot: ClusterSnapshot,
+        cloud: Cloud,
+        fleet: Fleet,
+        implied: Sequence[PluginRecord],
     ) -> None:
+        options = fleet.scaler
+        assert isinstance(options, KarpenterOptions)
         self._kernel = clock.kernel
         self._clock = clock
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
-        self._offerings = PoolOfferings(snapshot, cloud, options)
-        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings)
+        self._offerings = PoolOfferings(snapshot, cloud, options, fleet.drifted)
+        self.plugins = ScalingPlugins(clock, snapshot, cloud, self._offerings, implied)
+        self._budgets = Budgets(options.node_pools.values(), fleet.origin)
+        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins)
         self._batch: tuple[Timer, int] | None = None
         """The batch's idle deadline and maximum deadline."""
         self._termination = Termination(clock, port, snapshot, cloud)
@@ -56,7 +73,7 @@ class Karpenter:
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
         self._nominated: dict[str, int] = {}
         """Nodes on which pods are expected, and until when that protects them from consolidation."""
-        self._replacing: list[tuple[str, Command]] = []
+        self._replacing: list[tuple[list[str], Command]] = []
         """Awaited replacement machines, with the action to take when they join."""
         self._proposed: Command | None = None
         self._rounds = Rounds(clock.kernel, POLLING, self._look)
@@ -68,8 +85,8 @@ class Karpenter:
         if not self._replacing:
             return
         coming = {machine.name for machine in self._cloud.upcoming()}
-        ready = [one for one in self._replacing if one[0] not in coming]
-        self._replacing = [one for one in self._replacing if one[0] in coming]
+        ready = [one for one in self._replacing if coming.isdisjoint(one[0])]
+        self._replacing = [one for one in self._replacing if not coming.isdisjoint(one[0])]
         for _, command in ready:
             self._remove(command.nodes)
 
@@ -96,7 +113,7 @@ class Karpenter:
             self._batch[0].cancel()
             self._batch = None
         with self._expected_state() as (packing, _):
-            groups = [self._offerings.groups[claim.row] for claim in packing.claims]
+            groups = [packing.choose(claim, self.plugins) for claim in packing.claims]
         if groups:
             self.cycles.buying()
         for group in groups:
@@ -143,10 +160,13 @@ class Karpenter:
         self._nominated = {name: until for name, until in self._nominated.items() if until > now}
         if self._snapshot.waiting() or self._going:
             self._provision()  # Karpenter retries while a pod is pending or a node is being disrupted
-        again = (self._expire(), self._termination.look())
+        again = [self._expire(), self._termination.look(), self._budgets.next_end(now)]
         nodes = self._nodes()
+        refusals = self.plugins.refusals
         if self._proposed is None:
             self._propose(Method.EMPTY)
+        if self.plugins.refusals > refusals:
+            again.append(now + _RECHECK)
         # A nomination that was just renewed would be renewed again until the cluster changes.
         expiring = [until for until in self._nominated.values() if until < now + self._nomination]
         times = (*again, *expiring, *map(self._quiet_until, nodes), self._consolidation.protection_ends)
@@ -154,14 +174,24 @@ class Karpenter:
 
     def _propose(self, first: Method) -> None:
         """Search for a command with the methods from the ``first`` on, and begin its validation."""
-        nodes = self._nodes()
-        if not (self._going or any(map(self._is_quiet, nodes))):
-            return
-        with self._expected_state() as (_, places):
-            command = self._consolidation.find(self._candidates(nodes), self._allowed(nodes), places, first)
+        command = self._find(first)
+        while command is not None and command.method is Method.DRIFT:  # it needs no validation
+            self._execute(command)
+            command = self._find(Method.EMPTY)
         if command is not None and not self.cycles.repeats(command):
             self._proposed = command
             self._kernel.call_later(VALIDATION, self._validate, priority=PERIODIC)
+
+    def _find(self, first: Method) -> Command | None:
+        nodes = self._nodes()
+        drifted = [name for name in nodes if self._cloud.group_of(name) in self._offerings.drifted]
+        if not (self._going or drifted or any(map(self._is_quiet, nodes))):
+            return None
+        with self._expected_state() as (_, places):
+            unexpecting = [name for name in drifted if self._nominated.get(name, 0) <= self._kernel.now]
+            outdated = list(filter(None, map(self._consolidation.candidate, unexpecting)))
+            allowance = partial(self._allowed, nodes)
+            return self._consolidation.find(self._candidates(nodes), outdated, allowance, places, first)
 
     def _nodes(self) -> list[str]:
         """List the pools' nodes that have joined and are not terminating."""
@@ -189,13 +219,14 @@ class Karpenter:
         found = (self._consolidation.candidate(name) for name in nodes if self._is_quiet(name))
         return [candidate for candidate in found if candidate is not None]
 
-    def _allowed(self, nodes: Sequence[str]) -> Allowance:
+    def _allowed(self, nodes: Sequence[str], reason: Reason) -> Allowance:
         """Return how many nodes may be disrupted besides those that are going."""
         allowed = {}
         for name, pool in self._options.node_pools.items():
             leaving = sum(self._pool(node) == name for node in self._going)
             own = [self._snapshot.node(node) for node in nodes if self._pool(node) == name]
-            allowed[name] = max(pool.may_go(leaving + len(own)) - leaving - sum(not is_ready(node) for node in own), 0)
+            most = self._budgets.allowed(pool, leaving + len(own), reason, self._kernel.now)
+            allowed[name] = max(most - leaving - sum(not is_ready(node) for node in own), 0)
         going = Counter(map(self._cloud.group_of, self._going))
         groups = (machine.group for machine in self._cloud.present.values())
         return Allowance(allowed, {group: self._cloud.spare(group) - going[group] for group in groups})
@@ -207,20 +238,23 @@ class Karpenter:
         nodes = self._nodes()
         with self._expected_state() as (_, places):
             candidates = self._candidates([name for name in nodes if name in proposed.nodes])
-            command = self._consolidation.still_holds(proposed, candidates, self._allowed(nodes), places)
+            command = self._consolidation.still_holds(proposed, candidates, partial(self._allowed, nodes), places)
         if command is not None:
             self.cycles.executing(command)
-            for name in command.nodes:
-                self._termination.mark(name)
-            if command.replacement is None:
-                self._remove(command.nodes)
-            else:
-                (machine,) = self._cloud.order(command.replacement)
-                self._replacing.append((machine, command))
+            self._execute(command)
             self._propose(Method.EMPTY)
         elif proposed.method is not Method.SINGLE:
             self._propose(Method(proposed.method + 1))
         self._rounds.changed()
+
+    def _execute(self, command: Command) -> None:
+        for name in command.nodes:
+            self._termination.mark(name)
+        machines = [name for group in command.replacements for name in self._cloud.order(group)]
+        if machines:
+            self._replacing.append((machines, command))
+        else:
+            self._remove(command.nodes)
 
     def _expire(self) -> int | None:
         """Drain expired nodes regardless of the budgets; return the next expiry time."""

@@ -14,33 +14,45 @@ from typing import Any
 import numpy as np
 
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS, Offerings, selected_keys
+from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
+from ksched.framework.scaling import Purchase
 from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm
 from ksched.objects.resources import amount
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, HOSTNAME_LABEL
+from ksched.scaler_options.karpenter import KarpenterOptions
 from ksched.tables import PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 
 NODES = "nodes"
 """The limit of a pool on the number of its nodes."""
+_CAPACITY_TYPES = {"reserved": -2, "spot": -1}
+"""The providers launch these before an on-demand machine, even a cheaper one."""
 
 
 class PoolOfferings(Offerings):
-    """The offerings, with the NodePools as masks over them.
+    """The offerings in the order of preference, with the NodePools as masks over them.
 
     Attributes:
         pools: The offerings of each pool, by descending weight.
-        is_offered: Whether an offering is in any pool.
+        is_offered: Whether an offering is in any pool, and has not ``drifted`` from it.
         is_spot: Whether its capacity type is spot.
     """
 
-    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions) -> None:
-        super().__init__(snapshot, cloud)
+    def __init__(
+        self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, drifted: Collection[str]
+    ) -> None:
+        def preference(group: str) -> tuple[int, float]:
+            capacity_type = cloud.node(group, group).metadata.labels.get(CAPACITY_TYPE_LABEL, "")
+            return _CAPACITY_TYPES.get(capacity_type, 0), cloud.price(group)
+
+        super().__init__(snapshot, cloud, preference)
+        self.drifted = drifted
+        self._capacity: dict[str, Int64Array] = {NODES: np.ones(len(self.groups), dtype=np.int64)}
         owners = [options.pool_of(group) for group in self.groups]
         self.pools: dict[str, BoolArray] = {}
         self._limits: dict[str, dict[str, int]] = {}
@@ -48,11 +60,16 @@ class PoolOfferings(Offerings):
             self.pools[name] = np.array([owner == name for owner in owners])
             self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
         self.is_offered: BoolArray = np.array([owner is not None for owner in owners])
+        self.is_offered[[self.rows[group] for group in drifted]] = False
         self.is_spot: BoolArray = np.array([value == "spot" for value in self.label(CAPACITY_TYPE_LABEL)])
 
     def counted(self, limit: str) -> Int64Array:
         """Return what a machine of each offering counts towards a limit."""
-        return np.ones(len(self.groups), dtype=np.int64) if limit == NODES else self.allocatable(limit)
+        if limit not in self._capacity:
+            capacities = (node.status.capacity.get(limit) for node in self._nodes)
+            amounts = [0 if capacity is None else amount(limit, capacity) for capacity in capacities]
+            self._capacity[limit] = np.array(amounts, dtype=np.int64)
+        return self._capacity[limit]
 
     def remaining_limits(self, pool: str, sizes: Int64Array) -> dict[str, int]:
         """Subtract a pool's machines from its limits."""
@@ -67,7 +84,7 @@ class Claim:
     Attributes:
         name: That of its node in the snapshot.
         possible: The offerings that it could still be.
-        row: The cheapest of these, which it is for now.
+        row: The first of these, which it is for now.
         pods: Its pods.
         consumed: The resources that they take.
     """
@@ -134,9 +151,33 @@ class Packing:
             queue = left
 
     def could_be(self, claim: Claim, offerings: BoolArray) -> int | None:
-        """Return the cheapest of some offerings on which all pods of a claim fit too."""
+        """Return the first of some offerings on which all pods of a claim fit too."""
         with self._snapshot.trying():
             return self._first_fitting(claim, claim.possible & offerings, None)
+
+    def choose(self, claim: Claim, plugins: ScalingPlugins, allowed: BoolArray | None = None) -> str:
+        """Make a finished claim the offering with the best scores, of the ``allowed`` ones, and return its group."""
+        if plugins.scores:
+            self._headroom[claim.row] += 1
+            candidates = claim.possible & (self._headroom > 0)
+            if allowed is not None:
+                candidates &= allowed
+            purchases = [Purchase(row, 1, claim.pods) for row in np.flatnonzero(candidates).tolist()]
+            scores = np.zeros((len(plugins.scores), len(candidates)))
+            scores[:, candidates] = plugins.score(claim.pods, purchases, takes_first=True)
+            # The present offering needs no test, and would win against all that are no better.
+            while candidates.any():
+                rows = np.flatnonzero(candidates)
+                best = np.zeros_like(candidates)
+                best[rows[best_of(scores[:, rows])]] = True
+                if best[claim.row]:
+                    break
+                candidates &= ~best
+                if (row := self._first_fitting(claim, best, None)) is not None:
+                    claim.row = row
+                    break
+            self._headroom[claim.row] -= 1
+        return self._offerings.groups[claim.row]
 
     def _add_offered_domains(self, selected: Iterable[str]) -> None:
         """Add an empty node, which takes no pods, for each domain and each value of the ``selected`` labels.
@@ -188,7 +229,7 @@ class Packing:
         return None
 
     def _enlarge(self, claim: Claim, pod: PodView) -> bool:
-        """Make a claim the cheapest other offering that fits a further pod, and return whether there is one."""
+        """Make a claim the first other offering that fits a further pod, and return whether there is one."""
         if np.count_nonzero(claim.possible) < 2:  # most claims are full, and there may be thousands of them
             return False
         consumed = claim.consumed + Counter(dict(self._snapshot.consumed_resources(pod)))
@@ -208,7 +249,7 @@ class Packing:
         self._headroom[row] -= 1
 
     def _first_fitting(self, claim: Claim, candidates: BoolArray, pod: PodView | None) -> int | None:
-        """Change a claim's node to the cheapest candidate that passes all filters for its pods and a further one."""
+        """Change a claim's node to the first candidate that passes all filters for its pods and a further one."""
         while candidates.any():
             row = int(candidates.argmax())
             with self._snapshot.trying() as keep:
@@ -248,7 +289,7 @@ class Packing:
         """Claim another machine that fits the pod, if the pool's limits allow it."""
         offerings = self._offerings
         limits = self._remaining_limits[pool]
-        possible = offerings.pools[pool] & offerings.suiting(pod) & (self._headroom > 0)
+        possible = offerings.pools[pool] & offerings.is_offered & offerings.suiting(pod) & (self._headroom > 0)
         for name, left in limits.items():
             possible &= offerings.counted(name) <= left
         if not possible.any():

@@ -16,14 +16,15 @@ def plugins_section(comparison: Comparison, workload: str) -> Section | None:
     if not len(shares):
         return None
     own = {name for of_policy in runs.values() for name in of_policy[0].facts.get("own_plugins", ())}
+    headings = {effect: heading for effect, heading in HEADINGS.items() if shares[effect].notna().any()}
     tables = []
     for policy in list(runs)[:_MOST_POLICIES]:
         rows = []
         for row in telling(shares[shares["policy"] == policy], own).to_dict("records"):
-            texts = [f"{row['decisions']:,}", *share_texts(row)]
+            texts = [f"{row['decisions']:,}", *share_texts(row, headings)]
             rows.append((row["plugin"], [Cell(text) for text in texts]))
         if rows:
-            tables.append(Matrix("", ["decisions", *HEADINGS.values()], rows, policy))
+            tables.append(Matrix("", ["decisions", *headings.values()], rows, policy))
     meaning = (
         "Shares of a sample of decisions. A score decided if a losing node could have won without it, was outvoted if "
         "it preferred another node, and was truncated if its exact values would have chosen another."

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EVICT, Drainability, verdict
 from ksched.framework.listers import Listers
 from ksched.objects import Node
 from ksched.objects.manifests import parse
+from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
 from ksched.sim import SECOND
 from ksched.testing import make_node, make_pod
 from tests.unit.features.autoscaling.scaled import Scaled

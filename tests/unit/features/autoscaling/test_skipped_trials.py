@@ -133,7 +133,7 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
     assert searches == expected_searches
     assert record == expected_record
     assert trials < all_trials
-    assert any(command and command.replacement for command, _ in searches)
+    assert any(command and command.replacements for command, _ in searches)
 
 
 @pytest.mark.slow

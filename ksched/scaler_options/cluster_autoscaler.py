@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from typing import Literal
+from typing import Any, Literal
 
-from pydantic import Field, NonNegativeInt, PositiveInt, field_validator
+from pydantic import Field, NonNegativeInt, PositiveInt, field_validator, model_validator
 
 from ksched.common.options import Options
 from ksched.sim.delays import Duration
@@ -17,6 +17,27 @@ POD_BUFFER = 2 * SECOND
 GPU_POD_BUFFER = 30 * SECOND
 
 Expander = Literal["random", "most-pods", "least-waste", "least-nodes", "price", "priority"]
+_EXPANDERS = {
+    "most-pods": "MostPodsExpander",
+    "least-waste": "LeastWasteExpander",
+    "least-nodes": "LeastNodesExpander",
+    "price": "PriceExpander",
+    "priority": "PriorityExpander",
+}
+"""The plugin of each. ``random`` is the final tie-break."""
+OTHER_FLAGS = frozenset(
+    {
+        *("cloud_provider", "cloud_config", "cluster_name", "namespace", "kubeconfig", "address", "nodes"),
+        *("node_group_auto_discovery", "aws_use_static_instance_list", "leader_elect", "leader_elect_resource_lock"),
+        *("v", "logtostderr", "stderrthreshold", "logging_format", "write_status_configmap", "status_config_map_name"),
+        *("balance_similar_node_groups", "balancing_ignore_label", "balancing_label", "cores_total", "memory_total"),
+        *("max_total_unready_percentage", "ok_total_unready_count", "max_empty_bulk_delete", "min_replica_count"),
+        *("cordon_node_before_terminating", "enforce_node_group_min_size", "ignore_mirror_pods_utilization"),
+        *("daemonset_eviction_for_empty_nodes", "daemonset_eviction_for_occupied_nodes", "estimator", "gpu_total"),
+        *("ignore_taint", "startup_taint", "status_taint", "scale_down_non_empty_candidates_count"),
+    }
+)
+"""Usual flags that are not modelled."""
 
 
 class ClusterAutoscalerOptions(Options):
@@ -83,6 +104,15 @@ class ClusterAutoscalerOptions(Options):
         True, description="pods of custom controllers block scale-down; bare pods always do"
     )
 
+    @model_validator(mode="before")
+    @classmethod
+    def _modelled(cls, keys: Any) -> Any:
+        if isinstance(keys, dict):
+            for key in keys:
+                if str(key).replace("-", "_") in OTHER_FLAGS:
+                    raise ValueError(f"the cluster-autoscaler's flag {key!r} is not modelled: remove it")
+        return keys
+
     @field_validator("expander", mode="before")
     @classmethod
     def _one_or_more(cls, value: object) -> object:
@@ -104,6 +134,14 @@ class ClusterAutoscalerOptions(Options):
             except re.error as error:
                 raise ValueError(f"{pattern!r} is not a valid regular expression: {error}") from None
         return value
+
+    def implied_plugins(self) -> dict[str, dict[str, Any]]:
+        """Return the shipped plugins that these options stand for, with their arguments."""
+        plugins: dict[str, dict[str, Any]] = {}
+        for expander in filter(_EXPANDERS.__contains__, self.expander):
+            args = self.model_dump(mode="json", include={"priorities"}) if expander == "priority" else {}
+            plugins[f"ksched_plugins.scaling.expanders:{_EXPANDERS[expander]}"] = args
+        return plugins
 
     def check_groups(self, groups: Collection[str]) -> None:
         """Raise ValueError if these options do not fit the node groups."""

@@ -1,0 +1,110 @@
+"""Decide which NodePools a run has: today's, then those of the experiment, then those of the policy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Literal, NamedTuple
+
+from ksched.common.nouns import did_you_mean
+from ksched.documents import Document
+from ksched.errors import InputError
+from ksched.objects import Node
+from ksched.objects.wellknown import ARCH_LABEL, CAPACITY_TYPE_LABEL, NODE_POOL_LABEL
+from ksched.scaler_options.karpenter import DEFAULT_POOL, GroupTaint, NodePool, Requirement
+from ksched.scaler_options.manifests import pools_of
+from ksched.traces.price_table import capacity_type_of
+
+_TEMPLATE = ("requirements", "labels", "taints")
+
+
+class ChosenPool(NamedTuple):
+    """A NodePool, where its requirements come from, and the place to name in a message.
+
+    ``before`` is the pool under which the recorded nodes were launched, if they were Karpenter's.
+    """
+
+    pool: NodePool
+    source: Literal["recorded", "guessed", "given"]
+    where: str
+    before: ChosenPool | None = None
+
+
+def todays_pools(manifests: Sequence[dict[str, Any]], nodes: Sequence[Node], where: str) -> dict[str, ChosenPool]:
+    """Return the recorded NodePools, and a guess for each other one that a node names. The largest comes first."""
+    members: dict[str, list[Node]] = {}
+    for node in nodes:
+        if name := node.metadata.labels.get(NODE_POOL_LABEL):
+            members.setdefault(name, []).append(node)
+    pools = {}
+    for name in sorted(members, key=lambda name: -len(members[name])):
+        pools[name] = ChosenPool(guessed_pool(members[name]), "guessed", where)
+    for name, keys in pools_of(Document(manifest, f"{where}: a recorded NodePool") for manifest in manifests).items():
+        pools[name] = ChosenPool(NodePool.model_validate(keys), "recorded", where)
+    return {name: chosen._replace(before=chosen) for name, chosen in pools.items()}
+
+
+def guessed_pool(nodes: Sequence[Node]) -> NodePool:
+    """Allow any type and zone, but only what the pods are known to accept: these capacity types and architectures."""
+    if not nodes:
+        return NodePool()
+    seen = {
+        CAPACITY_TYPE_LABEL: {capacity_type_of(node.metadata.labels) for node in nodes},
+        ARCH_LABEL: {node.metadata.labels[ARCH_LABEL] for node in nodes},
+    }
+    requirements = [Requirement(key=key, operator="In", values=tuple(sorted(values))) for key, values in seen.items()]
+    taints = [taint for taint in taints_of(nodes[0]) if all(taint in taints_of(node) for node in nodes)]
+    return NodePool.model_validate({"requirements": requirements, "taints": taints})
+
+
+def taints_of(node: Node) -> list[GroupTaint]:
+    """Return a node's taints in the form that a pool has."""
+    return [GroupTaint(key=one.key or "", value=one.value, effect=one.effect or "") for one in node.spec.taints]
+
+
+def with_experiment(
+    today: Mapping[str, ChosenPool], given: Mapping[str, NodePool], nodes: Sequence[Node], where: str
+) -> dict[str, ChosenPool]:
+    """Let an experiment's pools replace today's. One without requirements keeps the template that its nodes have."""
+    usual = ChosenPool(guessed_pool(nodes), "guessed", where)
+    if not (today or given):
+        return {DEFAULT_POOL: usual}
+    # A pool that has neither a known name nor requirements is defined by its groups, and so divides them anew.
+    regroups = any(name not in today and pool.requirements is None for name, pool in given.items())
+    pools = {} if regroups else dict(today)
+    for name, pool in given.items():
+        known = pools.get(name, usual)
+        if pool.requirements is None and not pool.groups:
+            template = {key: getattr(pool, key) or getattr(known.pool, key) for key in _TEMPLATE}
+            pools[name] = known._replace(pool=pool.model_copy(update=template))
+        else:
+            pools[name] = ChosenPool(pool, "given", where, known.before)
+    return pools
+
+
+def with_policy(
+    ground: Mapping[str, ChosenPool], given: Mapping[str, Mapping[str, Any]], where: str
+) -> dict[str, ChosenPool]:
+    """Apply a policy's pools. As with ``kubectl apply``, a manifest replaces the pool of its name, or adds one."""
+    pools = dict(ground)
+    for name, keys in given.items():
+        known = ground.get(name)
+        if known is None and "requirements" not in keys:
+            hint = did_you_mean(name, ground) or f"there are {', '.join(ground)}; a new one needs 'requirements'"
+            raise InputError(f"there is no NodePool {name!r}", where=where, hint=hint)
+        kept = {} if known is None or keys.get("is_manifest") else known.pool.model_dump()
+        pool = NodePool.model_validate(kept | dict(keys))
+        if known is not None and "requirements" not in keys:
+            pools[name] = known._replace(pool=pool)
+        else:
+            pools[name] = ChosenPool(pool, "given", where, known and known.before)
+    if given.keys() - ground.keys():  # a stand-in for a cluster without NodePools is no longer needed
+        pools = {name: one for name, one in pools.items() if name in given or one.before or one.source != "guessed"}
+    return pools
+
+
+def in_order(pools: Mapping[str, ChosenPool]) -> Iterable[str]:
+    """Order pools as Karpenter tries them: by descending weight and name. Guessed weights keep their guessed order."""
+    names = list(pools)
+    if all(chosen.pool.is_manifest for chosen in pools.values()):
+        names.sort(reverse=True)
+    return sorted(names, key=lambda name: -pools[name].pool.weight)
