@@ -63,6 +63,7 @@ TOPICS: Mapping[TopicName, Topic] = {
 
 _METRICS_OF_KEYS = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
 """An experiment with one of these keys is about its metrics."""
+_OF_MONEY = ("cost", "cost_per_finished_pod", "cost_in_use", "cost_provisioned")
 _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
 _OF_FINAL_STATE = ("stranded_final.{resource}", "imbalance_final.{resource}", "allocation_final.{resource}")
@@ -217,7 +218,9 @@ def choose_question(
     if workload.filled == "gpu":  # best fit is no match for the published scores that read each GPU
         return question._replace(rival="FGD")
     if workload.traits.is_cluster and question.topic is PLACEMENT:  # a saving is measured against today
-        return question._replace(baseline=OTHER.baseline, rival=PLACEMENT.baseline)
+        question = question._replace(baseline=OTHER.baseline, rival=PLACEMENT.baseline)
+    if workload.traits.has_prices and question.metric in _OF_MONEY:  # a score that ignores prices wins only by luck
+        return question._replace(rival="CheapestFit")
     return question
 
 

@@ -15,7 +15,7 @@ from ksched.objects.machinery.base import camel
 
 _NEAREST = {
     **dict.fromkeys(("BestFit", "FirstFit", "GpuBestFit", "GpuPacking", "BestFitDecreasing"), "MostAllocated"),
-    **dict.fromkeys(("DotProduct", "L2Norm"), "MostAllocated"),
+    **dict.fromkeys(("CheapestFit", "DotProduct", "L2Norm"), "MostAllocated"),
     **dict.fromkeys(("WorstFit", "FreeMemory"), "LeastAllocated"),
 }
 """The scoring strategy with the same aim, packing or spreading, as a plugin that only ksched has."""

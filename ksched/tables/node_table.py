@@ -22,9 +22,10 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.objects import CPU, MEMORY, GpuRequest, Node, Pod
+from ksched.objects.daemons import belongs_to_node
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
-from ksched.tables.arrays import FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
 from ksched.tables.changes import ChangeLog, Rows
 from ksched.tables.column import NodeTableColumn
 from ksched.tables.devices import ClaimableGpus, DeviceColumns
@@ -176,7 +177,7 @@ class NodeTable:
         self._names: tuple[int, StrArray] = (-1, np.array([], dtype=np.str_))
         self._name_ranks: tuple[int, IntArray] = (-1, np.array([], dtype=np.intp))
         self._domains: tuple[int, dict[str, Domains]] = (-1, {})
-        self._limit_totals: dict[str, tuple[tuple[int, ...] | None, Int64Array]] = {}
+        self._pod_totals: dict[str, tuple[tuple[int, ...] | None, Int64Array]] = {}
         self._annotations: dict[str, tuple[int, StrArray]] = {}
         self._pods: dict[str, dict[str, PlacedPod]] = {}
         self._node_of: dict[str, str] = {}
@@ -575,19 +576,32 @@ class NodeTable:
 
     def limit_totals(self, resource: str) -> Int64Array:
         """Return the sum of the limits of each row's pods, int64[n]. It is valid until the next change."""
-        version, totals = self._limit_totals.get(resource) or (None, np.zeros(0, dtype=np.int64))
+        return self._of_pods(f"limit of {resource}", lambda row: self.limit_total(row, resource))
+
+    def _of_pods(self, key: str, compute: Callable[[int], int]) -> Int64Array:
+        """Return ``compute(row)`` for all rows. It is stored under ``key`` until the row's pods change."""
+        version, totals = self._pod_totals.get(key) or (None, np.zeros(0, dtype=np.int64))
         rows = self.rows_with_other_pods(version)
         if rows is None:
             rows = list(range(self.n))
             totals = np.zeros(self.n, dtype=np.int64)
         for row in rows:
-            totals[row] = self.limit_total(row, resource)
-        self._limit_totals[resource] = (self.pods_version, totals)
+            totals[row] = compute(row)
+        self._pod_totals[key] = (self.pods_version, totals)
         return totals
 
     def limit_total(self, row: int, resource: str) -> int:
         """Return the sum of the limits of one row's pods."""
         return sum(placed.pod.limit(resource) for placed in self.pods_on(self.node_names[row]))
+
+    def rows_in_use(self) -> BoolArray:
+        """Return :meth:`is_in_use` of each row, bool[n]."""
+        return self._of_pods("in use", self.is_in_use) > 0
+
+    def is_in_use(self, row: int) -> bool:
+        """Return whether a row has a pod other than those of DaemonSets and static pods."""
+        pods = (placed.pod for placed in self.pods_on(self.node_names[row]))
+        return any(pod.is_current or not belongs_to_node(pod.pod) for pod in pods)
 
     def annotations(self, key: str) -> StrArray:
         """Return each row's value of an annotation, U[n], cached until a Node changes."""

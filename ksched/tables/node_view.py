@@ -332,6 +332,15 @@ class NodeView:
             return np.array([table.limit_total(row, resource) for row in self._numbers()], dtype=np.int64)
         return table.limit_totals(resource)[self._select].copy()
 
+    @property
+    def in_use(self) -> BoolArray:
+        """Whether the node has a pod other than those of DaemonSets and static pods, bool[n]."""
+        self.reads |= USAGE | COUNTED | SPECIFIC
+        table = self._table
+        if table.pods_version is None:  # a dry run, as in limits
+            return np.array([table.is_in_use(row) for row in self._numbers()], dtype=np.bool_)
+        return table.rows_in_use()[self._select]
+
     def free(self, resource: str) -> Int64Array:
         """Return allocatable - requested, int64[n]: without the incoming pod; negative on an overcommitted node."""
         self.reads |= NODE | USAGE | RESOURCES

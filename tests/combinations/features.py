@@ -1099,7 +1099,7 @@ def expected_waste(s, rng):
 
 @feature(0.04, group="placement")
 def vector_packing(s, rng):
-    s.policy["score"] = {rng.choice(["DotProduct", "L2Norm"]): 1}
+    s.policy["score"] = {rng.choice(["DotProduct", "L2Norm", "CheapestFit"]): 1}
 
 
 @feature(0.1)

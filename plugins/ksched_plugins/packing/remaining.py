@@ -6,6 +6,7 @@ import numpy as np
 from pydantic import Field, field_validator
 
 from ksched.framework import Cycle
+from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
 from ksched_plugins.plugin_args import PluginArgs
@@ -62,3 +63,11 @@ def request_of(pod: PodView, resource: str) -> int:
         return pod.request(resource)
     # A share counts its milli, whole devices 1000 each.
     return pod.gpu.count * min(pod.gpu.milli, WHOLE) if pod.gpu else 0
+
+
+def requested_resources(pod: PodView) -> list[str]:
+    """List the resources that a pod requests, with :data:`GPU` for its devices."""
+    resources = sorted(name for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES)
+    if pod.gpu:
+        resources.append(GPU)
+    return resources

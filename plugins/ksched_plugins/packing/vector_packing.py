@@ -14,10 +14,9 @@ from collections.abc import Callable
 import numpy as np
 
 from ksched.framework import BestOnlyNormalizer, Cycle
-from ksched.objects.gpu import GPU_RESOURCES
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray
-from ksched_plugins.packing.remaining import GPU, capacity_of, free_of, request_of
+from ksched_plugins.packing.remaining import capacity_of, free_of, request_of, requested_resources
 
 _EMPTY_NODE_PENALTY = 2.0
 """More than the scores of two feasible nodes can differ by."""
@@ -61,9 +60,7 @@ class L2Norm:
 
 def _score(pod: PodView, nodes: NodeView, term: Callable[[FloatArray, FloatArray], FloatArray]) -> FloatArray:
     """Average ``term(requested share, free share)`` over the requested resources, and put empty nodes last."""
-    resources = sorted(name for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES)
-    if pod.gpu:
-        resources.append(GPU)
+    resources = requested_resources(pod)
     total = np.zeros(len(nodes))
     for resource in resources:
         capacity = np.maximum(capacity_of(nodes, resource), 1)
