@@ -371,7 +371,9 @@ def _run(
     """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
     from ksched.experiments.sweep import run_plan
 
-    run_one: Callable[..., Sweep] = partial(run_plan, output=output, **options)
+    makes_all_runs = not only and target is None
+    outlook = planner.outlook if makes_all_runs else None
+    run_one: Callable[..., Sweep] = partial(run_plan, output=output, outlook=outlook, **options)
     started = time.monotonic()
     with exiting_on_interrupt():
         if not only:

@@ -99,7 +99,14 @@ def evaluate(
         planner = Planner(experiment, data=data, metrics=functions, notify=to_stderr if progress else None)
         primary = experiment_metrics(planner.experiment, functions)
         require_values(planner.plan(), primary, experiment.document.where(("primary",)))
-        run = partial(_run, output=output, jobs=inputs.usable_jobs(jobs), executor=executor, progress=progress)
+        run = partial(
+            _run,
+            output=output,
+            jobs=inputs.usable_jobs(jobs),
+            executor=executor,
+            progress=progress,
+            outlook=planner.outlook,
+        )
         planner.settle(partial(run, find_divergences=False))
         primary = experiment_metrics(planner.experiment, functions)
         if progress and (obstacle := why_no_verdict(planner.plan(), primary)):
@@ -131,13 +138,13 @@ def _lending(inputs: Inputs) -> Iterator[None]:
 
 
 def _run(
-    plan: Plan, *, output: Path | str | None, jobs: int | None, executor: str, progress: bool, find_divergences: bool
+    plan: Plan, *, output: Path | str | None, jobs: int | None, executor: str, find_divergences: bool, **options: Any
 ) -> Sweep:
     if jobs is None and executor == PROCESSES and _is_small(plan):
         jobs = 1
     if output is None:
-        return run_in_scratch(plan, jobs=jobs, executor=executor, progress=progress)
-    return run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, find_divergences=find_divergences)
+        return run_in_scratch(plan, jobs=jobs, executor=executor, **options)
+    return run_plan(plan, output, jobs=jobs, executor=executor, find_divergences=find_divergences, **options)
 
 
 def why_no_verdict(plan: Plan, metrics: NamedMetrics) -> str:

@@ -6,9 +6,13 @@ import re
 import sys
 import time
 from collections import deque
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Protocol
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
+from ksched.common.nouns import count
 from ksched.common.plugin_warnings import mark_printed, not_printed
 from ksched.common.terminal import Console
 from ksched.experiments.plan import Plan
@@ -29,6 +33,16 @@ def show_import_notes(plan: Plan) -> None:
             sys.stderr.writelines(f"trace {name}: {note}\n" for note in notes)
 
 
+class Outlook(Protocol):
+    """Knows the comparison to which a sweep belongs."""
+
+    def begin(self, plan: Plan, root: Path) -> Mapping[str, float]:
+        """Note that a sweep starts. Return the relative size of its runs and of those that follow, by their IDs."""
+
+    def first_values(self, outcome: RunOutcome) -> list[str]:
+        """Note that a run has ended, and return the lines to print."""
+
+
 class ConsoleWatcher(Watcher):
     """A context manager that shows finished runs, pods per second and the time left."""
 
@@ -40,7 +54,13 @@ class ConsoleWatcher(Watcher):
         )
         self.total = total
         self._finished = 0
-        self._computed = 0
+        self._outlook: Outlook | None = None
+        self._sizes: Mapping[str, float] = {}
+        self._computed = 0.0
+        self._unfinished = float(total)
+        """Like ``_computed``, a sum of the sizes of runs."""
+        self._after_start: tuple[float, float] | None = None
+        """The time and the work done, once the first run is under way."""
         self._started = time.monotonic()
         self._last_log = self._started
         self._fractions: dict[str, tuple[int, int]] = {}
@@ -66,6 +86,12 @@ class ConsoleWatcher(Watcher):
     def __exit__(self, *_: object) -> None:
         self._bar.stop()
 
+    def follow(self, outlook: Outlook, plan: Plan, root: Path) -> None:
+        """Show the first values and the time left of a whole comparison, of which ``plan`` is about to run."""
+        self._outlook = outlook
+        self._sizes = outlook.begin(plan, root)
+        self._unfinished = sum(self._sizes.values())
+
     def running(self, run_id: str, done: int, total: int) -> None:
         """Record that a run has handled ``done`` of its ``total`` arrivals."""
         self._fractions[run_id] = (done, total)
@@ -75,7 +101,13 @@ class ConsoleWatcher(Watcher):
         """Record the end of a run."""
         self._pods_finished += self._fractions.pop(outcome.run_id, (0, 0))[1]
         self._finished += 1
-        self._computed += outcome.status != "kept"
+        size = self._sizes.get(outcome.run_id, 1.0)
+        self._unfinished -= size
+        if outcome.status != "kept":
+            self._computed += size
+        if self._outlook is not None:
+            for line in self._outlook.first_values(outcome):
+                self.console.print(line, markup=False, highlight=False, soft_wrap=True)
         for warning in not_printed(outcome.warnings) if self._with_warnings else ():
             kind = _LEADING_COUNTS.sub("", warning)  # replicates repeat a warning with other counts
             if kind not in self._warned:
@@ -106,13 +138,32 @@ class ConsoleWatcher(Watcher):
             parts.append(f"{(pods - before) / (now - then):,.0f} pods/s")
         # The time after a run's last arrival cannot be estimated, because its pods may wait and run for any length.
         ending = sum(done >= total for done, total in self._fractions.values())
-        computed = self._computed + sum(done / max(total, 1) for done, total in self._fractions.values())
-        if ending and ending == self.total - self._finished:
+        later_runs = max(len(self._sizes) - self.total, 0)
+        if ending and ending == self.total - self._finished + later_runs:
             parts.append("all pods submitted; waiting for the last to finish")
-        elif computed >= 0.5:
-            left = (now - self._started) / computed * (self.total - self._finished + self._computed - computed)
-            parts.append(f"{'at least' if ending else 'about'} {left:.0f} s left")
+        elif (left := self._seconds_left(now)) is not None:
+            parts.append(f"{'at least' if ending else 'about'} {_rounded_time(left)} left")
+            if later_runs:
+                parts.append(f"including {count(later_runs, 'later run')}")
         return ", ".join(parts)
+
+    def _seconds_left(self, now: float) -> float | None:
+        """Extrapolate the rate so far; None if it is too early for that."""
+        begun = 0.0
+        for run_id, (done, total) in self._fractions.items():
+            begun += self._sizes.get(run_id, 1.0) * done / max(total, 1)
+        work_left = max(self._unfinished - begun, 0.0)
+        if self._computed or begun >= 0.5:
+            return (now - self._started) / (self._computed + begun) * work_left
+        # Loading, and the pods that exist from the start, would dominate an early estimate.
+        if self._after_start is None:
+            if begun and now - self._started >= _RATE_OVER_S:
+                self._after_start = (now, begun)
+            return None
+        then, before = self._after_start
+        if begun <= before:
+            return None
+        return (now - then) / (begun - before) * work_left
 
     def _show(self, status: str) -> None:
         now = time.monotonic()
@@ -120,4 +171,12 @@ class ConsoleWatcher(Watcher):
             self._bar.update(self._task, completed=self._finished, status=status)
         elif now - self._last_log >= _LOG_EVERY_S:
             self._last_log = now
-            self.console.print(f"{self._finished}/{self.total} runs {status}".rstrip(), markup=False)
+            self.console.print(f"{self._finished}/{self.total} runs {status}".rstrip(), markup=False, soft_wrap=True)
+
+
+def _rounded_time(seconds: float) -> str:
+    if seconds < 120:
+        return f"{seconds:.0f} s"
+    if seconds < 2 * 3600:
+        return f"{seconds / 60:.0f} min"
+    return f"{seconds / 3600:.1f} h"

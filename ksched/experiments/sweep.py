@@ -18,7 +18,7 @@ from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.plan import Plan, describe_run
-from ksched.experiments.progress import ConsoleWatcher, show_import_notes
+from ksched.experiments.progress import ConsoleWatcher, Outlook, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore, cache_run, link_run, pretty_json, update_dataset
 from ksched.framework.configure.private_copy import PRIVATE_CHANGE
@@ -114,13 +114,15 @@ def run_plan(
     cache: Path | None = None,
     with_notes: bool = True,
     find_divergences: bool = True,
+    outlook: Outlook | None = None,
 ) -> Sweep:
     """Run what a plan selects; see :func:`run_experiment`.
 
     ``events`` is a file for the log of the run's events (:mod:`ksched.sim.event_log`); with several runs it becomes a
     folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
     Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation. Without
-    ``with_notes``, it prints the notes of the traces and the warnings of the runs itself.
+    ``with_notes``, it prints the notes of the traces and the warnings of the runs itself. With an ``outlook``, the
+    progress is that of the comparison to which the plan belongs.
     """
     from ksched.inspection.policy_ideas import write_policy_ideas
 
@@ -131,6 +133,8 @@ def run_plan(
         show_import_notes(plan)
     work = partial(simulate, profile_plugins=profile_plugins, events=events)
     with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress, with_notes) as watcher:
+        if outlook is not None and isinstance(watcher, ConsoleWatcher):
+            watcher.follow(outlook, plan, store.root)
         if events is not None and len(plan.selected) > 1:
             _make_folder(events)
         result = run_all(plan.selected, store, work, workers, watcher)

@@ -62,13 +62,15 @@ def kept_outcome(spec: RunSpec, store: ResultStore) -> RunOutcome:
 
 
 def at_most_every(seconds: float, on_progress: OnProgress) -> OnProgress:
-    """Throttle ``on_progress``, always passing on the first and last update."""
+    """Throttle ``on_progress``, always passing on the first update and that of the last arrival."""
     last = float("-inf")
+    reported = -1
 
     def progress(run_id: str, done: int, total: int) -> None:
-        nonlocal last
+        nonlocal last, reported
         now = time.monotonic()
-        if now - last >= seconds or done == total:
+        if now - last >= seconds or reported < done == total:
+            reported = done
             last = now
             on_progress(run_id, done, total)
 

@@ -273,6 +273,7 @@ class Timestamp(Driver):
 
     def _sample(self) -> None:
         self.recorder.sample()
+        self.progress(self._submitted, self._total)  # a slow replay may have few arrivals, or none left
         self._samples += 1
         if self._samples % SAMPLES == 0:
             self._step_ns *= 2  # a backlog can extend the run far beyond the trace

@@ -7,4 +7,5 @@
    resolves the study again until no fact is open.
 
 An experiment without ``defaults: auto`` skips these steps. ``fixed_defaults.py`` warns where that matters.
+``outlook.py`` gives a long comparison its first values and the time left.
 """

@@ -17,11 +17,12 @@ from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
 from ksched.report.data.batches import batch_end_us
-from ksched.report.data.results import Results, RunTables
+from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
 from ksched.report.metrics.interruptions import moved_pods
 from ksched.report.metrics.outcomes import waiting_share
 from ksched.report.metrics.registry import Metric, part_of
+from ksched.report.page.numbers import shared_scale
 from ksched.study.defaults import PACKING, Study
 from ksched.study.facts import Fact, Moves, RecordMatch, Stops, Waits
 
@@ -119,7 +120,22 @@ def first_replays(plan: Plan, run: Runner, wanted: Mapping[str, Collection[str]]
     selected = tuple(planned.spec for planned in plan.runs if any(map(is_wanted, planned.cells)))
     results = run(replace(plan, selected=selected, placed_again=None))
     runs = [one for one in results.finished if is_wanted(one.axes)]
-    return [RunTables(whole_replay(one) if one.is_window_of_replay else one) for one in runs]
+    return list(map(whole_tables, runs))
+
+
+def whole_tables(run: Run) -> RunTables:
+    """Return the tables of a run or, if it is a window, those of its whole replay."""
+    return RunTables(whole_replay(run) if run.is_window_of_replay else run)
+
+
+def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
+    """Name a metric and each policy's value; "" if none has one."""
+    values = mean_by_policy(replays, metric, part)
+    if all(map(math.isnan, values.values())):
+        return ""
+    scale = shared_scale(metric.unit_of(part), values.values())
+    figures = ", ".join(f"{policy} {scale.value(value)}" for policy, value in values.items())
+    return f"{metric.noun(part)}: {figures}"
 
 
 def mean_by_policy(replays: list[RunTables], metric: Metric, part: str) -> dict[str, float]:

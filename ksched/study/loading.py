@@ -133,6 +133,8 @@ def run_experiment(
         purpose = purpose_of(Path(experiment))
     planner = Planner(given, data=data, purpose=purpose, many=many, notify=to_stderr if progress else None)
     options: dict[str, Any] = {"executor": executor, "progress": progress, "profile_plugins": profile_plugins}
+    if not only:
+        options["outlook"] = planner.outlook
     run: Callable[..., Sweep] = partial(run_plan, output=output, jobs=jobs, **options)
     planner.settle(partial(run, find_divergences=False))
     sweep = planner.finish(run(planner.plan(only)))

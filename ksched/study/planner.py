@@ -5,7 +5,6 @@ Resolving needs the metrics, and so pandas. It is imported late, since a run wit
 
 from __future__ import annotations
 
-import math
 import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -25,6 +24,7 @@ from ksched.question import WAITS
 from ksched.result_directory.layout import ResultDirectory
 from ksched.study.facts import Fact, Message, Purpose
 from ksched.study.fixed_defaults import fixed_defaults_warning
+from ksched.study.outlook import StudyOutlook
 from ksched.traces.replicates import RECORDED_SEED
 
 if TYPE_CHECKING:
@@ -57,6 +57,7 @@ class Planner:
     Attributes:
         study: The resolved study, given the facts so far; None without ``defaults: auto``.
         run_ids: The runs that its first replays have made.
+        outlook: For :func:`run_plan`, if all runs of the study are to be made.
     """
 
     def __init__(
@@ -79,6 +80,7 @@ class Planner:
         self._plans: dict[tuple[str, ...], Plan] = {}
         self._facts: dict[Fact, Any] = {}
         self.run_ids: list[str] = []
+        self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self._named_metrics)
         self.study: Study | None = None
         if given.defaults == "auto":
             from ksched.study.request import Request
@@ -128,8 +130,7 @@ class Planner:
         """Replay the trace itself under every policy, and send its values before the runs that only test them."""
         if self.study is None or not self.study.question.metrics or self.study.question.topic is WAITS:
             return
-        from ksched.report.page.numbers import shared_scale
-        from ksched.study.first_replays import first_replays, mean_by_policy
+        from ksched.study.first_replays import describe_values, first_replays
 
         plan = self.plan()
         first_seed, *other_seeds = plan.experiment.axis_values[SEED]
@@ -141,25 +142,22 @@ class Planner:
         replays = first_replays(plan, self._counting(run), {})
         if len(self.run_ids) == made_before or len(replays) > len(plan.experiment.axis_values["policy"]):
             return
-        values = mean_by_policy(replays, metric, part)
-        if not all(map(math.isnan, values.values())):
-            scale = shared_scale(metric.unit_of(part), values.values())
-            figures = ", ".join(f"{policy} {scale.value(value)}" for policy, value in values.items())
+        if values := describe_values(replays, metric, part):
+            self.outlook.shows_values = False
             kind = plan.selected[0].config.get("replicate", {}).get("kind", "seed")
-            self._send([Message(f"{metric.noun(part)}: {figures}; testing that over {count(len(other_seeds), kind)}")])
+            self._send([Message(f"{values}; testing that over {count(len(other_seeds), kind)}")])
 
     def finish(self, sweep: Sweep) -> Sweep:
         """Count the first replays among the runs of the last sweep, and warn if fixed defaults changed its answer."""
-
-        def metrics() -> NamedMetrics:
-            from ksched.study.metrics import experiment_metrics
-
-            return experiment_metrics(sweep.plan.experiment, self._metrics)
-
         if self._notify is not None and not sweep.result.failed:
-            warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, metrics)
+            warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, self._named_metrics)
             self._send([Message(warning, is_warning=True)] if warning else [])
         return with_earlier_runs(sweep, self.run_ids)
+
+    def _named_metrics(self) -> NamedMetrics:
+        from ksched.study.metrics import experiment_metrics
+
+        return experiment_metrics(self.experiment, self._metrics)
 
     def _counting(self, run: Callable[[Plan], Sweep]) -> Callable[[Plan], Results]:
         """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails."""

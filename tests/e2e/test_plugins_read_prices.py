@@ -31,7 +31,7 @@ def test_text_that_is_no_price_reads_as_unknown():
 
 
 def test_the_nodes_of_a_plugin_check_differ_in_price():
-    nodes = [clusters.node(clusters.Seeded(seed), f"n{seed}") for seed in range(10)]
+    nodes = [clusters.node(clusters.Seeded(seed), f"n{seed}") for seed in range(40)]
     assert len(set(NodeView(make_table(nodes)).price)) > 2
 
 
@@ -46,7 +46,7 @@ def test_nodes_that_differ_only_in_price_are_told_apart_as_they_join(tmp_path, m
         recording.pod(f"p{hour}", "a", hour + 0.1, hour + 0.5)
     prices = {"a": 3, "b": 2, "c": 1}
     result = ksched.evaluate(Cheap, recording.trace(tmp_path, 6), prices=prices, output=tmp_path / "out", **QUIET)
-    assert "".join(result.table("pods")["node"]) == "bbbccc"
+    assert "".join(result.table("pods", policy="Cheap")["node"]) == "bbbccc"
 
 
 @pytest.mark.slow
