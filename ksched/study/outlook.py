@@ -82,7 +82,7 @@ class StudyOutlook:
     def _describe(self, run_ids: set[str]) -> list[str]:
         # These need pandas, which a short run does without.
         from ksched.report.analysis.primary import question_of
-        from ksched.report.data.results import open_results
+        from ksched.report.data.opening import open_results
         from ksched.study.first_replays import describe_values, whole_tables
 
         results = open_results(self._root)
