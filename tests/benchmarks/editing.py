@@ -1,4 +1,4 @@
-"""What the author of a score waits for, in CPU time, with README's ``ssd.py``. It needs the files of ``azure-ssd``.
+"""What the author of a score waits for, in CPU time, with ``experiments/ssd``. It needs the files of ``azure-ssd``.
 
 python tests/benchmarks/editing.py compare FOLDER   # a comparison after an edit, against its replays
 python tests/benchmarks/editing.py check FOLDER     # ksched plugins check --trace
@@ -103,8 +103,7 @@ def main() -> None:
     arguments = parser.parse_args()
     arguments.folder.mkdir(parents=True, exist_ok=True)
     os.chdir(arguments.folder)
-    (source,) = re.findall(r"# file: ssd\.py\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)
-    POLICY.write_text(source)
+    POLICY.write_bytes((ROOT / "experiments/ssd/ssd.py").read_bytes())
     sys.exit(0 if measurements[arguments.measurement]() else 1)
 
 

@@ -13,28 +13,46 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES = [(ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/tutorial.md")]
 FILES = dict(re.findall(r"```python\n# file: (\S+)\n(.*?)```", "".join(PAGES), re.DOTALL))
 SHOWN = re.findall(r"<!-- not run: downloads a trace -->\n```console\n\$ (.*?)\n(.*?)```", "".join(PAGES), re.DOTALL)
+TRACES = ("azure-ssd", "openb", "philly-large")
 
 
-def test_the_founding_example_is_the_studied_one():
-    studied = (ROOT / "experiments/ssd/ssd.py").read_text(encoding="utf-8")
-    assert all(f"# file: ssd.py\n{studied}```" in page for page in PAGES)
-    assert len(studied.splitlines()) <= 15
+def commands_on(trace):
+    """List the commands on a trace in the order of the pages, since a later one reuses the runs of an earlier one."""
+    return list(dict.fromkeys(command for command, _ in SHOWN if trace in command.split()))
+
+
+def test_both_pages_begin_with_the_same_short_score():
+    score = FILES["ssd.py"]
+    assert all(f"# file: ssd.py\n{score}```" in page for page in PAGES)
+    assert len(score.splitlines()) <= 15
+
+
+def test_every_shown_command_is_checked():
+    assert {command for trace in TRACES for command in commands_on(trace)} == {command for command, _ in SHOWN}
 
 
 @pytest.mark.data
 @pytest.mark.release(sampled_by="test_one_command_asks_about_nodes_where_nothing_waits")
-@pytest.mark.parametrize("command", sorted({command for command, _ in SHOWN}))
-def test_a_command_prints_what_is_shown(command, tmp_path):
+@pytest.mark.parametrize("trace", TRACES)
+def test_a_command_prints_what_is_shown(trace, tmp_path):
     if not os.environ.get("KSCHED_DATA"):
         pytest.skip("needs the public traces under KSCHED_DATA")
     for name, text in FILES.items():
         (tmp_path / name).write_text(text, encoding="utf-8")
-    words = [sys.executable, "-m", *shlex.split(command), "--no-figures"]
-    done = subprocess.run(words, cwd=tmp_path, capture_output=True, encoding="utf-8", check=True)
-    printed = " ".join(done.stdout.split())
-    for shown in (text for own, text in SHOWN if own == command):
-        for part in shown.split("..."):
-            assert " ".join(part.split()) in printed
+    for command in commands_on(trace):
+        words = [sys.executable, "-m", *shlex.split(command)]
+        is_sweep = "--arg" in words
+        if "compare" in words and not is_sweep:
+            words.append("--no-figures")
+        done = subprocess.run(words, cwd=tmp_path, capture_output=True, encoding="utf-8", check=True)
+        printed = " ".join(done.stdout.split())
+        for shown in (text for own, text in SHOWN if own == command):
+            for part in shown.split("..."):
+                assert " ".join(part.split()) in printed
+        if is_sweep:
+            drawn = tmp_path / "results" / trace / "report/figures/trade_off.svg"
+            assert drawn.read_bytes() == (ROOT / "docs/images/trade_off.svg").read_bytes()
+            assert drawn.with_suffix(".pdf").is_file()
 
 
 def test_the_operators_commands_print_what_their_guide_has_checked():

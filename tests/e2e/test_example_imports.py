@@ -1,7 +1,6 @@
 """The README's example loads only what it uses."""
 
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -30,8 +29,9 @@ UNUSED = (
 @pytest.mark.slow
 def test_the_example_imports_no_unused_component(tmp_path):
     readme = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
+    score = readme.partition("# file: ssd.py\n")[2].partition("```")[0]
+    (tmp_path / "ssd.py").write_text(score, encoding="utf-8")
     readme = readme.partition("\n## In Python\n")[2]
-    shutil.copy(Path(__file__).parents[2] / "experiments" / "ssd" / "ssd.py", tmp_path)
     script = tmp_path / "example.py"
     script.write_text(re.search(r"```python\n(.*?)```", readme, re.DOTALL)[1] + "import sys\nprint(*sys.modules)\n")
     done = subprocess.run([sys.executable, script], cwd=tmp_path, capture_output=True, text=True, check=True)
