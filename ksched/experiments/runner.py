@@ -88,13 +88,18 @@ def _outcomes(
     waiting, losses = WaitingRuns(), Counter[str]()
     running: dict[str, RunSpec] = {}
     elsewhere: deque[RunSpec] = deque()
+    unfinished = []
     for spec in specs:
         if current_state(spec, store) == "done":
             store.relabel(spec.run_id, spec.axes)
             yield kept_outcome(spec, store)
         else:
             _discard_outdated(spec, store)
-            waiting.add(spec)
+            unfinished.append(spec)
+    # A group keeps its place even if its first run is finished, so that every policy soon has a first value.
+    places = {group: place for place, group in enumerate(dict.fromkeys(spec.group for spec in specs))}
+    for spec in sorted(unfinished, key=lambda spec: places[spec.group]):
+        waiting.add(spec)
     while waiting or running or elsewhere:
         if not waiting and not running:
             # Runs claimed by another process are kept if it commits them, and executed here if it dies.

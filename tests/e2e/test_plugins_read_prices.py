@@ -1,5 +1,6 @@
 """Plugins read the prices of nodes, and the rival for cost does."""
 
+import numpy as np
 import pandas as pd
 import pytest
 
@@ -19,6 +20,17 @@ class Cheap:
 
     def score(self, cycle, pod, nodes):
         return 100 / (1 + nodes.price)
+
+
+class MoveToCheap:
+    name = "MoveToCheap"
+    job_stage = "admit"
+    restricts_nodes = True
+
+    def plan_jobs(self, plan, jobs, nodes):
+        if plan.new_round(100):
+            for node in np.flatnonzero(nodes.in_use & (nodes.price > 0.5)):
+                plan.move(jobs.on_node(node), among=nodes.price < 0.5)
 
 
 def priced(**prices):
@@ -67,3 +79,9 @@ def test_the_rival_for_cost_fills_one_cheap_node_whatever_its_name(nodes):
     cost = values[values["metric"] == "cost_in_use"].set_index("policy")["value"]
     assert cost["CheapestFit"] == pytest.approx(0.25)
     assert cost["Cheap"] > 0.25
+
+
+@pytest.mark.slow
+def test_a_job_policy_reads_prices():
+    result = ksched.evaluate({"move": ["FirstFit", MoveToCheap]}, JOBS[:1], nodes=priced(a=1, b=0.25), **QUIET)
+    assert result.table("pods", policy="move")["node"].tolist() == ["a-0", "b-0"]
