@@ -18,11 +18,11 @@ from typing import Any, Literal, Self
 import cloudpickle
 from pydantic import TypeAdapter, ValidationError
 
+from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
 from ksched.experiments.dask_cluster import connect
 from ksched.experiments.executors import PROCESSES, default_jobs
-from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
 from ksched.experiments.inline import Inputs
 from ksched.experiments.time_limit import parse_time_limit

@@ -33,6 +33,7 @@ from ksched.study.request import ONE_REPLAY, GivenTrace, Request
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.load import capacities, requests
 from ksched.traces.named_workloads import is_named_workload
+from ksched.traces.price_table import price_table
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.replicates import PERIODS, RECORDED_SEED
 from ksched.traces.scaled_pools import recorded_autoscaler
@@ -117,6 +118,7 @@ class _Resolution:
         self._question = self._choose_question()
         self._choose_primary()
         self._choose_kubernetes()
+        self._choose_scaler()
         self._choose_interruption_rules()
         for given in self._request.traces:
             self._choose_replay(given)
@@ -293,6 +295,28 @@ class _Resolution:
         if version and not self._request.cluster_values("kubernetes"):
             self._draft.choose("kubernetes", version, "the recorded nodes have this version")
 
+    def _choose_scaler(self) -> None:
+        """Find the autoscaler. Plugins and NodePools get a choice of machines, unless the trace had its own."""
+        request = self._request
+        given = [self._baseline_autoscaler, *request.cluster_values("autoscaling.scaler")]
+        kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in given]
+        is_derived = any(request.cluster_values("autoscaling.recorded"))
+        if is_derived:
+            kinds += [recorded_autoscaler(one.trace) for one in request.traces]
+        known = next(filter(None, kinds), None)
+        self._scaler = "karpenter" if known == "karpenter" else "cluster-autoscaler"
+        if known or not is_derived or not any(policy.chooses_machines for policy in self._schedulers):
+            return
+        if all(price_table(one.trace) for one in request.traces):
+            self._scaler = "karpenter"
+            reason = "the trace shows no autoscaler, and this one buys from the whole price table"
+            self._draft.choose(f"{self._autoscaling_key}.scaler", self._scaler, reason)
+
+    @property
+    def _autoscaling_key(self) -> str:
+        axis = self._request.given.axes.get("autoscaling")
+        return "autoscaling" if axis and axis.target == "autoscaling" else "cluster.autoscaling"
+
     @property
     def _has_quotas(self) -> bool:
         return any(given.cluster.enforces_quotas for given in self._request.traces)
@@ -307,9 +331,7 @@ class _Resolution:
         if rule and not values("on_preemption"):
             self._draft.choose("cluster.on_preemption", rule, reason)
         if rule and evicts and not values("autoscaling.on_eviction"):
-            axis = self._request.given.axes.get("autoscaling")
-            parent = "autoscaling" if axis and axis.target == "autoscaling" else "cluster.autoscaling"
-            self._draft.choose(f"{parent}.on_eviction", rule, reason)
+            self._draft.choose(f"{self._autoscaling_key}.on_eviction", rule, reason)
         # Without a rule, the overheads act only on the candidates of a search that suspend jobs.
         may_resume = rule == "resume" or (self._is_search and not (rule or self._has_quotas))
         if may_resume and not values("job_overheads"):
@@ -528,14 +550,8 @@ class _Resolution:
         if "consolidation" in points:
             names.append(_CONSOLIDATION_RIVAL)
         if "offeringScore" in points:
-            names.append(_BUYING_RIVALS[self._scaler_kind()])
+            names.append(_BUYING_RIVALS[self._scaler])
         return names
-
-    def _scaler_kind(self) -> str:
-        given = [self._baseline_autoscaler, *self._request.cluster_values("autoscaling.scaler")]
-        kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in given]
-        kinds.append(recorded_autoscaler(self._request.traces[0].trace))
-        return "karpenter" if next(filter(None, kinds), None) == "karpenter" else "cluster-autoscaler"
 
     def _rival_of(self, policy: PolicyTraits) -> str:
         """Name a rival that orders jobs, places pods or moves them, as the policy does."""

@@ -54,6 +54,11 @@ class PolicyTraits(NamedTuple):
         return bool(self.points) and self.points <= _SCALING
 
     @property
+    def chooses_machines(self) -> bool:
+        """Whether it has an autoscaler's plugin, or NodePools."""
+        return not self.points.isdisjoint(SCALING_POINTS) or "pools" in (self.keys.get("autoscaler") or {})
+
+    @property
     def chooses_nodes(self) -> bool:
         """Whether it decides where pods run."""
         return bool(self.points & {"filter", *_CHOOSING_POINTS})

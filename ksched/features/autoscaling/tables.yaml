@@ -22,7 +22,7 @@ recorded:
     row: "One row per NodePool. Requires Karpenter, with a price table or a NodePool's manifest."
     columns:
       pool: [text, "Name."]
-      source: [text, "Where its requirements come from: `recorded`, `given`, or `guessed` from its nodes."]
+      source: [text, "Where its requirements come from: `recorded`, `given`, `guessed` from its nodes, or `default` in a cluster without NodePools."]
       offerings: [integer, "The combinations of instance type, capacity type and zone that it may buy."]
       types: [integer, "The instance types among them."]
       estimated_types: [integer, "Those that the trace lacks, and that get the reservations of recorded nodes."]

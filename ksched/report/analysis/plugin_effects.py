@@ -25,7 +25,8 @@ _EFFECTS = list(EFFECTS)
 _FEWEST_DECISIONS = 10
 """Fewer say too little about a plugin."""
 _UNASKED = {
-    "offeringScore": "the autoscaler never had a choice of machines; give it several types, as with --price FILE",
+    "offeringScore": "the autoscaler never had a choice of machines; give Karpenter a table with --price FILE, or "
+    "the cluster-autoscaler several groups",
     "consolidation": "the autoscaler proposed no consolidation; the workload may be too short, or may never shrink",
 }
 """An autoscaler's decisions are all counted, so it is certain that a plugin was not asked."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 import pandas as pd
 
-from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT
+from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, has_node_groups
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.answer.record import MetricColumn
@@ -141,9 +141,11 @@ def key_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[Me
     keys += comparison.primary[:_MOST_DECLARED] if comparison.declared else keys_of(comparison.question.metrics)
     keys += keys_of(comparison.metrics[answer.metric].beside[:1])
     keys += [(cost.metric, cost.part) for cost in costs]
-    # Fewer evictions may be what a higher bill buys.
-    if rows_of(comparison.per_replay, MetricColumn("evicted_pods", "", ""))["value"].any():
-        keys.append(("evicted_pods", ""))
+    # Fewer evictions and shorter waits for new nodes may be what a higher bill buys.
+    is_scaled = any(has_node_groups(run.config) for run in comparison.results.finished)
+    for name in ("evicted_pods", "pending_mean") if is_scaled else ("evicted_pods",):
+        if rows_of(comparison.per_replay, MetricColumn(name, "", ""))["value"].any():
+            keys.append((name, ""))
     # Policies that serve preferences unequally do not play by the same rules.
     keys += keys_of(PREFERENCES)
     return columns_of(comparison, keys)

@@ -203,7 +203,8 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
         yield f"{record} has {shown.value(finding.recorded)}."
     if not math.isnan(finding.placed_again):
         value = shown.value(finding.placed_again)
-        yield f"Running pods stay on their nodes; if all were placed again, {result.policy} would reach {value}."
+        opening = "Running pods stay on their nodes; if all" if result.policy == answer.policies[0] else "If all pods"
+        yield f"{opening} were placed again, {result.policy} would reach {value}."
 
 
 def _result(result: Difference) -> str:

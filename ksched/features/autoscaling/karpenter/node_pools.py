@@ -24,7 +24,7 @@ class ChosenPool(NamedTuple):
     """
 
     pool: NodePool
-    source: Literal["recorded", "guessed", "given"]
+    source: Literal["recorded", "guessed", "default", "given"]
     where: str
     before: ChosenPool | None = None
 
@@ -65,7 +65,7 @@ def with_experiment(
     today: Mapping[str, ChosenPool], given: Mapping[str, NodePool], nodes: Sequence[Node], where: str
 ) -> dict[str, ChosenPool]:
     """Let an experiment's pools replace today's. One without requirements keeps the template that its nodes have."""
-    usual = ChosenPool(guessed_pool(nodes), "guessed", where)
+    usual = ChosenPool(guessed_pool(nodes), "default", where)
     if not (today or given):
         return {DEFAULT_POOL: usual}
     # A pool that has neither a known name nor requirements is defined by its groups, and so divides them anew.
@@ -98,7 +98,7 @@ def with_policy(
         else:
             pools[name] = ChosenPool(pool, "given", where, known and known.before)
     if given.keys() - ground.keys():  # a stand-in for a cluster without NodePools is no longer needed
-        pools = {name: one for name, one in pools.items() if name in given or one.before or one.source != "guessed"}
+        pools = {name: one for name, one in pools.items() if name in given or one.source != "default"}
     return pools
 
 

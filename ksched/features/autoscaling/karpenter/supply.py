@@ -75,7 +75,7 @@ class Supply:
     def _unmet(self, name: str, group: str) -> Requirement | None:
         """Return a requirement that a group's nodes are known not to meet."""
         chosen = self._chosen[name]
-        if chosen.source == "guessed":
+        if chosen.source in ("guessed", "default"):
             return None
         labels = {**self._given[group].metadata.labels, **chosen.pool.labels}
         for requirement in chosen.pool.requirements or ():
