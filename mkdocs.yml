@@ -85,6 +85,8 @@ nav:
       - guides/run-time-models.md
       - guides/traffic.md
       - guides/autoscaling.md
+      - guides/node-pools.md
+      - guides/autoscaler-plugins.md
   - Interfaces:
       - guides/scenarios.md
       - guides/serve.md
