@@ -782,6 +782,34 @@ def recorded_autoscaler(s, rng):
     s.configure(autoscaling={"recorded": True, "scaler": scaler, "overrides": overrides})
 
 
+def _scaling_plugins(s, rng):
+    s.enable("BalancedConsolidation", k=rng.choice([0.5, 2]))
+    s.enable(rng.choice(["PriceExpander", "LeastWasteExpander", "MostPodsExpander"]))
+
+
+for _scaler in ("cluster_autoscaler", "karpenter", "recorded_autoscaler"):
+    feature(0.4, needs=_scaler, name=f"{_scaler}_plugins")(_scaling_plugins)
+
+
+@feature(0.3, needs="cluster_autoscaler")
+def autoscaler_flags(s, rng):
+    s.policy |= {"autoscaler": {"scale-down-utilization-threshold": rng.choice([0.3, 0.9]), "expander": "least-nodes"}}
+
+
+@feature(0.4, needs="karpenter")
+def node_pool(s, rng):
+    """The node of the type that the pool excludes drifts."""
+    labels = {"node.kubernetes.io/instance-type": "old"}
+    s.configure(autoscaling={"groups": {"old": {"like": "n2", "start": 1, "max": 1, "price": 1, "labels": labels}}})
+    pool = {
+        "requirements": [{"key": key, "operator": "NotIn", "values": [value]} for key, value in labels.items()],
+        "labels": {"team": "a"},
+        "consolidation_policy": rng.choice(["Balanced", "WhenEmpty"]),
+        "budgets": ["50%", {"nodes": 0, "schedule": "*/5 * * * *", "duration": "1m", "reasons": ["Drifted"]}],
+    }
+    s.policy |= {"autoscaler": {"pools": {"all": pool}}}
+
+
 def _descheduler_policy(strategies, rng, least_replicas):
     ((name, args),) = strategies.items()
     evictor = {"nodeFit": rng.random() < 0.5, "minPodAge": rng.choice(["0s", "60s"]), "minReplicas": least_replicas}

@@ -6,7 +6,6 @@
 import sys
 from collections import defaultdict
 from functools import cache
-from itertools import product
 from operator import attrgetter
 from pathlib import Path
 from typing import NamedTuple
@@ -17,9 +16,8 @@ import pandas as pd
 
 import ksched
 from ksched.features.autoscaling.options import AutoscalingOptions
-from ksched.features.autoscaling.recorded import recorded_groups
+from ksched.features.autoscaling.recorded import recorded_groups, recorded_scaler
 from ksched.objects import PodDisruptionBudget
-from ksched.objects.wellknown import INSTANCE_TYPE_LABEL, ZONE_LABEL
 from ksched.runs.drivers import Timestamp
 from ksched.traces.formats.recording import recorded_lines
 
@@ -29,7 +27,6 @@ TYPES = pd.read_csv(DATA / "instance-types.csv", index_col="name")
 RUNS = sorted(path.name.removesuffix(".jsonl.gz") for path in DATA.glob("*.jsonl.gz"))
 SWITCHED = [run for run in RUNS if run.startswith(("karpenter-default", "karpenter-most"))]
 """The runs of Karpenter that differ only in their profile."""
-ZONES = ("eu-west-1a", "eu-west-1b", "eu-west-1c")
 SEEDS = range(2)
 SECONDS = 900
 START_UP_S = 32
@@ -87,7 +84,7 @@ def real_budgets(run):
 
 
 def derived_groups(run):
-    return recorded_groups(history(run), AutoscalingOptions(recorded=True), str)
+    return recorded_groups(history(run), AutoscalingOptions(recorded=True), recorded_scaler(history(run)), str)
 
 
 def cluster_autoscaler(run):
@@ -104,21 +101,11 @@ def cluster_autoscaler(run):
 
 
 def karpenter(run):
-    """Describe the NodePool, with the offers that the real run never bought."""
-    pools = derived_groups(run).pools
-    labels = [dict(pool.machine["labels"]) for pool in pools.values()]
-    bought = {(of_pool[INSTANCE_TYPE_LABEL], of_pool[ZONE_LABEL]) for of_pool in labels}
-    start_up = {"start_up": f"{START_UP_S}s"}
-    groups = {}
-    for offer, zone in product(TYPES.itertuples(), ZONES):
-        if (offer.Index, zone) not in bought:
-            resources = {"cpu": f"{1000 * offer.cpu - 100}m", "memory": f"{1024 * offer.memory_gib - 10}Mi"}
-            name = f"{offer.Index.replace('.', '-')}-{zone}"
-            groups[name] = {"resources": resources, "zone": zone, "price": offer.price, "max": 1000, **start_up}
+    overrides = {name: {"start_up": f"{START_UP_S}s"} for name in derived_groups(run).pools}
     delay = "2m" if run == "karpenter-2m-default" else "0s"
     node_pool = {"consolidate_after": delay, "budgets": ["10%"], "limits": {"cpu": 1000}}
     scaler = {"kind": "karpenter", "pools": {"general": node_pool}}
-    return {"recorded": True, "scaler": scaler, "overrides": dict.fromkeys(pools, start_up), "groups": groups}
+    return {"recorded": True, "scaler": scaler, "overrides": overrides}
 
 
 def real_policy(run):
@@ -142,14 +129,13 @@ def replayed(run, policy, seed, stored=None):
         driver.cluster.api.observe(PodDisruptionBudget, changed)
         begin(driver)
 
-    types = {dict(labels)[INSTANCE_TYPE_LABEL] for labels in history(run).nodes["labels"].to_pylist()}
     with patch.object(Timestamp, "begin", begin_watching):
         result = ksched.evaluate(
             {"replayed": policy},
             stored or history(run),
             seed=seed,
             kubernetes="1.34",
-            prices=TYPES["price"][sorted(types)].to_dict(),
+            prices=DATA / "instance-types.csv",
             autoscaling=karpenter(run) if run.startswith("karpenter") else cluster_autoscaler(run),
             replay={"start": "recorded", "decisions": "none"},
             jobs=1,
@@ -177,7 +163,7 @@ def predicted_savings(run):
 
 
 def derived_start_ups_s(run):
-    return sorted({group.start_up.value / 1e9 for group in derived_groups(run).options.groups.values()})
+    return sorted({group.start_up.value / 1e9 for group in derived_groups(run).groups.values()})
 
 
 def print_figures(run):

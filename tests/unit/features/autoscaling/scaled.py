@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.features.autoscaling.feature import AutoscalingFeature
-from ksched.framework import load_configuration
 from ksched.objects import Node, Pod
+from ksched.policies import ClusterTraits, complete, read_policy
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.sim import SECOND
@@ -19,12 +19,21 @@ class Scaled:
     """``cluster`` with the node ``groups``; times are in seconds."""
 
     def __init__(
-        self, groups: dict[str, Any], *, seed: int = 0, nodes: Any = (), kubelets: bool = True, **options: Any
+        self,
+        groups: dict[str, Any],
+        *,
+        seed: int = 0,
+        nodes: Any = (),
+        kubelets: bool = True,
+        policy: Any = None,
+        **options: Any,
     ) -> None:
         config = ClusterOptions(
             controllers={"enabled": False}, kubelet={"enabled": kubelets}, autoscaling={"groups": groups, **options}
         )
-        self.cluster = cluster = build_cluster(config, load_configuration({}), nodes, seed=seed)
+        self.cluster = cluster = build_cluster(
+            config, complete(read_policy(policy), ClusterTraits()).load(), nodes, seed=seed
+        )
         self.options = config.autoscaling
         self.evicted: list[str] = []
         self._deleted: set[str] = set()
