@@ -69,9 +69,11 @@ def test_a_plugin_that_accepts_everything_gives_the_baselines_tables(monkeypatch
 
 def test_buying_too_little_cannot_win():
     stingy = {"autoscaler": {"pools": {"default": {"limits": {"cpu": 4}}}}}
-    result = evaluate({"stingy": stingy}).answer.findings[0].result
+    answer = evaluate({"stingy": stingy}).answer
+    result = answer.findings[0].result
     assert result.value < 0.8 * result.other_value
-    assert result.verdict == "incomparable"
+    assert not result.is_comparable
+    assert "stingy did less work" in str(answer)
 
 
 def test_buying_too_late_is_exposed():
@@ -109,7 +111,7 @@ def test_a_node_pool_means_the_same_on_the_command_line_in_python_and_in_a_searc
 def test_other_policies_get_the_settings_of_the_baseline(cli):
     done = cli(*COMPARE, "--policy", "BalancedConsolidation", "--arg", "k=1000", "--baseline", "patient.yaml")
     assert "has the same hourly cost" in done.out
-    assert cli("explain", "out", "--only", "policy=patient", "--decision", "3").code == 0
+    assert cli("diff", "out", "--a", "policy=patient", "--b", "policy=BalancedConsolidation").code == 0
 
 
 @pytest.mark.parametrize("policy", ["patient.yaml", "BalancedConsolidation"])

@@ -143,7 +143,8 @@ def key_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[Me
     keys += [(cost.metric, cost.part) for cost in costs]
     # Fewer evictions and shorter waits for new nodes may be what a higher bill buys.
     is_scaled = any(has_node_groups(run.config) for run in comparison.results.finished)
-    for name in ("evicted_pods", "pending_mean") if is_scaled else ("evicted_pods",):
+    wait = MEAN_WAIT if _restates(comparison, "pending_mean", MEAN_WAIT) else "pending_mean"
+    for name in ("evicted_pods", wait) if is_scaled else ("evicted_pods",):
         if rows_of(comparison.per_replay, MetricColumn(name, "", ""))["value"].any():
             keys.append((name, ""))
     # Policies that serve preferences unequally do not play by the same rules.
