@@ -12,7 +12,13 @@ from ksched.common.nouns import did_you_mean, first_of
 from ksched.common.times import EPOCH
 from ksched.errors import InputError
 from ksched.features.autoscaling.karpenter.catalogue import Catalogue, RecordedMachine
-from ksched.features.autoscaling.karpenter.node_pools import ChosenPool, todays_pools, with_experiment, with_policy
+from ksched.features.autoscaling.karpenter.node_pools import (
+    ChosenPool,
+    todays_pools,
+    with_experiment,
+    with_other_groups,
+    with_policy,
+)
 from ksched.features.autoscaling.karpenter.supply import Supply
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.features.autoscaling.recorded import recorded_groups, recorded_scaler
@@ -146,6 +152,8 @@ class Fleet:
     ) -> dict[str, ChosenPool]:
         nodes = [self.shapes[group] for group, pool in self.recorded.items() for _ in pool.nodes]
         today = todays_pools(manifests, nodes, self._where("recorded"))
+        others = [group for group in self.recorded if NODE_POOL_LABEL not in self.shapes[group].metadata.labels]
+        today = with_other_groups(today, others, self._where("recorded"))
         if len(today) > 1 and not (is_described or scaler.pools):  # the other policies would have them as one pool
             problem = f"the trace does not say what the NodePools {', '.join(today)} may buy today"
             raise InputError(problem, where=self._policy, hint="give a price table, with --price FILE")

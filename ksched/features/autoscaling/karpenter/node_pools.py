@@ -14,6 +14,7 @@ from ksched.scaler_options.karpenter import DEFAULT_POOL, GroupTaint, NodePool, 
 from ksched.scaler_options.manifests import pools_of
 from ksched.traces.price_table import capacity_type_of
 
+_OTHERS = "other-node-groups"
 _TEMPLATE = ("requirements", "labels", "taints")
 
 
@@ -41,6 +42,13 @@ def todays_pools(manifests: Sequence[dict[str, Any]], nodes: Sequence[Node], whe
     for name, keys in pools_of(Document(manifest, f"{where}: a recorded NodePool") for manifest in manifests).items():
         pools[name] = ChosenPool(NodePool.model_validate(keys), "recorded", where)
     return {name: chosen._replace(before=chosen) for name, chosen in pools.items()}
+
+
+def with_other_groups(pools: Mapping[str, ChosenPool], groups: Sequence[str], where: str) -> dict[str, ChosenPool]:
+    """Add a pool for the groups that something else has scaled, such as managed ones. No NodePool applies to them."""
+    if not (pools and groups):
+        return dict(pools)
+    return {**pools, _OTHERS: ChosenPool(NodePool.model_validate({"groups": groups}), "default", where)}
 
 
 def guessed_pool(nodes: Sequence[Node]) -> NodePool:
@@ -98,13 +106,16 @@ def with_policy(
         else:
             pools[name] = ChosenPool(pool, "given", where, known and known.before)
     if given.keys() - ground.keys():  # a stand-in for a cluster without NodePools is no longer needed
-        pools = {name: one for name, one in pools.items() if name in given or one.source != "default"}
+        pools = {
+            name: one for name, one in pools.items() if name in given or one.source != "default" or one.pool.groups
+        }
     return pools
 
 
 def in_order(pools: Mapping[str, ChosenPool]) -> Iterable[str]:
     """Order pools as Karpenter tries them: by descending weight and name. Guessed weights keep their guessed order."""
-    names = list(pools)
-    if all(chosen.pool.is_manifest for chosen in pools.values()):
+    names = [name for name in pools if name != _OTHERS]
+    if all(pools[name].pool.is_manifest for name in names):
         names.sort(reverse=True)
+    names += pools.keys() - names
     return sorted(names, key=lambda name: -pools[name].pool.weight)

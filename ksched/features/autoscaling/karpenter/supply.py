@@ -80,6 +80,8 @@ class Supply:
         labels = {**self._given[group].metadata.labels, **chosen.pool.labels}
         for requirement in chosen.pool.requirements or ():
             is_known = requirement.key in self._given_keys or requirement.key in self._offered_keys
+            if chosen.before and requirement in (chosen.before.pool.requirements or ()):
+                is_known = requirement.key in labels  # it held at their launch, so the trace only lacks the label
             if is_known and not requirement.matches(labels):
                 return requirement
         return None

@@ -133,6 +133,14 @@ def test_another_name_adds_a_pool_with_its_own_labels_and_taints():
     assert len(fleet(manifest(template=template)).drifted) == 2
 
 
+def test_a_node_pool_does_not_apply_to_a_managed_group():
+    managed = NODES[0] | {"name": "managed", "labels": "eks.amazonaws.com/nodegroup=system"}
+    trace = edit_trace(from_jobs(JOBS, [*NODES, managed]), TraceEdits(prices="prices.csv"))
+    resolved = fleet(manifest((CAPACITY, "In", "spot")), trace)
+    assert len(resolved.drifted) == 2
+    assert list(resolved.scaler.pools.values())[-1].groups == ("system",)
+
+
 def test_equal_machines_keep_their_own_prices_and_share_the_bounds_of_their_pool():
     rows = [("dear", 1, 0.52), ("cheap", 3, 0.16)]
     nodes = [{"name": name, "pool": "p", "count": n, "cpu": 4, "mem_gb": 8, "price": price} for name, n, price in rows]
