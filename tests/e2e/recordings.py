@@ -79,3 +79,23 @@ class Recording:
         trace = ksched.load_trace("recording", data=folder / "recording.jsonl")
         ksched.traces.write_trace(trace, folder / "history")
         return folder / "history"
+
+
+def with_node_pool():
+    """Two hours of a service and some jobs on two nodes of a NodePool, which removes only empty nodes."""
+    recording = Recording()
+    requirements = [{"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]}]
+    disruption = {"consolidationPolicy": "WhenEmpty", "consolidateAfter": "1m"}
+    spec = {"template": {"spec": {"requirements": requirements}}, "disruption": disruption}
+    metadata = {"name": "general", "uid": "general"}
+    recording.add(
+        "LISTED", 0, {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": metadata, "spec": spec}
+    )
+    labels = {"karpenter.sh/nodepool": "general", "node.kubernetes.io/instance-type": "m5.2xlarge"}
+    for name in "ab":
+        recording.node(name, **labels)
+        recording.pod(f"web-{name}", name, -1, service="web")
+    for number in range(3):
+        begin = 0.25 + number / 2
+        recording.pod(f"job-{number}", "a", begin, begin + 0.25, cpu=3, service=f"job-{number}", kind="Job")
+    return recording

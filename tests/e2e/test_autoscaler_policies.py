@@ -8,6 +8,7 @@ import yaml
 
 import ksched
 from ksched.traces import from_jobs, write_trace
+from tests.e2e.recordings import with_node_pool
 
 pytestmark = pytest.mark.slow
 
@@ -106,6 +107,19 @@ def test_a_node_pool_means_the_same_on_the_command_line_in_python_and_in_a_searc
     done = cli("tune", "search.yaml", "-o", "search", "-j", "1")
     assert done.code == 0, done.err
     assert "20m" in cli("profile", "show", "search", "--policy", "tuned").out
+
+
+def test_a_history_is_replayed_under_its_recorded_node_pool():
+    history = with_node_pool().trace(Path(), 2)
+    Path("prices.csv").write_text("instance_type,capacity_type,price\nm5.2xlarge,,0.4\nm5.2xlarge,spot,0.1\n")
+    eager = {"autoscaler": {"pools": {"general": {"consolidation_policy": "WhenEmptyOrUnderutilized"}}}}
+    policies = {"today": {}, "eager": eager, "patient": "patient.yaml"}
+    result = ksched.evaluate(policies, history, autoscaling={"recorded": True}, placed_again=False, **KEYS)
+    costs = result.summary(["cost_provisioned"])["cost_provisioned"]
+    assert costs[["today", "eager"]].tolist() == pytest.approx([0.8, 0.4], abs=0.01)
+    # A manifest replaces the whole pool, so its requirement of on-demand is gone.
+    assert set(result.table("node_costs").query("price_per_hour == 0.1")["policy"]) == {"patient"}
+    assert "guessed" not in str(result.answer)
 
 
 def test_other_policies_get_the_settings_of_the_baseline(cli):
