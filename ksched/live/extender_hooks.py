@@ -15,6 +15,8 @@ _UNREACHABLE = {
     "place": "kube-scheduler asks about one pod at a time",
     "placementGenerate": "kube-scheduler asks about one pod at a time",
     "placementScore": "kube-scheduler asks about one pod at a time",
+    "offeringScore": "an autoscaler asks no extender",
+    "consolidation": "an autoscaler asks no extender",
     "queueSort": "kube-scheduler orders its own queue",
     "postFilter": "kube-scheduler does not report a pod that fits nowhere",
     "permit": "kube-scheduler binds a pod without asking",

@@ -46,6 +46,7 @@ class MostPodsExpander:
     """Buy the machines that take the most pending pods.
 
     Source: cluster-autoscaler, `--expander=most-pods`
+    Claimed: suits pods that select particular nodes
     """
 
     name = "MostPodsExpander"
@@ -59,6 +60,7 @@ class LeastNodesExpander:
     """Buy the fewest machines.
 
     Source: cluster-autoscaler, `--expander=least-nodes`
+    Claimed: keeps the number of nodes low, by preferring large ones
     """
 
     name = "LeastNodesExpander"
@@ -72,6 +74,7 @@ class PriceExpander:
     """Buy the machines that cost least for the pods that they take, and whose size suits the cluster's.
 
     Source: cluster-autoscaler, `--expander=price` (proposals/pricing.md)
+    Claimed: a low bill, without filling a large cluster with small nodes
     """
 
     name = "PriceExpander"
@@ -102,6 +105,7 @@ class PriorityExpander:
     """Buy from the node group of the highest priority.
 
     Source: cluster-autoscaler, `--expander=priority`
+    Claimed: follows an order that the operator sets, such as spot first
     """
 
     name = "PriorityExpander"
