@@ -13,7 +13,7 @@ import numpy as np
 
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
-from ksched.objects import CSIStorageCapacity, PersistentVolume, Pod, PodSpec, StorageClass, allocatable_amounts
+from ksched.objects import CSIStorageCapacity, PersistentVolume, Pod, PodSpec, StorageClass
 from ksched.objects.node_labels import BETA_LABELS
 from ksched.objects.wellknown import HOSTNAME_LABEL, REGION_LABEL, ZONE_LABEL
 from ksched.tables import Memo, NodeTable, NodeView, PodView
@@ -46,7 +46,6 @@ class Offerings:
         self._cloud = cloud
         self._pod_keys: frozenset[str] = frozenset()
         self._storage_keys: tuple[object, frozenset[str]] = (None, frozenset())
-        self._allocatable: dict[str, Int64Array] = {}
         self._domains: dict[str, Int64Array] = {}
         snapshot.on_new_pod.append(self._note_topology)
         self._build()
@@ -74,13 +73,6 @@ class Offerings:
         """The empty machines, each named after its group."""
         self._refresh()
         return self._machines.table
-
-    def allocatable(self, resource: str) -> Int64Array:
-        """Return each offering's amount of a resource."""
-        if resource not in self._allocatable:
-            amounts = [allocatable_amounts(node.status).get(resource, 0) for node in self._nodes]
-            self._allocatable[resource] = np.array(amounts, dtype=np.int64)
-        return self._allocatable[resource]
 
     def label(self, key: str) -> list[str | None]:
         """Return each offering's value of a label."""

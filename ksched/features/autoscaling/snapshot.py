@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import lru_cache, partial
+from itertools import compress
 from typing import NamedTuple
 
 import numpy as np
@@ -34,6 +35,17 @@ from ksched.objects.resources import PODS
 from ksched.objects.wellknown import FINISHED, MIRROR_POD
 from ksched.tables import Memo, NodeTable, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
+
+_NODE_FILTERS = frozenset({"NodeAffinity", "NodeUnschedulable", "TaintToleration"})
+"""These read only the Node object, so no placement changes their results."""
+
+
+@lru_cache(maxsize=4096)
+def _node_rules(info: SpecInfo) -> str:
+    """Return a key shared by specs that are equivalent to :data:`_NODE_FILTERS`."""
+    spec = info.spec.to_dict()
+    node_affinity = spec.get("affinity", {}).get("nodeAffinity")
+    return repr((spec.get("schedulerName"), spec.get("nodeSelector"), node_affinity, spec.get("tolerations")))
 
 
 class _Required(NamedTuple):
@@ -119,16 +131,20 @@ class Trials:
         return None if filtered.count else framework.verdicts[filtered.first.item()].plugin
 
     @ignoring_division_by_zero
-    def passes_local_filters(self, pod: PodView) -> BoolArray:
-        """Mark the nodes that pass those of a pod's filters which read nothing but the node."""
+    def passes_local_filters(self, pod: PodView, names: Collection[str] | None = None) -> BoolArray:
+        """Mark the nodes that pass those of a pod's filters which read nothing but the node, or some of them."""
+
+        def is_asked(plugin: PluginRecord) -> bool:
+            return plugin.node_local and (names is None or plugin.name in names)
+
         nowhere = np.zeros(self.table.n, dtype=np.bool_)
         framework = self._frameworks.get(pod.scheduler_name)
         if framework is None or not self.table.n:
             return nowhere
         local = replace(
             framework.deciding,
-            pre_filters=[plugin for plugin in framework.deciding.pre_filters if plugin.node_local],
-            filters=[(order, plugin) for order, plugin in framework.deciding.filters if plugin.node_local],
+            pre_filters=[plugin for plugin in framework.deciding.pre_filters if is_asked(plugin)],
+            filters=[(order, plugin) for order, plugin in framework.deciding.filters if is_asked(plugin)],
         )
         evaluation = PlainEvaluation(local, pod, framework.new_cycle(pod))
         outcome = evaluation.pre_filter()
@@ -338,6 +354,9 @@ class ClusterSnapshot(Trials):
         self.on_new_pod: list[Callable[[Pod], object]] = []
         self.lowest_priority = 0
         """Of all pods so far, and at most 0."""
+        self._excluded: Memo[str, frozenset[str]] = Memo()
+        self._has_daemons: dict[str, int] = {}
+        """The nodes known to run all their DaemonSets, and the version of these."""
         self.daemons = Daemons(port, on_change)
         port.watch_objects(self.objects, self.table.namespaces, on_change)
         port.watch_kind(Node, Handlers(self._node_added, self._node_changed, self._node_gone))
@@ -368,6 +387,15 @@ class ClusterSnapshot(Trials):
                 self.take_off(pod)
             return {name for name in self.fitting(pod) if name != pod.pod.spec.node_name}
 
+    def excluded_nodes(self, pod: PodView) -> frozenset[str]:
+        """Return the real nodes whose labels or taints keep a pod off. No trial may have changed one."""
+        rules = _node_rules(pod.info)
+        excluded = self._excluded.get(rules)
+        if excluded is None:
+            rejected = compress(self.table.node_names, ~self.passes_local_filters(pod, _NODE_FILTERS))
+            excluded = self._excluded[rules] = frozenset(name for name in rejected if name in self.actual.index)
+        return excluded
+
     def add_new_node(self, node: Node) -> None:
         """Tentatively add a node with the DaemonSet pods that it would run."""
         self.add_node(node, self.daemons.on(node))
@@ -381,10 +409,17 @@ class ClusterSnapshot(Trials):
         self.put_copies(self.daemons.on(node), node.name)
 
     def add_missing_daemons(self) -> None:
-        """Tentatively add the DaemonSet pods that nodes should run but do not yet."""
-        for node in self.table.nodes if self.daemons else ():
+        """Tentatively add the DaemonSet pods that nodes should run but do not yet. Call this first in a trial."""
+        if not self.daemons:
+            return
+        for node in self.table.nodes:
+            if self._has_daemons.get(node.name) == self.daemons.version:
+                continue
             running = {pod.owner for pod in self.pods_on(node.name)}
-            self.put_copies([pod for pod in self.daemons.on(node) if PodView(pod).owner not in running], node.name)
+            missing = [pod for pod in self.daemons.on(node) if PodView(pod).owner not in running]
+            self.put_copies(missing, node.name)
+            if not missing:
+                self._has_daemons[node.name] = self.daemons.version
 
     def waiting(self) -> list[PodView]:
         """List the unschedulable pods in order of creation.
@@ -410,17 +445,21 @@ class ClusterSnapshot(Trials):
     def _node_added(self, node: Node) -> None:
         for table in self._changing():
             table.add_node(node)
+        self._excluded.clear()
         self.last_pod_event[node.name] = self._kernel.now
         self._on_change()
 
     def _node_changed(self, old: Node, new: Node) -> None:
         for table in self._changing():
             table.update_node(new)
+        self._has_daemons.pop(new.name, None)
+        self._excluded.clear()
         self._on_change()
 
     def _node_gone(self, node: Node) -> None:
         for table in self._changing():
             table.remove_node(node.name)
+        self._has_daemons.pop(node.name, None)
         del self.last_pod_event[node.name]
         self._on_change()
 
@@ -468,6 +507,7 @@ class ClusterSnapshot(Trials):
         self._pod_event(pod)
 
     def _remove_pod(self, uid: str) -> None:
+        self._has_daemons.pop(self.actual.node_of(uid) or "", None)
         for table in self._changing():
             if table.node_of(uid) is not None:
                 table.remove_pod(uid)

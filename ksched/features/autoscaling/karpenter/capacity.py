@@ -2,21 +2,23 @@
 
 Free capacity and pods are both measured in whole *slots* of some size. A pod that is as large as two slots takes at
 least two from its new node, so pods that need more slots than are free cannot move, whatever the other filters say.
+A node counts only if one of the pods could use it. A pod that could use none is *stranded*: it needs the replacement.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import chain, islice
 
 import numpy as np
 
-from ksched.features.autoscaling.snapshot import Trials
+from ksched.features.autoscaling.offerings import Offerings
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import PODS
-from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import Int64Array
+from ksched.tables import NodeView, PodView, SpecInfo
+from ksched.tables.arrays import BoolArray
 
 Size = tuple[tuple[str, int], ...]
 """Resources with positive amounts."""
@@ -33,6 +35,7 @@ class Demand:
     """The resources that some pods need on other nodes. ``sizes`` are the slot sizes most likely to show a shortage."""
 
     def __init__(self, snapshot: Trials, pods: Sequence[PodView]) -> None:
+        self.pods = pods
         counts = Counter(map(snapshot.consumed_resources, pods))
         self._amounts = [(dict(size), count) for size, count in counts.items()]
         self._amounts.sort(key=lambda entry: (-entry[0].get(CPU, 0), -entry[0].get(MEMORY, 0)))
@@ -56,33 +59,53 @@ class Demand:
 class FreeCapacity:
     """The free resources of the nodes ``names``. It is valid until their pods change."""
 
-    def __init__(self, snapshot: Trials, names: Collection[str]) -> None:
+    def __init__(self, snapshot: ClusterSnapshot, offerings: Offerings, names: Collection[str]) -> None:
+        self._snapshot = snapshot
+        self._offerings = offerings
         self._names = names
         self._nodes = NodeView(snapshot.table, [snapshot.table.index[name] for name in names])
-        self._slots: dict[Size, tuple[int, dict[str, int]]] = {}
-        """The free slots of each size, in total and by node."""
+        self._slots: dict[Size, dict[str, int]] = {}
+        self._places: dict[SpecInfo, frozenset[str]] = {}
 
-    def may_hold(self, leaving: Mapping[str, Demand], machines: Callable[[str], Int64Array]) -> bool:
-        """Test whether the pods of the nodes in ``leaving`` may fit on the others and one empty machine.
+    def replacements(self, leaving: Mapping[str, Demand], offered: BoolArray) -> BoolArray | None:
+        """Narrow the ``offered`` machines to those with which the other nodes may hold the pods of ``leaving``.
 
-        ``machines`` returns each machine's amount of a resource.
+        Return None if the pods need a machine, and none is enough.
         """
+        offerings = self._offerings
+        usable: set[str] = set()
+        stranded: Counter[str] = Counter()
+        for pod in chain.from_iterable(demand.pods for demand in leaving.values()):
+            if places := self._places_of(pod).difference(leaving):
+                usable |= places
+                continue
+            stranded.update(dict(self._snapshot.consumed_resources(pod)))
+            offered = offered & offerings.suiting(pod) & offerings.holding(stranded)
+            if not offered.any():
+                return None
         sizes = chain.from_iterable(demand.sizes for demand in leaving.values())
         for size in islice(sizes, _MOST_SIZES):
-            free, by_node = self._free_slots(size)
-            for name, demand in leaving.items():
-                free -= by_node.get(name, 0) + demand.slots(size)
-            if free < 0:
-                slots = np.minimum.reduce([machines(resource) // amount for resource, amount in size])
-                if free + slots.max(initial=0) < 0:
-                    return False
-        return True
+            needed = sum(demand.slots(size) for demand in leaving.values())
+            free = sum(slots for name, slots in self._free_slots(size).items() if name in usable)
+            if needed > free:
+                offered = offered & offerings.holding({resource: (needed - free) * amount for resource, amount in size})
+                if not offered.any():
+                    return None
+        return offered
 
-    def _free_slots(self, size: Size) -> tuple[int, dict[str, int]]:
+    def _places_of(self, pod: PodView) -> frozenset[str]:
+        """Return the nodes whose resources, labels and taints suit a pod."""
+        if pod.info not in self._places:
+            size = self._snapshot.consumed_resources(pod)
+            with_resources = frozenset(self._free_slots(size) if size else self._names)
+            self._places[pod.info] = with_resources - self._snapshot.excluded_nodes(pod)
+        return self._places[pod.info]
+
+    def _free_slots(self, size: Size) -> dict[str, int]:
+        """Count the free slots of each node that has any."""
         if size not in self._slots:
             resources, amounts = zip(*size, strict=True)
             free = self._nodes.free_of(resources)
-            # An overcommitted node has no slots, but takes none from the others.
-            slots = np.maximum(np.minimum.reduce(free // np.array(amounts)[:, np.newaxis]), 0).tolist()
-            self._slots[size] = sum(slots), dict(zip(self._names, slots, strict=True))
+            slots = np.minimum.reduce(free // np.array(amounts)[:, np.newaxis]).tolist()
+            self._slots[size] = {name: count for name, count in zip(self._names, slots, strict=True) if count > 0}
         return self._slots[size]

@@ -226,7 +226,7 @@ class Consolidation:
     def _free_capacity(self, places: Collection[str]) -> FreeCapacity:
         """Return the capacity that a consolidation may use."""
         closed = {*self.settling, *(machine.name for machine in self._cloud.upcoming())}
-        return FreeCapacity(self._snapshot, [name for name in places if name not in closed])
+        return FreeCapacity(self._snapshot, self._offerings, [name for name in places if name not in closed])
 
     def _several(
         self, candidates: Sequence[DisruptionCandidate], places: Collection[str], free: FreeCapacity
@@ -256,19 +256,21 @@ class Consolidation:
         saving = sum(one.price for one in candidates)
         offerings = self._offerings
         cheaper = offerings.is_offered & (offerings.prices < saving)
-        leaving = {one.name: one.demand for one in candidates}
-        if not free.may_hold(leaving, lambda resource: offerings.allocatable(resource)[cheaper]):
+        wanted = cheaper
+        if self._are_spot(candidates):
+            wanted = cheaper & ~offerings.is_spot  # the feature gate SpotToSpotConsolidation is off by default
+        sufficient = free.replacements({one.name: one.demand for one in candidates}, wanted)
+        if sufficient is None:
             return None
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
         replacement = None
         with self._snapshot.trying():
-            # If no machine is cheaper, the first claim ends the trial.
-            packing = self._repack(candidates, places, self.settling, int(cheaper.any()))
+            packing = self._repack(candidates, places, self.settling, sufficient)
             if packing is None or len(packing.claims) > 1:
                 return None
             for claim in packing.claims:
-                if not self._is_cheaper(packing, claim, candidates):
+                if not wanted[claim.row] or self._is_needless(packing, claim, candidates):
                     return None
                 if proposed is None:
                     packing.choose(claim, self._plugins, cheaper)
@@ -288,14 +290,14 @@ class Consolidation:
         candidates: Sequence[DisruptionCandidate],
         places: Collection[str],
         closed: Collection[str],
-        most: int | None,
+        replacements: BoolArray | None,
     ) -> Packing | None:
         """Move the candidates' pods to the ``places`` that are not ``closed``, or to claims; None if one finds none."""
         moving = [pod for one in candidates for pod in one.pods]
         for pod in moving:
             self._snapshot.take_off(pod)
         remaining = set(places).difference(one.name for one in candidates)
-        packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, most=most)
+        packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, replacements)
         # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
         nodes_of = {pod.uid: remaining for pod in self.in_flight}
         packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of)
@@ -340,16 +342,19 @@ class Consolidation:
         mask[[self._offerings.rows[group] for group in groups]] = True
         return mask
 
-    def _is_cheaper(self, packing: Packing, claim: Claim, candidates: Sequence[DisruptionCandidate]) -> bool:
-        """Test whether a replacement saves money and is not of a type that could simply be kept."""
+    def _are_spot(self, candidates: Sequence[DisruptionCandidate]) -> bool:
         offerings = self._offerings
-        price = offerings.prices.item(claim.row)
-        if price >= sum(one.price for one in candidates):
+        return all(offerings.is_spot[offerings.rows[one.group]] for one in candidates)
+
+    def _is_needless(self, packing: Packing, claim: Claim, candidates: Sequence[DisruptionCandidate]) -> bool:
+        """Test whether a replacement could be spot like all candidates, or of a type that could simply be kept."""
+        offerings = self._offerings
+        if self._are_spot(candidates) and packing.could_be(claim, offerings.is_spot) is not None:
+            return True
+        if len(candidates) == 1:
             return False
         present = self._rows_of(one.group for one in candidates)
-        if offerings.is_spot[present].all() and packing.could_be(claim, offerings.is_spot) is not None:
-            return False  # the feature gate SpotToSpotConsolidation is off by default
-        return len(candidates) == 1 or packing.could_be(claim, present & (offerings.prices <= price)) is None
+        return packing.could_be(claim, present & (offerings.prices <= offerings.prices[claim.row])) is not None
 
 
 def _orders_of_return(pods: Sequence[PodView]) -> list[list[PodView]]:

@@ -100,7 +100,10 @@ class Packing:
     """A placement of pods in the snapshot: on existing nodes, on claimed machines, then on new claims.
 
     Use inside ``snapshot.trying()``. ``claims`` are the machines to provision, ``used`` the existing nodes that got a
-    pod, and ``left`` the unplaced pods. Packing stops once there are more than ``most`` claims.
+    pod, and ``left`` the unplaced pods.
+
+    A consolidation can use at most one claim, of its ``replacements``. These do not affect any choice, but once that
+    outcome is impossible, packing stops and all pods count as ``left``.
     """
 
     def __init__(
@@ -109,7 +112,7 @@ class Packing:
         cloud: Cloud,
         options: KarpenterOptions,
         offerings: PoolOfferings,
-        most: int | None = None,
+        replacements: BoolArray | None = None,
     ) -> None:
         self.claims: list[Claim] = []
         self.used: set[str] = set()
@@ -120,7 +123,7 @@ class Packing:
         self._snapshot = snapshot
         self._cloud = cloud
         self._offerings = offerings
-        self._most = most
+        self._replacements = replacements
         sizes = offerings.sizes()
         self._headroom = offerings.most - sizes
         """How many more machines of each offering may be claimed."""
@@ -141,14 +144,22 @@ class Packing:
             left: list[PodView] = []
             without: set[Hashable] = set()
             for pod in queue:
-                too_many = self._most is not None and len(self.claims) > self._most
-                if too_many or kind_of(pod) in without or not self._place(pod, nodes_of.get(pod.uid, nodes)):
+                if kind_of(pod) in without or not self._place(pod, nodes_of.get(pod.uid, nodes)):
                     without.add(kind_of(pod))
                     left.append(pod)
+                elif self._has_failed():
+                    self.left += queue
+                    return
             if len(left) == len(queue):
                 self.left += left
                 return
             queue = left
+
+    def _has_failed(self) -> bool:
+        """Test whether the claims can no longer end as one of the replacements."""
+        if self._replacements is None or not self.claims:
+            return False
+        return len(self.claims) > 1 or not (self.claims[0].possible & self._replacements).any()
 
     def could_be(self, claim: Claim, offerings: BoolArray) -> int | None:
         """Return the first of some offerings on which all pods of a claim fit too."""

@@ -9,10 +9,15 @@ from tests.unit.features.autoscaling.scenarios import HOST, ZONE, affinity, grou
 GPU = "nvidia.com/gpu"
 
 
-def random_play(folder, seed, workloads):
-    """Play a scenario in which this number of ``workloads`` arrive, and some of them shrink or end."""
+def random_play(folder, seed, workloads, *, is_mixed=False):
+    """Play a scenario in which this number of ``workloads`` arrive, and some of them shrink or end.
+
+    A mixed cluster also has spot machines, and a tainted node that few pods can use.
+    """
     rng = Random(seed)
     groups = _groups(rng)
+    if is_mixed:
+        groups |= _special_groups(rng)
     autoscaling = {"groups": groups, "scaler": _scaler(rng, groups)}
     policy = rng.choice(["default", "MostAllocated"])
     # While evicted pods terminate, they keep other nodes nominated.
@@ -38,6 +43,15 @@ def _groups(rng):
     if rng.random() < 0.25:
         groups["gpu"] = group(8, 20, zone="a")
         groups["gpu"]["resources"][GPU] = 2
+    return groups
+
+
+def _special_groups(rng):
+    groups = {"tainted": group(8, 9, zone="a", min=1, taints=[{"key": "dedicated", "effect": "NoSchedule"}])}
+    for cpu in (2, 8):
+        spot = group(cpu, cpu * rng.choice([0.4, 0.9]), zone="b", start=1)
+        spot["labels"] = {"karpenter.sh/capacity-type": "spot"}
+        groups[f"spot{cpu}"] = spot
     return groups
 
 

@@ -10,10 +10,10 @@ from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
 from ksched.features.autoscaling.karpenter.consolidation import Consolidation
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.offerings import Offerings
-from ksched.features.autoscaling.snapshot import Trials
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials
 from ksched.framework import load_configuration
 from ksched.framework.listers import Listers
-from ksched.objects import DeviceClass, Pod, parse
+from ksched.objects import DeviceClass, Node, Pod, parse
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.tables import PodView
@@ -23,18 +23,26 @@ from tests.unit.features.autoscaling.scaled import Scaled
 from tests.unit.features.autoscaling.scenarios import group
 from tests.unit.features.autoscaling.test_upstream_rules import add_budget
 
-GIB = 1 << 30
-
 
 def trials_on(*nodes):
     return Trials(make_table([make_node("leaving", cpu=64), *nodes]), load_configuration({}), Listers(), seed=0)
 
 
-def may_move(trials, cpus, machines=()):
-    pods = [PodView(make_pod(f"p{number}", cpu=cpu)) for number, cpu in enumerate(cpus)]
-    free = FreeCapacity(trials, trials.table.node_names)
-    offers = [{"cpu": 1000 * cpu, "memory": GIB, "pods": 110} for cpu in machines]
-    return free.may_hold({"leaving": Demand(trials, pods)}, lambda name: np.array([one[name] for one in offers]))
+def cluster_of(*nodes, machines=()):
+    groups = {f"m{cpu}": group(cpu, cpu) for cpu in (*machines, 64)}
+    scaled = Scaled(groups, scaler="karpenter")
+    for node in (make_node("leaving", cpu=64), *nodes):
+        scaled.cluster.client.create(node)
+    scaled.run(1)
+    return scaled
+
+
+def may_move(scaled, cpus, **fields):
+    snapshot = scaled.scaling.scaler._snapshot
+    pods = [PodView(make_pod(f"p{number}", cpu=cpu, **fields)) for number, cpu in enumerate(cpus)]
+    offerings = Offerings(snapshot, scaled.cloud)
+    free = FreeCapacity(snapshot, offerings, snapshot.table.node_names)
+    return free.replacements({"leaving": Demand(snapshot, pods)}, offerings.prices < 64) is not None
 
 
 @pytest.mark.parametrize(
@@ -47,25 +55,40 @@ def may_move(trials, cpus, machines=()):
         pytest.param([5, 3], [4, 2, 2], [], False, id="a large pod takes two slots"),
         pytest.param([3, 3], [2, 2, 2], [1, 2], True, id="a replacement takes the rest"),
         pytest.param([3], [2, 2, 2], [2, 3], False, id="only one replacement is bought"),
+        pytest.param([1] * 9, [2, 3, 1], [4], False, id="stranded pods share the replacement"),
+        pytest.param([1] * 9, [2, 3, 1], [5], True, id="the replacement holds the stranded pods"),
         pytest.param([], [], [], True, id="no pods"),
     ],
 )
 def test_pods_need_as_many_free_slots_as_they_take(free, cpus, machines, expected):
-    trials = trials_on(*(make_node(f"n{number}", cpu=cpu) for number, cpu in enumerate(free)))
-    assert may_move(trials, cpus, machines) is expected
+    scaled = cluster_of(*(make_node(f"n{number}", cpu=cpu) for number, cpu in enumerate(free)), machines=machines)
+    assert may_move(scaled, cpus) is expected
 
 
 def test_an_overcommitted_node_takes_no_slots_from_others():
-    trials = trials_on(make_node("free", cpu=2), make_node("overcommitted", cpu=1))
-    trials.put(PodView(make_pod("large", cpu=5)), "overcommitted")
-    assert may_move(trials, [2])
+    scaled = cluster_of(make_node("free", cpu=2), make_node("overcommitted", cpu=1))
+    scaled.scaling.scaler._snapshot.put(PodView(make_pod("large", cpu=5)), "overcommitted")
+    assert may_move(scaled, [2])
 
 
 def test_nothing_is_ruled_out_if_devices_may_serve_a_resource():
-    trials = trials_on(make_node("small", cpu=1))
-    assert not may_move(trials, [2])
-    trials.objects.put(parse({"apiVersion": "resource.k8s.io/v1", "kind": DeviceClass.KIND, "metadata": {"name": "a"}}))
-    assert may_move(trials, [2])
+    scaled = cluster_of(make_node("small", cpu=1))
+    assert not may_move(scaled, [2])
+    device_class = {"apiVersion": "resource.k8s.io/v1", "kind": DeviceClass.KIND, "metadata": {"name": "a"}}
+    scaled.scaling.scaler._snapshot.objects.put(parse(device_class))
+    assert may_move(scaled, [2])
+
+
+def test_a_node_counts_only_while_its_labels_suit_the_pods():
+    scaled = cluster_of(make_node("other", cpu=4), machines=[4])
+    labels = {"disk": "ssd"}
+    assert may_move(scaled, [2, 2, 2])
+    assert not may_move(scaled, [2], node_selector=labels)
+    scaled.cluster.client.patch(
+        Node, None, "other", lambda node: node.replaced(metadata=node.metadata.replaced(labels=labels))
+    )
+    scaled.run(2)
+    assert may_move(scaled, [2], node_selector=labels)
 
 
 def oversized_node(**fields):
@@ -101,7 +124,7 @@ def test_a_node_is_examined_again_when_a_budget_changes():
     assert scaled.nodes == ["small-0"]
 
 
-def decisions(folder, monkeypatch, seed):
+def decisions(folder, monkeypatch, seed, is_mixed):
     """Return a run's record, each search's command with the order in which it left the pods, and the trial count."""
     searches, trials, find = [], [], Consolidation.find
 
@@ -113,22 +136,27 @@ def decisions(folder, monkeypatch, seed):
     packing = consolidation.Packing
     with monkeypatch.context() as patch:
         patch.setattr(Consolidation, "find", recorded_find)
-        patch.setattr(consolidation, "Packing", lambda *args, most: trials.append(most) or packing(*args, most=most))
-        record = random_play(folder, seed, workloads=6)
+        patch.setattr(consolidation, "Packing", lambda *args: trials.append(args) or packing(*args))
+        record = random_play(folder, seed, workloads=6, is_mixed=is_mixed)
     return record, searches, len(trials)
 
 
 @pytest.mark.slow
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("seed", [23, 0, 4, 6, 20, 9, 10, 16])
-def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed):
-    record, searches, trials = decisions(tmp_path, monkeypatch, seed)
+@pytest.mark.parametrize(
+    ("seed", "is_mixed"),
+    [(seed, False) for seed in (23, 0, 4, 6, 20, 9, 10, 16)] + [(seed, True) for seed in (23, 0, 4, 20, 9, 10, 16, 3)],
+)
+def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed, is_mixed):
+    record, searches, trials = decisions(tmp_path, monkeypatch, seed, is_mixed)
 
+    add = ClusterSnapshot.add_missing_daemons
+    monkeypatch.setattr(ClusterSnapshot, "add_missing_daemons", lambda self: self._has_daemons.clear() or add(self))
     examine = Consolidation._examine
     monkeypatch.setattr(Consolidation, "_examine", lambda self, *args: self._node_pods.clear() or examine(self, *args))
-    monkeypatch.setattr(FreeCapacity, "may_hold", lambda *args: True)
-    monkeypatch.setattr(consolidation, "Packing", lambda *args, most: Packing(*args, most=1))
-    expected_record, expected_searches, all_trials = decisions(tmp_path, monkeypatch, seed)
+    monkeypatch.setattr(FreeCapacity, "replacements", lambda self, leaving, offered: offered)
+    monkeypatch.setattr(Packing, "_has_failed", lambda self: False)
+    expected_record, expected_searches, all_trials = decisions(tmp_path, monkeypatch, seed, is_mixed)
 
     assert searches == expected_searches
     assert record == expected_record
