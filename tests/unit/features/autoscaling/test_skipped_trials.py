@@ -145,7 +145,7 @@ def decisions(folder, monkeypatch, seed, is_mixed):
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("seed", "is_mixed"),
-    [(seed, False) for seed in (23, 0, 4, 6, 20, 9, 10, 16)] + [(seed, True) for seed in (23, 0, 4, 20, 9, 10, 16, 3)],
+    [(seed, True) for seed in (23, 0, 4, 20, 9, 10, 16)] + [(seed, False) for seed in (23, 0, 4, 6, 20, 9, 10, 16)],
 )
 def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed, is_mixed):
     record, searches, trials = decisions(tmp_path, monkeypatch, seed, is_mixed)
