@@ -31,7 +31,7 @@ _PASSING_TAINTS = (
     *(f"{kind}-taint.cluster-autoscaler.kubernetes.io/" for kind in ("ignore", "startup", "status")),
 )
 """The beginnings of taints that describe a node's state, and not its purpose."""
-_OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled")
+_OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled", "created")
 _HARDWARE = ("cpu_milli", "gpu_count", "gpu_model", "gpu_mem_b", "max_pods", "extended", "partition", "platform")
 
 

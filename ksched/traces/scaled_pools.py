@@ -246,6 +246,18 @@ def _sizes(pools: NodePools, lives: Sequence[Lifetime]) -> dict[int, int]:
     return dict(zip(times, accumulate(steps[time] for time in times), strict=True))
 
 
+def node_ages_us(trace: Trace) -> dict[str, int]:
+    """Return the age of each node at the first submission, where the trace has it."""
+    if trace.manifest.epoch_unix_us is None:
+        return {}
+    start_us = trace.manifest.epoch_unix_us + first_submission(trace)
+    ages = {}
+    for row in trace.nodes.select(["name", "details"]).drop_null().to_pylist():
+        if created := json.loads(row["details"]).get("created"):
+            ages[row["name"]] = max(start_us - created * 10**6, 0)
+    return ages
+
+
 def recorded_nodes(trace: Trace) -> pa.Table | None:
     """Build the result table ``recorded_nodes``; None unless the trace is of a cluster whose nodes come and go."""
     if trace.nodes["details"].null_count:

@@ -221,6 +221,7 @@ NODES = TableSchema(
             "`kubeletVersion`, `images`, `declaredFeatures`, `csiDrivers`, `annotations`, `resourceSlices`, "
             "`deviceKinds` (equal for equal devices), `unmodelled` (a constraint that the import dropped), "
             "`joinSeconds` and `startUpSeconds` (how long a pod waited for its creation, and for a place on it), "
+            "`created` (Unix seconds, for a node of Karpenter), "
             "and `departure` (how it leaves at `t_remove`: `crash`, "
             "which is the default, `drain`, `consolidation` or `scale-down`).",
         ),

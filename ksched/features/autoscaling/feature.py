@@ -238,6 +238,11 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         for plugin, strategy in self._strategies:
             refusal = f"the real descheduler would refuse the arguments of {plugin.name}"
             found += [f"{refusal}: {error}" for error in strategy.upstream_errors]
+        if any(machine.group in self._fleet.drifted for machine in self.components.cloud.present.values()):
+            found.append(
+                "some drifted nodes stayed to the end, so the result is not that of the new NodePool alone: their "
+                "pods may be protected or fit on none of its nodes, or its budgets may need more time"
+            )
         if isinstance(scaler, Karpenter) and scaler.cycles.found:
             found.append(
                 "Karpenter had to buy back a node that it had consolidated, and the run did not repeat this cycle; "

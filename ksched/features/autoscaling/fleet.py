@@ -36,7 +36,7 @@ from ksched.traces.pod_metadata import label_text
 from ksched.traces.pools import NodePools, lasting_taints
 from ksched.traces.price_table import PriceTable, capacity_type_of, price_table
 from ksched.traces.recorded_placement import pools_and_prices
-from ksched.traces.scaled_pools import ScaledPool
+from ksched.traces.scaled_pools import ScaledPool, node_ages_us
 from ksched.traces.times import first_submission
 
 _MOST_NAMES = 4
@@ -52,6 +52,7 @@ class Fleet:
         recorded: The pool of the trace behind each group that was derived from one.
         successors: For each recorded node, the machine that takes its place at the start.
         drifted: The groups whose nodes no longer suit their NodePool.
+        ages: The age (ns) with which a machine begins, if that counts towards its expiry.
         pool_rows: The rows of the table ``node_pools``.
         warnings: What the user may not expect.
     """
@@ -64,6 +65,7 @@ class Fleet:
         self.recorded: dict[str, ScaledPool] = {}
         self.successors: dict[str, str] = {}
         self.drifted: frozenset[str] = frozenset()
+        self.ages: dict[str, int] = {}
         self.pool_rows: list[dict[str, Any]] = []
         self.warnings: list[str] = []
         self.scaler = self._choose_scaler(options)
@@ -139,13 +141,27 @@ class Fleet:
         if not (is_described or self._settings.get("pools")):  # the pools are only lists of groups
             return
         chosen = self._choose_pools(scaler, manifests, is_described)
-        supply = self._supply(chosen, table)
+        ages = self._ages_by_group()
+        supply = self._supply(chosen, table, {group: max(own.values(), default=0) for group, own in ages.items()})
+        for name, pool in supply.pools.items():
+            # A guessed limit must not expire a node that the real one has kept. A drifted node has its former limit.
+            if chosen[name].source in ("recorded", "given"):
+                for group in pool.group_set - supply.drifted:
+                    self.ages |= ages.get(group, {})
         self.groups = supply.groups
         self.shapes = supply.shapes
         self.scaler = scaler.model_copy(update={"pools": supply.pools})
         self.drifted = frozenset(supply.drifted)
         self.pool_rows = supply.rows
         self.warnings += dict.fromkeys(supply.warnings)
+
+    def _ages_by_group(self) -> dict[str, dict[str, int]]:
+        known = node_ages_us(self._setup.trace()) if self.recorded else {}
+        ages = {}
+        for group, pool in self.recorded.items():
+            first_nodes = [node for node in pool.nodes if node in self.successors]
+            ages[group] = {self.successors[node]: 1000 * known.get(node, 0) for node in first_nodes}
+        return ages
 
     def _choose_pools(
         self, scaler: KarpenterOptions, manifests: list[dict[str, Any]], is_described: bool
@@ -166,7 +182,7 @@ class Fleet:
                 )
         return chosen
 
-    def _supply(self, chosen: Mapping[str, ChosenPool], table: PriceTable | None) -> Supply:
+    def _supply(self, chosen: Mapping[str, ChosenPool], table: PriceTable | None, oldest: Mapping[str, int]) -> Supply:
         machines = []
         for group, pool in self.recorded.items():
             machines.append(RecordedMachine(pool.machine, self.shapes[group], self.groups[group].price))
@@ -181,7 +197,7 @@ class Fleet:
             types = first_of(catalogue.sizeless, _MOST_NAMES)
             self.warnings.append(f"Karpenter cannot buy {types}: give the price table their cpu and memory")
         shapes = {group: catalogue.completed(shape) for group, shape in self.shapes.items()}
-        return Supply(chosen, self.groups, shapes, offerings, catalogue.table_keys)
+        return Supply(chosen, self.groups, shapes, offerings, catalogue.table_keys, oldest)
 
     def _finished(self, group: str, shape: Node) -> Node:
         """Give a group's template its price, and the labels that Karpenter gives every node."""

@@ -12,6 +12,7 @@ from typing import Any
 
 from ksched.objects import Node
 from ksched.objects.manifests import parse
+from ksched.objects.wellknown import NODE_POOL_LABEL
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
 from ksched.traces.kubernetes.departures import NodeLife
 from ksched.traces.kubernetes.node_rows import node_differences, usable_node
@@ -28,6 +29,7 @@ class _Node:
 
     steps: list[float]
     states: list[tuple[float, Json]] = field(default_factory=list)
+    created: float = 0
 
     @property
     def is_there(self) -> bool:
@@ -58,7 +60,7 @@ class NodeHistory:
         if node is None:
             first = seconds(manifest["metadata"].get("creationTimestamp")) if joined is None else joined
             is_new = first > self._begin or (joined is not None and first == self._begin)
-            node = self._nodes[name] = _Node([min(first, time) if is_new else -math.inf])
+            node = self._nodes[name] = _Node([min(first, time) if is_new else -math.inf], created=first)
             self.has_older |= not is_new
         elif joined is not None and not node.is_there:
             time = max(joined, node.steps[-1])
@@ -102,6 +104,8 @@ class NodeHistory:
             if not node.is_there:
                 times["leave"] = node.steps[-1]
                 record.node_details[name]["departure"] = lives[-1].departure().value
+            if node.created > 0 and NODE_POOL_LABEL in states[-1].metadata.labels:  # only Karpenter's nodes expire
+                record.node_details[name]["created"] = round(node.created)
             if provisioning := lives[0].provisioning():
                 record.node_details[name].update(provisioning)
             nodes.append((states[0], times))

@@ -63,6 +63,7 @@ class Karpenter:
         self._options = options
         self._offerings = PoolOfferings(snapshot, cloud, options, fleet.drifted)
         self.plugins = ScalingPlugins(clock, snapshot, cloud, self._offerings, implied)
+        self._ages = fleet.ages
         self._budgets = Budgets(options.node_pools.values(), fleet.origin)
         self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins)
         self._batch: tuple[Timer, int] | None = None
@@ -263,8 +264,9 @@ class Karpenter:
             pool = self._options.pool_of(machine.group)
             after = None if pool is None else self._options.node_pools[pool].expire_after
             if machine.joining is None and after is not None:
-                if machine.ordered + after > self._kernel.now:
-                    due.append(machine.ordered + after)
+                expiry = machine.ordered - self._ages.get(machine.name, 0) + after
+                if expiry > self._kernel.now:
+                    due.append(expiry)
                 elif machine.name not in self._going:
                     self._termination.mark(machine.name)
                     self._remove([machine.name])

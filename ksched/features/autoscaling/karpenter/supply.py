@@ -22,10 +22,11 @@ from ksched.scaler_options.karpenter import NodePool, Requirement
 from ksched.traces.pod_metadata import label_text
 
 _MOST_NAMES = 4
+_LIMITED = ("cpu", "memory", "ephemeral-storage", "pods", "nodes")
 
 
 class Supply:
-    """Node groups that are divided among NodePools.
+    """Node groups that are divided among NodePools. ``oldest`` has the age (ns) of each one's oldest node.
 
     Attributes:
         groups: The given groups, and those of further offerings.
@@ -43,6 +44,7 @@ class Supply:
         shapes: Mapping[str, Node],
         offerings: Sequence[Offering],
         table_keys: Collection[str],
+        oldest: Mapping[str, int],
     ) -> None:
         self.groups = dict(groups)
         self.shapes = dict(shapes)
@@ -52,6 +54,7 @@ class Supply:
         self.warnings: list[str] = []
         self._chosen = {name: chosen[name] for name in in_order(chosen)}
         self._given = shapes
+        self._oldest = oldest
         self._offerings = offerings
         self._table_keys = table_keys
         self._offered_keys = {key for offering in offerings for key in offering.labels}
@@ -88,7 +91,7 @@ class Supply:
 
     def _drift(self, name: str, group: str) -> str:
         """Say why a pool replaces a group's nodes; "" if it keeps them."""
-        pool, _, _, before = self._chosen[name]
+        pool, source, _, before = self._chosen[name]
         if requirement := self._unmet(name, group):
             return f"it requires {requirement}"
         if before is None:
@@ -96,8 +99,14 @@ class Supply:
         if set(pool.taints) != set(before.pool.taints):
             return "its taints differ from theirs"
         if before.source == "recorded":
+            if pool.expire_after != before.pool.expire_after:
+                return "its expireAfter differs from theirs"
+            if pool.termination_grace_period != before.pool.termination_grace_period:
+                return "its terminationGracePeriod differs from theirs"
             has_same_labels = pool.labels == before.pool.labels
         else:
+            if source == "given" and pool.expire_after is not None and self._oldest.get(group, 0) > pool.expire_after:
+                return "they are older than its expireAfter, which must thus have changed"
             has_same_labels = pool.labels.items() <= self._given[group].metadata.labels.items()
         return "" if has_same_labels else "its labels differ from theirs"
 
@@ -109,7 +118,7 @@ class Supply:
         drifted_nodes = sum(self.groups[group].at_start for group in reasons)
         if drifted_nodes:
             nodes = count(drifted_nodes, "node")
-            self._warn(name, f"replaces {nodes} that the cluster begins with: {next(iter(reasons.values()))}")
+            self._warn(name, f"has to replace {nodes} that the cluster begins with: {next(iter(reasons.values()))}")
 
         offered = [group for group in members if group not in reasons]
         for group in offered:
@@ -129,6 +138,7 @@ class Supply:
         if is_decidable and not offered:
             self._report_empty(name, common | free_labels[0])
 
+        self._check_limits(name)
         if offered or reasons:
             self.pools[name] = NodePool.model_validate(pool.model_dump() | {"groups": (*offered, *reasons)})
         types = {identity_of(self.shapes[group].metadata.labels)[0] for group in offered}
@@ -168,6 +178,11 @@ class Supply:
                 self._refuse(name, problem, f"give the table of --price a column {requirement.key}")
                 return False
         return True
+
+    def _check_limits(self, name: str) -> None:
+        for resource in self._chosen[name].pool.limits:
+            if resource not in _LIMITED and "/" not in resource and not resource.startswith("hugepages-"):
+                self._warn(name, f"has a limit on {resource!r} without effect: the resources are {', '.join(_LIMITED)}")
 
     def _admitted(self, name: str, labels: Mapping[str, str]) -> list[Offering]:
         """Select the offerings that are known to meet a pool's requirements."""
