@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from functools import partial
 from typing import Annotated, Any
 
 import typer
@@ -88,11 +89,12 @@ def _options(
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
     ] = False,
 ) -> None:
-    warnings.showwarning = _one_line_warning
+    warnings.showwarning = partial(_one_line_warning, set())
     context.with_resource(printing_once())
 
 
 def _one_line_warning(
+    printed: set[str],
     message: Warning | str,
     category: type[Warning],
     filename: str,
@@ -100,11 +102,13 @@ def _one_line_warning(
     file: object = None,
     line: object = None,
 ) -> None:
-    """Format a warning without its source line."""
+    """Print a warning without its source line, once: a command reads a policy's files several times."""
     from ksched.objects import ManifestWarning  # here, because it takes longer to import than --help should
 
     if issubclass(category, ManifestWarning | PluginWarning):
-        typer.echo(f"warning: {message}", err=True)
+        if str(message) not in printed:
+            typer.echo(f"warning: {message}", err=True)
+        printed.add(str(message))
     else:
         typer.echo(f"{filename}:{lineno}: {category.__name__}: {message}", err=True)
 

@@ -127,7 +127,8 @@ def meant_methods(cls: type) -> str | None:
     for written in _written(cls):
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())
         if meant is not None and meant in hooks():
-            return f"{written}{line_of(cls, written)} is not an extension point: write {definition(meant)}"
+            problem = "has other parameter names" if meant == written else "is not an extension point"
+            return f"{written}{line_of(cls, written)} {problem}: write {definition(meant)}"
     return None
 
 

@@ -56,14 +56,14 @@ class ConsolidationProposal:
     Attributes:
         nodes: The nodes to remove.
         pods: The pods to evict, without those of DaemonSets. An empty node has none.
-        replacement: The machine to buy in their place, as a view of one row or of none.
+        replacement: The machine to buy in their place, as a view of one row; None if their pods need none.
         saving: The hourly price of the nodes less that of the replacement. Without prices, the number of nodes.
         now: The virtual time, in ns.
     """
 
     nodes: NodeView
     pods: tuple[PodView, ...]
-    replacement: NodeView
+    replacement: NodeView | None
     saving: float
     now: int
     _parse_time: Callable[[str], int] = field(repr=False)

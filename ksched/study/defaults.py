@@ -305,9 +305,14 @@ class _Resolution:
             kinds += [recorded_autoscaler(one.trace) for one in request.traces]
         known = next(filter(None, kinds), None)
         self._scaler = "karpenter" if known == "karpenter" else "cluster-autoscaler"
-        if known or not is_derived or not any(policy.chooses_machines for policy in self._schedulers):
+        if known or not is_derived or not all(price_table(one.trace) for one in request.traces):
             return
-        if all(price_table(one.trace) for one in request.traces):
+        if self._is_search and request.given.tune is None:  # the candidates are not known yet
+            self._warn(
+                "all candidates run under the cluster-autoscaler, which keeps to the trace's machines, whereas a "
+                "comparison gives NodePools and an autoscaler's plugins Karpenter; set `autoscaling.scaler`"
+            )
+        elif any(policy.chooses_machines for policy in self._schedulers):
             self._scaler = "karpenter"
             reason = "the trace shows no autoscaler, and this one buys from the whole price table"
             self._draft.choose(f"{self._autoscaling_key}.scaler", self._scaler, reason)

@@ -81,12 +81,12 @@ class Recording:
         return folder / "history"
 
 
-def with_node_pool():
+def with_node_pool(**template):
     """Two hours of a service and some jobs on two nodes of a NodePool, which removes only empty nodes."""
     recording = Recording()
     requirements = [{"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]}]
     disruption = {"consolidationPolicy": "WhenEmpty", "consolidateAfter": "1m"}
-    spec = {"template": {"spec": {"requirements": requirements}}, "disruption": disruption}
+    spec = {"template": {"spec": {"requirements": requirements, **template}}, "disruption": disruption}
     metadata = {"name": "general", "uid": "general"}
     recording.add(
         "LISTED", 0, {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": metadata, "spec": spec}

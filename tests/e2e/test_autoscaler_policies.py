@@ -122,6 +122,21 @@ def test_a_history_is_replayed_under_its_recorded_node_pool():
     assert "guessed" not in str(result.answer)
 
 
+def test_a_node_expires_by_its_recorded_age_and_drifts_if_the_limit_changes():
+    history = with_node_pool(expireAfter="101h").trace(Path(), 2)
+    policies = {"today": {}, "longer": {"autoscaler": {"pools": {"general": {"expire_after": "200h"}}}}}
+    result = ksched.evaluate(policies, history, autoscaling={"recorded": True}, replay={"start": "recorded"}, jobs=1)
+    first_nodes = result.table("node_costs").query("t_from_us == 0")
+    left_min = first_nodes.groupby("policy", observed=True)["t_to_us"].max() / 60e6
+    assert 60 < left_min["today"] < 62
+    assert left_min["longer"] < 10
+
+
+def test_an_objective_says_which_autoscaler_its_candidates_get(capfd):
+    ksched.Objective("jobs", autoscaling={"recorded": True}, **KEYS)
+    assert "set `autoscaling.scaler`" in capfd.readouterr().err
+
+
 def test_other_policies_get_the_settings_of_the_baseline(cli):
     done = cli(*COMPARE, "--policy", "BalancedConsolidation", "--arg", "k=1000", "--baseline", "patient.yaml")
     assert "has the same hourly cost" in done.out

@@ -85,7 +85,7 @@ class ScalingPlugins:
         proposal = ConsolidationProposal(
             NodeView(cluster, [cluster.index[name] for name in names]),
             tuple(pods),
-            NodeView(self._offerings.table, bought),
+            NodeView(self._offerings.table, bought) if bought else None,
             float(saving if prices.any() else len(names)),
             self._clock.kernel.now,
             self._clock.parse,

@@ -108,6 +108,9 @@ def warnings_of(
             continue
         if row["truncated"] >= _OFTEN:
             warnings[name, row["point"]] = about_plugin(name, _truncation(row))
+        elif row["refused"] == 1:
+            text = f"it refused all {row['decisions']:,} proposals; one for an empty node has no pods"
+            warnings[name, row["point"]] = about_plugin(name, text)
         elif not had_effect:
             warnings[name, row["point"]] = about_plugin(name, _no_effect(row))
     return warnings

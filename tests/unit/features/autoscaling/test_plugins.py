@@ -70,11 +70,11 @@ def test_a_rule_can_keep_an_empty_node(plugin, scaler):
 
 @both
 def test_a_rule_sees_the_real_cluster_and_not_the_trial(plugin, scaler):
-    seen = "nodes.requested('cpu').tolist(), len(proposal.pods), proposal.saving, len(proposal.replacement)"
+    seen = "nodes.requested('cpu').tolist(), len(proposal.pods), proposal.saving, proposal.replacement"
     scaled = Scaled(PAIR, scaler=scaler, policy=plugin(rule=f"self.seen = {seen}; return True"))
     scaled.add("a", "b", cpu=2)
     scaled.run(1000)
-    assert scaled.scaling.scaler.plugins.rules[0].instance.seen == ([2000, 2000], 1, 2.0, 0)
+    assert scaled.scaling.scaler.plugins.rules[0].instance.seen == ([2000, 2000], 1, 2.0, None)
 
 
 def test_a_replacement_saves_the_difference(plugin):
@@ -115,6 +115,14 @@ def test_fixed_groups_refuse_a_policy_for_an_autoscaler(policy):
         Scaled(PAIR, policy=policy)
 
 
+def test_a_plugin_whose_only_hook_has_other_parameters_is_refused(tmp_path):
+    path = tmp_path / "mine.py"
+    path.write_text("class Mine:\n    name = 'Mine'\n    def accept_consolidation(self, p, nodes): return True\n")
+    with pytest.raises(InputError, match="no extension point") as raised:
+        find(str(path))
+    assert "(self, proposal, nodes)" in raised.value.hint
+
+
 def is_balanced(leaving, saving, **args):
     """Pool a has a price of 4 and a disruption cost of 20. Pool b has 6 and 4."""
     described = zip("aaaabb", (1, 1, 1, 1, 3, 3), strict=True)
@@ -125,7 +133,7 @@ def is_balanced(leaving, saving, **args):
         ]
     )
     costs = np.array([1.0, 3, 5, 11, 2, 2])
-    proposal = ConsolidationProposal(NodeView(table, leaving), (), NodeView(table, []), saving, 0, int, lambda: costs)
+    proposal = ConsolidationProposal(NodeView(table, leaving), (), None, saving, 0, int, lambda: costs)
     return find("BalancedConsolidation").make(args).accept_consolidation(proposal, NodeView(table))
 
 
