@@ -133,7 +133,7 @@ def test_a_node_expires_by_its_recorded_age_and_drifts_if_the_limit_changes():
 
 
 def test_an_objective_says_which_autoscaler_its_candidates_get(capfd):
-    ksched.Objective("jobs", autoscaling={"recorded": True}, **KEYS)
+    ksched.Objective("jobs", autoscaling={"recorded": True}, prices="prices.csv", defaults="auto")
     assert "set `autoscaling.scaler`" in capfd.readouterr().err
 
 
