@@ -22,9 +22,13 @@ from ksched.runs.drivers import Timestamp
 from ksched.traces.formats.recording import recorded_lines
 
 DATA = Path(__file__).parent / "data" / "autoscalers"
+EXAMPLE = Path(__file__).parents[2] / "experiments" / "karpenter"
+PRICES = EXAMPLE / "prices.csv"
 TRUTH = pd.read_csv(DATA / "truth.csv", index_col="run")
-TYPES = pd.read_csv(DATA / "instance-types.csv", index_col="name")
-RUNS = sorted(path.name.removesuffix(".jsonl.gz") for path in DATA.glob("*.jsonl.gz"))
+TYPES = pd.read_csv(PRICES, index_col="name")
+RECORDINGS = {path.name.removesuffix(".jsonl.gz"): path for path in DATA.glob("*.jsonl.gz")}
+RECORDINGS["karpenter-default-1"] = EXAMPLE / "recording.jsonl.gz"
+RUNS = sorted(RECORDINGS)
 SWITCHED = [run for run in RUNS if run.startswith(("karpenter-default", "karpenter-most"))]
 """The runs of Karpenter that differ only in their profile."""
 SEEDS = range(2)
@@ -69,11 +73,11 @@ class Replayed(NamedTuple):
 
 @cache
 def history(run):
-    return ksched.load_trace("recording", data=DATA / f"{run}.jsonl.gz")
+    return ksched.load_trace("recording", data=RECORDINGS[run])
 
 
 def real_budgets(run):
-    header, *lines = (line for _, line in recorded_lines(DATA / f"{run}.jsonl.gz"))
+    header, *lines = (line for _, line in recorded_lines(RECORDINGS[run]))
     changes = defaultdict(list)
     for line in lines:
         if line.get("object", {}).get("kind") == PodDisruptionBudget.KIND:
@@ -135,7 +139,7 @@ def replayed(run, policy, seed, stored=None):
             stored or history(run),
             seed=seed,
             kubernetes="1.34",
-            prices=DATA / "instance-types.csv",
+            prices=PRICES,
             autoscaling=karpenter(run) if run.startswith("karpenter") else cluster_autoscaler(run),
             replay={"start": "recorded", "decisions": "none"},
             jobs=1,

@@ -17,9 +17,10 @@ The blocks of one document run in order in one empty directory. What a block is 
 
 In expected output a line ``...`` stands for any number of lines, ``...`` inside a line for any text; trailing blanks do
 not count. ``<!-- not run: WHY -->`` right above a block exempts it; it is for what needs a network or minutes.
+A page with blocks that are ``left to the nightly run`` runs a second time there, with those blocks.
 The guide to real clusters runs against a real control plane with three nodes, where ``kubectl`` is the administrator.
 The pages under docs/reference/ are made from the code and say how things are written, not what to do: they are not run.
-README.md, the tour and the guides to a cluster's size and history run beside ``experiments`` and ``traces``.
+The pages of ``IN_THE_CLONE`` run beside ``experiments``, ``tests`` and ``traces``.
 README.md alone may also hold console blocks without ``$``: commands to copy, which install something or take a
 minute. A picture that a document shows, and a command in it has drawn, is the one that was drawn.
 """
@@ -54,6 +55,8 @@ COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls"
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"
 REAL_CLUSTER = "real-cluster.md"
+IN_THE_CLONE = ("README.md", "tour.md", "cluster-capacity.md", "cluster-history.md", "operators.md")
+NIGHTLY = "<!-- not run: left to the nightly run -->"
 LONG_GUIDES = {
     "editing-traces.md",
     "run-time-models.md",
@@ -239,15 +242,26 @@ def test_what_a_document_shows_happens(
         (tmp_path / "ksched-kubeconfig.yaml").symlink_to(plane.kubeconfig)
         for number in range(3):
             plane.add_node(f"n{number}", {"cpu": "4", "memory": "8Gi"})
+    run_document(document, document.read_text(encoding="utf-8"), tmp_path, monkeypatch)
+
+
+@pytest.mark.parametrize("document", [page(path) for path in RUN if NIGHTLY in path.read_text(encoding="utf-8")])
+@pytest.mark.release(sampled_by="test_what_a_document_shows_happens")
+def test_long_commands_print_what_is_shown(document: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = document.read_text(encoding="utf-8").replace(NIGHTLY, "")
+    run_document(document, text, tmp_path, monkeypatch)
+
+
+def run_document(document: Path, text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run the blocks of a document's text, and compare the pictures that they draw."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))  # as for a script in that folder
     monkeypatch.setenv("COLUMNS", WIDTH)
-    if document.name in ("README.md", "tour.md", "cluster-capacity.md", "cluster-history.md"):
-        for shared in ("experiments", "traces"):
+    if document.name in IN_THE_CLONE:
+        for shared in ("experiments", "tests", "traces"):
             (tmp_path / shared).symlink_to(ROOT / shared)
     names: dict[str, Any] = {"__name__": "document"}
     known = set(sys.modules)
-    text = document.read_text(encoding="utf-8")
     for block in blocks(text, str(document.relative_to(ROOT))):
         run(block, tmp_path, names)
     for shown in re.findall(r"!\[[^\]]*\]\((\S+)\)", text):
