@@ -24,6 +24,7 @@ def init(
         shutil.copytree(shipped("experiments/quickstart"), staging, ignore=shutil.ignore_patterns("report", "results"))
         shutil.copytree(shipped("traces/quickstart"), staging / "trace")
         shutil.copy(shipped("experiments/pools/recording.jsonl.gz"), staging)
+        shutil.copytree(shipped("experiments/karpenter"), staging / "karpenter")
         _point_at_copies(staging)
         for name, content in FILES.items():
             (staging / name).write_text(content, encoding="utf-8")
