@@ -122,6 +122,16 @@ def test_a_history_is_replayed_under_its_recorded_node_pool():
     assert "guessed" not in str(result.answer)
 
 
+def test_the_answer_names_what_a_node_pool_leaves_open():
+    requirements = [
+        {"key": "team", "operator": "In", "values": ["a"], "minValues": 1},
+        {"key": "node.kubernetes.io/instance-type", "operator": "NotIn", "values": ["c8"]},
+    ]
+    answer = str(evaluate({"mine": {"autoscaler": {"pools": {"new": {"requirements": requirements}}}}}).answer)
+    for words in ("requires team", "3 drifted nodes", "NodePools: minValues", "assumed for 1 instance type"):
+        assert words in answer
+
+
 def test_a_node_expires_by_its_recorded_age_and_drifts_if_the_limit_changes():
     history = with_node_pool(expireAfter="101h").trace(Path(), 2)
     policies = {"today": {}, "longer": {"autoscaler": {"pools": {"general": {"expire_after": "200h"}}}}}

@@ -113,23 +113,19 @@ def explanation(comparison: Comparison) -> list[str]:
 
 
 def _node_pools(runs: Mapping[str, Sequence[RunTables]]) -> list[str]:
-    """Say what the pools may buy under each policy, and which of their fields have no effect."""
+    """Say what the pools may buy under each policy."""
     offers: dict[str, list[str]] = {}
-    unmodelled: set[str] = set()
     for policy, own in runs.items():
         if (pools := own[0].optional("node_pools")) is None:
             continue
         sizes = []
         for pool in pools.to_dict("records"):
             sizes.append(f"{pool['pool']} ({count(pool['offerings'], 'offering')} of {count(pool['types'], 'type')})")
-            unmodelled.update(filter(None, pool["unmodelled"].split(", ")))
         offers.setdefault(first_of(sizes, _MOST_NAMES), []).append(policy)
     sentences = []
     for sizes_text, policies in offers.items():
         under = f" under {first_of(policies, _MOST_NAMES)}" if len(policies) < len(runs) else ""
         sentences.append(f"NodePools{under}: {sizes_text}.")
-    if unmodelled:
-        sentences.append(f"Not modelled: {', '.join(sorted(unmodelled))}.")
     return sentences
 
 

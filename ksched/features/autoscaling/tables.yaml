@@ -27,4 +27,5 @@ recorded:
       types: [integer, "The instance types among them."]
       estimated_types: [integer, "Those that the trace lacks, and that get the reservations of recorded nodes."]
       drifted_nodes: [integer, "The initial nodes that it no longer describes, and so replaces.", nodes]
+      lacking_labels: [text, "The labels that it requires, and that are unknown for some offering."]
       unmodelled: [text, "The fields of its manifest that have no effect."]

@@ -46,11 +46,19 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
 def _about_node_pools(comparison: Comparison, assumptions: Assumptions) -> Assumptions:
     """Add what had to be guessed of Karpenter's NodePools and machines."""
     runs = [own[0] for by_policy in comparison.runs.values() for own in by_policy.values()]
-    pools = [row for run in runs if "node_pools" in run.counts for row in run.table("node_pools").to_dict("records")]
+    tables = [run.table("node_pools") for run in runs if "node_pools" in run.counts]
+    pools = [row for table in tables for row in table.to_dict("records")]
+
+    def listed_in(column: str) -> tuple[str, ...]:
+        return tuple(sorted({name for pool in pools for name in pool[column].split(", ") if name}))
+
     return replace(
         assumptions,
         guessed_pools=tuple(sorted({pool["pool"] for pool in pools if pool["source"] == "guessed"})),
         estimated_types=max((pool["estimated_types"] for pool in pools), default=0),
+        lacking_labels=listed_in("lacking_labels"),
+        drifted_nodes=max((int(table["drifted_nodes"].sum()) for table in tables), default=0),
+        unmodelled_fields=listed_in("unmodelled"),
     )
 
 

@@ -220,6 +220,9 @@ class Assumptions:
         guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
         guessed_pools: The NodePools whose settings were not recorded.
         estimated_types: How many instance types a NodePool may buy that the trace lacks, at most.
+        lacking_labels: The labels that a NodePool requires, and that are unknown for some offering.
+        drifted_nodes: How many of the initial nodes the NodePools of a policy have to replace, at most.
+        unmodelled_fields: The fields of NodePools that have no effect.
         allows_cells: Whether the workloads could be divided into cells instead of separate periods.
     """
 
@@ -241,6 +244,9 @@ class Assumptions:
     guessed_bounds: tuple[GuessedBound, ...] = ()
     guessed_pools: tuple[str, ...] = ()
     estimated_types: int = 0
+    lacking_labels: tuple[str, ...] = ()
+    drifted_nodes: int = 0
+    unmodelled_fields: tuple[str, ...] = ()
     allows_cells: bool = False
 
 

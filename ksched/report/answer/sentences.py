@@ -514,12 +514,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
     yield from _guessed_bounds(answer)
-    if assumptions.guessed_pools:
-        guess = f"The trace lacks today's NodePools ({names(assumptions.guessed_pools)}), so they are guessed"
-        yield Advised(guess, "`--baseline FILE` gives the real ones")
-    if assumptions.estimated_types:
-        types = count(assumptions.estimated_types, "instance type")
-        yield f"The reservations of recorded nodes are assumed for {types} that the trace lacks."
+    yield from _node_pools(answer)
     yield from foresight(assumptions.foresight)
     if any(assumptions.suspension_costs_s):
         yield f"A suspension costs {' or '.join(f'{cost_s:g} s' for cost_s in assumptions.suspension_costs_s)}."
@@ -530,6 +525,23 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
         yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
+
+
+def _node_pools(answer: Answer) -> Iterator[Sentence]:
+    assumptions = answer.assumptions
+    if assumptions.guessed_pools:
+        guess = f"The trace lacks today's NodePools ({names(assumptions.guessed_pools)}), so they are guessed"
+        yield Advised(guess, "`--baseline FILE` gives the real ones")
+    if assumptions.estimated_types:
+        types = count(assumptions.estimated_types, "instance type")
+        yield f"The reservations of recorded nodes are assumed for {types} that the trace lacks."
+    if assumptions.lacking_labels:
+        lack = f"A NodePool requires {listed(assumptions.lacking_labels)}, which the price table lacks"
+        yield Advised(lack, "`--verbose` says how that is handled")
+    if assumptions.drifted_nodes:
+        yield f"A changed NodePool first has to replace {count(assumptions.drifted_nodes, 'drifted node')}."
+    if assumptions.unmodelled_fields:
+        yield f"Not modelled in NodePools: {listed(assumptions.unmodelled_fields)}."
 
 
 def foresight(readers: Mapping[str, Sequence[str]]) -> list[str]:

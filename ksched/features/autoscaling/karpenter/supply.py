@@ -54,6 +54,7 @@ class Supply:
         self.warnings: list[str] = []
         self._chosen = {name: chosen[name] for name in in_order(chosen)}
         self._given = shapes
+        self._lacking: dict[str, set[str]] = {name: set() for name in chosen}
         self._oldest = oldest
         self._offerings = offerings
         self._table_keys = table_keys
@@ -144,6 +145,7 @@ class Supply:
         types = {identity_of(self.shapes[group].metadata.labels)[0] for group in offered}
         row = {"pool": name, "source": source, "offerings": len(offered), "types": len(types)}
         row |= {"estimated_types": len(estimated), "drifted_nodes": drifted_nodes}
+        row["lacking_labels"] = ", ".join(sorted(self._lacking[name]))
         self.rows.append(row | {"unmodelled": ", ".join(pool.unmodelled_fields)})
 
     def _free_labels(self, name: str) -> list[dict[str, str]]:
@@ -156,6 +158,7 @@ class Supply:
                 continue
             values[key] = requirement.values
             if key not in self._given_keys:
+                self._lacking[name].add(key)
                 self._warn(name, f"requires {requirement}, which no machine has; like Karpenter, it sets the label")
         return [dict(zip(values, combination, strict=True)) for combination in product(*values.values())]
 
@@ -176,6 +179,7 @@ class Supply:
             if not any(requirement.key in keys for keys in (own_keys, self._offered_keys, self._given_keys)):
                 problem = f"requires {requirement}, but neither the price table nor a node has this label"
                 self._refuse(name, problem, f"give the table of --price a column {requirement.key}")
+                self._lacking[name].add(requirement.key)
                 return False
         return True
 
@@ -198,6 +202,7 @@ class Supply:
                 undecided.setdefault(unknown[0].key, {})[own[INSTANCE_TYPE_LABEL]] = None
             else:
                 admitted.append(offering)
+        self._lacking[name].update(undecided)
         for key, types in undecided.items():
             names = first_of(list(types), _MOST_NAMES)
             self._warn(name, f"leaves out {names}, whose label {key} is unknown: give the price table this column")
