@@ -267,6 +267,8 @@ class PodCounts(NodeTableColumn):
     def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` of ``count`` rows and shift the later ones up."""
         self._forget_sums()
+        if row == count - 1:  # nothing shifts, and the table has already removed the row's pods
+            return
         for column in self._selectors.values():
             delete_row(column.counts, row, count)
 
