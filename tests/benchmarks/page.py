@@ -46,6 +46,10 @@ SCALED_ROWS = {
     "history-tenfold": "ten times its nodes and pods",
     "cloud-small": "a day of 26 nodes that come and go, with DaemonSets and disruption budgets",
     "cloud-large": "such a day of 202 nodes",
+    "cloud-small-karpenter": "the day of 26 nodes under Karpenter, with 384 offerings",
+    "cloud-small-balanced": "the same with `BalancedConsolidation`",
+    "cloud-small-karpenter-2h": "the first two hours of the day of 26 nodes, under Karpenter",
+    "cloud-large-karpenter-2h": "those of the day of 202 nodes",
 }
 IDLE_ROWS = {
     "philly": "Philly on its 552 nodes",

@@ -79,7 +79,9 @@ class Tight:
 OWN_ORDER, RESUME = {"plugins": ["shortest.py:Shortest"]}, {"on_preemption": "resume"}
 READS_QUEUE = {"score": {"scores.py:RoomForWaiting": 1}}
 PACKED = {"plugins": ["MostAllocated"]}
+BALANCED = {"plugins": ["BalancedConsolidation"]}
 HOSTS = {"hosts": {"resources": {"cpu": 64, "memory": "256Gi"}, "max": 90, "price": 3}}
+RECORDED_SCALER = {"autoscaling": {"recorded": True}}
 DESCHEDULER = {"interval": "1h", "strategies": {"HighNodeUtilization": {"thresholds": {"cpu": 30, "memory": 30}}}}
 
 
@@ -88,6 +90,7 @@ class Workload(NamedTuple):
     decisions: str = "none"
     policy: dict = {}  # noqa: RUF012
     cluster: dict = {}  # noqa: RUF012
+    horizon: str | None = None
 
 
 def on_azure(**autoscaling: object) -> Workload:
@@ -111,6 +114,10 @@ WORKLOADS = {
     "history-tenfold": Workload("history-10"),
     "cloud-small": Workload("cloud-small"),
     "cloud-large": Workload("cloud-large"),
+    "cloud-small-karpenter": Workload("cloud-small", cluster=RECORDED_SCALER),
+    "cloud-small-balanced": Workload("cloud-small", policy=BALANCED, cluster=RECORDED_SCALER),
+    "cloud-small-karpenter-2h": Workload("cloud-small", cluster=RECORDED_SCALER, horizon="2h"),
+    "cloud-large-karpenter-2h": Workload("cloud-large", cluster=RECORDED_SCALER, horizon="2h"),
     "huawei-first-fit": Workload("huawei", policy={"score": {"FirstFit": 1}}),
     "huawei-own": Workload("huawei", policy={"score": {"scores.py:LeastFreeMemory": 1}}),
     "huawei-aligned": Workload("huawei", policy={"score": {"AlignedEndTimes": 1}}),
@@ -238,7 +245,11 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
             trace["replay"] |= {"expand": "workloads", "start": "recorded"}
         elif "plugins" in workload.policy or name == "huawei-aligned":
             trace["replay"]["estimates"] = "run-time"
+        if workload.horizon:
+            trace["replay"]["horizon"] = workload.horizon
         experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}
+        if workload.cluster == RECORDED_SCALER:
+            experiment["prices"] = str(Path(os.environ["KSCHED_DATA"], "replays/cloud-day/prices.csv").resolve())
         (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))
         arguments = ["run", "experiment.yaml"]
     return command(source, folder, *arguments, "-j", 1, "-o", results), schedule(results)
