@@ -120,7 +120,8 @@ def _node_pools(runs: Mapping[str, Sequence[RunTables]]) -> list[str]:
             continue
         sizes = []
         for pool in pools.to_dict("records"):
-            sizes.append(f"{pool['pool']} ({count(pool['offerings'], 'offering')} of {count(pool['types'], 'type')})")
+            offerings = count(pool["offerings"], "offering")
+            sizes.append(f"{pool['pool']} ({offerings} of {count(pool['types'], 'type')})")
         offers.setdefault(first_of(sizes, _MOST_NAMES), []).append(policy)
     sentences = []
     for sizes_text, policies in offers.items():
