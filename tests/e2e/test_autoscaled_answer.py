@@ -4,8 +4,10 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.report import RunTables
 from ksched.report.analysis.advantages import preference_warnings
 from ksched.report.answer.record import Obstacle
+from ksched.report.metrics.bounds import COST
 from tests.e2e.recordings import Recording
 from tests.released.archives import unpacked
 
@@ -84,6 +86,41 @@ def test_evictions_are_a_cost(rule):
     costs = {cost.column.metric: (cost.value, cost.other_value) for cost in answer.findings[0].costs}
     assert costs["evicted_pods"] == (1, 0)
     assert costs.keys().isdisjoint({"lost_pods", "moved_pods"})
+
+
+class Dearest:
+    name = "Dearest"
+
+    def score_offerings(self, pods, offerings, nodes):
+        return offerings.price
+
+
+@pytest.mark.parametrize(("has_own_node", "bound"), [(False, 2 + 2), (True, 3 + 2 / 3 + 2 / 3)])
+def test_the_bound_of_cost_covers_machines_that_were_not_bought(has_own_node, bound):
+    """The demand fills two machines of each cheap type, on which no pod fits. The own node holds 2/3 of it."""
+    groups = {
+        "cores": {"resources": {"cpu": 5, "memory": "4Gi"}, "max": 9, "price": 1},
+        "memory": {"resources": {"cpu": 1, "memory": "20Gi"}, "max": 9, "price": 1},
+        "sold-out": {"like": "own", "max": 0, "price": 0.1},
+        "fitting": {"like": "own", "max": 9, "price": 5, "start_up": "1s"},
+        "dear": {"like": "own", "max": 9, "price": 7, "start_up": "1s"},
+    }
+    result = ksched.evaluate(
+        {"default": {}, "dearest": Dearest},
+        jobs_of([0, 0], 36_000, cpu=6, mem_gb=24),
+        nodes=NODES.assign(price=3),
+        autoscaling={"groups": groups, "scaler": "karpenter", "trace_nodes": has_own_node, "on_eviction": "resume"},
+        **QUIET,
+    )
+    assert set(result.table("node_costs")["group"]) == {"fitting", "dear"}
+    bounds = [COST.function(RunTables(run)) for run in result.results.finished]
+    assert bounds == pytest.approx([bound, bound], rel=2e-3)
+
+
+def test_the_trade_off_has_evictions_and_the_bound_of_cost():
+    spec = str(evaluate(jobs_of([0, 1], 3600, cpu=1), cloud(2)).plot("trade_off").spec)
+    assert "Evicted pods" in spec
+    assert "lower bound" in spec
 
 
 def test_fewer_evictions_are_in_the_table():

@@ -7,4 +7,4 @@ Where to change what:
 - An autoscaler's loop: its folder. Its options are in :mod:`ksched.scaler_options`.
 """
 
-TABLES = ("node_costs", "recorded_groups", "node_pools")
+TABLES = ("node_costs", "offerings", "recorded_groups", "node_pools")

@@ -26,6 +26,7 @@ from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.strategy_args import StrategyArgs
+from ksched.objects import CPU, MEMORY, node_devices
 from ksched.objects.core.node import Node
 from ksched.objects.resources import allocatable_amounts
 from ksched.objects.wellknown import HOSTNAME_LABEL
@@ -267,6 +268,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         tables = {}
         if self._fleet.groups:
             tables["node_costs"] = node_costs(self.components.cloud, end_ns)
+            tables["offerings"] = offerings_table(self.components.cloud)
         if self._fleet.recorded:
             kept = self.components.cloud.kept_by_minimum
             tables["recorded_groups"] = groups_table(
@@ -303,6 +305,22 @@ def node_costs(cloud: Cloud, end_ns: int) -> pa.Table:
             "t_to_us": pa.array(
                 [(end_ns if one.returned is None else one.returned) // 1000 for one in machines], pa.int64()
             ),
+        }
+    )
+
+
+def offerings_table(cloud: Cloud) -> pa.Table:
+    """Tabulate the price and size of each group that may have a machine."""
+    groups = [name for name, group in cloud.groups.items() if group.max or group.at_start]
+    nodes = [cloud.node(name, name) for name in groups]
+    allocatable = [allocatable_amounts(node.status) for node in nodes]
+    return pa.table(
+        {
+            "group": pa.array(groups, pa.string()),
+            "price_per_hour": pa.array([cloud.price(name) for name in groups], pa.float64()),
+            "cpu_milli": pa.array([amounts.get(CPU, 0) for amounts in allocatable], pa.int64()),
+            "memory_b": pa.array([amounts.get(MEMORY, 0) for amounts in allocatable], pa.int64()),
+            "gpu_count": pa.array([node_devices(node).count for node in nodes], pa.int32()),
         }
     )
 

@@ -7,6 +7,14 @@ recorded:
       price_per_hour: [number, "Node price.", currency of the experiment per hour]
       t_from_us: [time, "When it was requested."]
       t_to_us: [time, "When it was released, or the run ended."]
+  offerings:
+    row: "One row per node group that may have a machine, even if none was bought. Requires `autoscaling` with groups."
+    columns:
+      group: [text, "Name."]
+      price_per_hour: [number, "Node price.", currency of the experiment per hour]
+      cpu_milli: [integer, "Allocatable CPU of one node.", millicores]
+      memory_b: [integer, "Its allocatable memory.", bytes]
+      gpu_count: [integer, "Its GPUs.", GPUs]
   recorded_groups:
     row: "One row per node group derived from a cluster's history. Requires `autoscaling` with `recorded`."
     columns:

@@ -11,7 +11,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cost_groups
-from ksched.report.answer.differences import differs_visibly
+from ksched.report.answer.differences import bound_of, differs_visibly
 from ksched.report.answer.leaders import gaps_beside
 from ksched.report.answer.record import SMALL_CHANGE, MetricColumn
 from ksched.report.answer.selection import by_swept_policy, swept_values
@@ -71,7 +71,11 @@ def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
             own_cost, own_value = means[policy]
             points.append(Point(legend, label, own_cost / cost_factor, own_value / value_factor, is_barred))
     title = f"{answer.title} against {comparison.metrics[cost.metric].noun(cost.part)}"
-    return [trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()))]
+    # Nodes in use show their bound over time, and that of a job's time is too far below to share an axis.
+    bound = math.nan
+    if comparison.metrics[answer.metric].topic == "cost":
+        bound = bound_of(comparison, workload, answer) / value_factor
+    return [trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()), bound=bound)]
 
 
 def _means(comparison: Comparison, workload: str, cost: MetricColumn) -> dict[str, tuple[float, float]]:
@@ -107,7 +111,9 @@ def main_cost(comparison: Comparison, workload: str) -> MetricColumn | None:
         costs = [cost for cost, _ in means]
         if spread := max(costs) - min(costs):
             whole = max(*costs, _whole(comparison, workload, column))
-            weights[column] = (paid >= SMALL_CHANGE * max(costs), paid / whole, spread / whole)
+            # An eviction also makes its job wait, so the waits would only show its effect.
+            is_eviction = column.metric == "evicted_pods"
+            weights[column] = (paid >= SMALL_CHANGE * max(costs), is_eviction, paid / whole, spread / whole)
     return max(weights, key=lambda column: weights[column], default=None)
 
 

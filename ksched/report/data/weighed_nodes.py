@@ -51,6 +51,13 @@ def in_use(replay: RunTables) -> pd.DataFrame | None:
     return nodes.assign(begin=busy["begin"].to_numpy(), end=busy["end"].to_numpy())
 
 
+def fixed_nodes(replay: RunTables) -> pd.DataFrame:
+    """List the periods of the nodes that belong to no node group."""
+    nodes = described_nodes(replay)[~is_bought(replay)]
+    ends = nodes["t_remove_us"].fillna(replay.run.t_end_us + 1)
+    return nodes[_PROPERTIES].assign(begin=nodes["t_add_us"].fillna(0), end=ends)
+
+
 @once_a_run
 def provisioned(replay: RunTables) -> pd.DataFrame | None:
     """List the periods in which a node was paid for; None without node groups."""
@@ -59,8 +66,7 @@ def provisioned(replay: RunTables) -> pd.DataFrame | None:
         return None
     nodes = described_nodes(replay)
     last_us = replay.run.t_end_us + 1
-    own = nodes[~is_bought(replay)]
-    own = own[_PROPERTIES].assign(begin=own["t_add_us"].fillna(0), end=own["t_remove_us"].fillna(last_us))
+    own = fixed_nodes(replay)
     # A machine is paid for from its order, even if it never joins. It then has the size of its group's first.
     sizes = nodes.drop_duplicates("node").set_index("node")[list(_COLUMNS.values())]
     sizes = sizes.reindex(costs["node"].astype(str)).reset_index(drop=True)

@@ -1,15 +1,19 @@
-"""Lower bounds on mean JCT, makespan and the nodes used, which no policy can beat with the same work."""
+"""Lower bounds on mean JCT, makespan, the nodes used and their cost, which no policy can beat with the same work."""
 
 from __future__ import annotations
 
 import math
 
 import numpy as np
+import pandas as pd
 
 from ksched.accounting import states
+from ksched.accounting.arrays import Ints
 from ksched.report.data.job_classes import Floats, seconds
-from ksched.report.data.occupancy import REQUEST
+from ksched.report.data.nodes_in_use import billed_mean, billed_periods, sum_steps, workload_stays
+from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
+from ksched.report.data.weighed_nodes import WEIGHTS, fixed_nodes, provisioned
 from ksched.report.metrics.registry import Bound, Function
 
 
@@ -75,3 +79,45 @@ def _fewest_nodes(capacities: dict[str, Floats], demands: dict[str, float]) -> f
         if demand
     )
     return float(max(counts, default=0))
+
+
+def _least_cost(run: RunTables) -> float:
+    """Return the hourly price of the fixed nodes, and of the cheapest offerings that hold the rest of the mean demand.
+
+    A run's mean number of machines of each offering is one such mix, so it cannot cost less.
+    """
+    offerings = run.replay.optional("offerings")
+    paid = provisioned(run.replay)
+    if offerings is None or paid is None or not billed_periods(run):
+        return math.nan
+    fixed = fixed_nodes(run.replay)
+    stays = workload_stays(run.replay)
+
+    def mean(periods: pd.DataFrame, amounts: Ints) -> float:
+        begins = periods["begin"].to_numpy(dtype=np.int64)
+        ends = periods["end"].to_numpy(dtype=np.int64)
+        return billed_mean(run, sum_steps(begins, ends, amounts))
+
+    shares = []
+    for resource, column in REQUEST.items():
+        # The pods of a node that has crashed and left may still be placed.
+        demand = min(mean(stays, stays[column].to_numpy()), mean(paid, node_capacity(paid, resource)))
+        lacking = demand - mean(fixed, node_capacity(fixed, resource))
+        sizes = node_capacity(offerings, resource)
+        if lacking > 0 and sizes.any():
+            shares.append(sizes / lacking)
+    prices = np.rint(fixed["price"].to_numpy() * WEIGHTS["price"]).astype(np.int64)
+    return mean(fixed, prices) / WEIGHTS["price"] + _cheapest_mix(offerings["price_per_hour"].to_numpy(), shares)
+
+
+def _cheapest_mix(prices: Floats, shares: list[Floats]) -> float:
+    """Return the least price of fractions of machines, given the share of each demand that one machine holds."""
+    from scipy.optimize import linprog
+
+    if not shares:
+        return 0.0
+    solution = linprog(prices, A_ub=-np.array(shares), b_ub=-np.ones(len(shares)))
+    return math.nan if solution.fun is None else float(solution.fun)
+
+
+COST = Bound("the cheapest mix of the machines on offer that holds the mean demand", _least_cost)

@@ -20,6 +20,7 @@ from ksched.report.data.weighed_nodes import (
     recorded,
     weighed,
 )
+from ksched.report.metrics import bounds
 from ksched.report.metrics.needs import NODE_GROUPS, Need
 from ksched.report.metrics.registry import Function, Metric
 
@@ -122,6 +123,7 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         parts=(),
         beside=(count, f"{capacity.name}.cpu", f"{capacity.name}.memory"),
         needs=(*nodes.needs, _PRICES),
+        bound=None if nodes.is_in_use else bounds.COST,
         **shared,  # type: ignore[arg-type]
     )
     function, of_record = _functions(nodes, _by_pool)
