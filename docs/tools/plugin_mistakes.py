@@ -399,6 +399,18 @@ class RunsEverything:
             plan.run(row)
 
 
+class PerPod:
+    """scaling: expected True or False
+
+    A rule answers for the whole proposal. Reduce an array with `.all()` or `.any()`.
+    """
+
+    name = "PerPod"
+
+    def accept_consolidation(self, proposal, nodes):
+        return proposal.running_s > 600
+
+
 class HalfMisspelt:
     """warning: is never used; did you mean
 

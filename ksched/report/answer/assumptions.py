@@ -127,6 +127,8 @@ def _all_runs(comparison: Comparison) -> Iterator[Run]:
 def _cell_nodes(comparison: Comparison) -> int:
     divided = [name for name, kind in comparison.replicate_kinds.items() if kind == CELL]
     runs = [run for name in divided for run in next(iter(comparison.runs[name].values()))]
+    if any(autoscaling_of(run.config).get("groups") for run in runs):  # they replace the cell's nodes, or add to them
+        return 0
     return round(fmean(run.replicate["nodes"] for run in runs)) if runs else 0
 
 

@@ -223,7 +223,7 @@ optional:
     columns:
       profile: [text, "The profile's `schedulerName`."]
       plugin: [text, "The plugin, or `tie-break`."]
-      point: [text, "`filter`, which includes PreFilter; `score`; or `tie-break`."]
+      point: [text, "`filter`, which includes PreFilter; `score`; `tie-break`; or an autoscaler's `offeringScore` or `consolidation`, whose decisions are all counted."]
       decisions: [integer, "The sampled decisions; for a score and the tie-break, those with several feasible nodes."]
       rejected_some: [integer, "The filter rejected a node that the filters before it had kept."]
       rejected_all: [integer, "It rejected all of these, so the pod found no node."]
@@ -231,6 +231,7 @@ optional:
       decided: [integer, "Without the score, a node that lost could have won. For the tie-break: several nodes had the best total."]
       outvoted: [integer, "The score preferred another node to the chosen one."]
       truncated: [integer, "The chosen node would have lost if the score had not been cut to a whole number."]
+      refused: [integer, "The rule refused a consolidation."]
 
   plugin_values:
     row: "One row per call of `record` by a plugin, if there was any. Each keyword adds a column, which is empty where a
@@ -467,7 +468,7 @@ report:
       workload: [text, "The workload."]
       policy: [text, "The policy."]
       plugin: [text, "The plugin, or `tie-break`."]
-      point: [text, "`filter`, `score` or `tie-break`."]
+      point: [text, "`filter`, `score`, `tie-break`, `offeringScore` or `consolidation`."]
       decisions: [integer, "The sampled decisions."]
       rejected_some: [number, "The share in which the filter rejected a node."]
       rejected_all: [number, "The share in which it left none."]
@@ -475,6 +476,7 @@ report:
       decided: [number, "The share that the score or the tie-break decided."]
       outvoted: [number, "The share in which the score preferred another node."]
       truncated: [number, "The share in which its exact values would have chosen another node."]
+      refused: [number, "The share of the proposed consolidations that the rule refused."]
 
   sparse_nodes:
     row: "One row per policy and group of pods, where the question is nodes in use."
