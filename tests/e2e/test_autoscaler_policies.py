@@ -68,6 +68,13 @@ def test_a_plugin_that_accepts_everything_gives_the_baselines_tables(monkeypatch
     assert (score.tied, rule.refused) == (1, 0)
 
 
+def test_machines_from_the_price_table_are_not_described_as_input():
+    result = evaluate("patient.yaml")
+    assert 0.1 in set(result.table("node_costs")["price_per_hour"])
+    ((profile, *_),) = result.comparison.profiles.values()
+    assert (profile.nodes, len(profile.sizes)) == (6, 2)
+
+
 def test_buying_too_little_cannot_win():
     stingy = {"autoscaler": {"pools": {"default": {"limits": {"cpu": 4}}}}}
     answer = evaluate({"stingy": stingy}).answer

@@ -184,8 +184,7 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
         resource: float(np.nansum(weights * replicas[REQUEST[resource]].to_numpy())) / capacity
         for resource, capacity in capacities.items()
     }
-    sizes = frozenset(run.nodes[["cpu_milli", "memory_b", "gpu_count"]].itertuples(index=False, name=None))
-    return WorkloadProfile(len(run.job_records), len(replicas), nodes, span, load, immediate, sizes)
+    return WorkloadProfile(len(run.job_records), len(replicas), nodes, span, load, immediate, node_sizes(run))
 
 
 def is_synthetic(results: Results, run: Run) -> bool | None:

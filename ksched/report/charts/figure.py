@@ -235,7 +235,7 @@ def theme(*, dark: bool, background: str | None = None) -> dict[str, Any]:
             "labelFontSize": 11, "titleFontSize": 11, "titleFontWeight": "normal", "labelLimit": 260,
         },
         "legend": {"labelColor": ink, "titleColor": faint, "labelFontSize": 12, "labelLimit": 260},
-        "header": {"labelColor": ink, "labelFontSize": 12, "labelFontWeight": "bold", "labelLimit": 300},
+        "header": {"labelColor": ink, "labelFontSize": 12, "labelFontWeight": "bold", "labelLimit": 380},
         "title": {"color": ink, "fontSize": 12},
     }  # fmt: skip
 

@@ -45,12 +45,31 @@ def largest_cluster(run: RunTables) -> tuple[int, dict[str, float]]:
     return count, {resource: total for resource, total in totals.items() if total > 0}
 
 
+def node_sizes(run: RunTables) -> frozenset[tuple[int, int, int]]:
+    """Return the CPU, memory and GPUs of the nodes that :func:`largest_cluster` counts, or else of all."""
+    nodes = run.nodes
+    if (costs := run.optional("node_costs")) is not None:
+        is_given = ~is_among(nodes["node"], costs["node"][_is_from_price_table(run, costs["group"])])
+        if is_given.any():
+            nodes = nodes[is_given]
+    return frozenset(nodes[["cpu_milli", "memory_b", "gpu_count"]].itertuples(index=False, name=None))
+
+
+def _is_from_price_table(run: RunTables, groups: pd.Series[str]) -> pd.Series[bool]:
+    """Mark the groups that a NodePool has added. They begin without nodes, so all of theirs are outcomes."""
+    recorded = run.optional("recorded_groups")
+    if recorded is None:
+        return groups.isin(())
+    return ~groups.isin([*recorded["group"], *autoscaling_of(run.run.config).get("groups", ())])
+
+
 def _group_limits(run: RunTables) -> dict[str, int]:
     """Map each group that can have nodes to their largest number, or to the first if it has no limit."""
     costs = run.optional("node_costs")
     if costs is None:
         return {}
     options = autoscaling_of(run.run.config)
+    costs = costs[~_is_from_price_table(run, costs["group"])]
     limits = {str(group): int(size) for group, size in costs["group"].value_counts().items()}
     if options.get("scaler") or options.get("recorded"):
         limits |= {name: group["max"] for name, group in options.get("groups", {}).items() if group.get("max")}

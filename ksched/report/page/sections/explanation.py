@@ -186,7 +186,7 @@ def best_variants(comparison: Comparison) -> Iterator[str]:
                 values = " or ".join(_values(comparison, policy, workload) for policy in best[:MOST_NAMED])
                 mean = comparison.mean(best[0], workload, column.metric, column.part)
                 value = column_scale(comparison, [column], [workload]).value(mean)
-                yield f"In {name}, {family}{place} is best at {values} ({value})."
+                yield f"In {name}, {family}{place} is best with {values} ({value})."
 
 
 def _values(comparison: Comparison, policy: str, workload: str) -> str:
