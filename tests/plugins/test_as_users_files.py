@@ -85,6 +85,9 @@ def experiment(name, reference, traces):
     named, *args = usage(name, cls, about(cls)).partition("args:")
     policy = yaml.safe_load("{" + re.sub(rf"\b{name}\b", lambda _: repr(reference), named) + "".join(args) + "}")
     keys = {"trace": jobs, "axes": {"policy": {"one": policy}}}
+    if ".scaling." in cls.__module__:
+        groups = {f"like-{node['name']}": {"like": node["name"], "max": 5, "price": node["cpu"]} for node in NODES}
+        keys["autoscaling"] = {"groups": groups, "scaler": "karpenter"}
     return keys | ({"usage": {"cpu": {"share": 0.5}}} if ".usage." in cls.__module__ else {})
 
 
