@@ -1,6 +1,6 @@
 recorded:
   node_costs:
-    row: "One row per billed node, in provisioning order. Requires `autoscaling` with groups."
+    row: "One row per node of a group, in provisioning order; `nodes` has the prices of the others. Requires `autoscaling` with groups."
     columns:
       node: [text, "Name."]
       group: [text, "Its node group."]
