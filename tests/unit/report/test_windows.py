@@ -203,7 +203,7 @@ def test_an_axis_that_only_policies_use_makes_variants():
     comparison = result.comparison
     assert comparison.policies == ("fifo", "late, hold 30", "late, hold 10") and len(comparison.workloads) == 1
     assert result.summary("job_wait_mean")["job_wait_mean"].tolist() == [0, 30, 10]
-    assert "late is at hold 10" in explanation(comparison)[0]
+    assert "late is best with hold 10" in explanation(comparison)[0]
 
 
 @pytest.mark.slow
