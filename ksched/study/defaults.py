@@ -28,7 +28,7 @@ from ksched.report.analysis.recorded import MATCHING_SHARE
 from ksched.study.draft import Draft
 from ksched.study.facts import Fact, Facts, Message, Moves, Purpose, RecordMatch, Stops, Waits
 from ksched.study.flags import advice, title_of, unused_label
-from ksched.study.policy_traits import PolicyTraits, preference_scores, with_preferences, with_scores
+from ksched.study.policy_traits import PolicyTraits, orders_jobs, preference_scores, with_preferences, with_scores
 from ksched.study.request import ONE_REPLAY, GivenTrace, Request
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.load import capacities, requests
@@ -515,6 +515,9 @@ class _Resolution:
         else:
             names = self._rival_names()
             reason = "each is a strong published policy of the same kind"
+        if any(instances != 1 for instances in self._request.cluster_values("scheduler.instances")):
+            # A shipped order of jobs needs to see all of them, so the run would be refused.
+            names = [name for name in names if not any(orders_jobs(part, "rivals") for part in name.split("+"))]
         for name in dict.fromkeys(names):
             if not self._is_taken(name):
                 self._add_rival(name)
