@@ -88,7 +88,7 @@ def test_edits_keep_the_price_of_each_size(edits):
 
 
 def test_an_edit_reads_the_prices_of_another_node_table(tmp_path):
-    (tmp_path / "nodes.csv").write_text("name;cpu;mem_gb;price\nn;8;32;0,384 €\n")
+    (tmp_path / "nodes.csv").write_text("name;cpu;mem_gb;price\nn;8;32;0,384 €\n", encoding="utf-8")
     assert column(edit_trace(priced({}), TraceEdits(nodes=str(tmp_path / "nodes.csv"))).nodes, "price") == [0.384]
 
 
