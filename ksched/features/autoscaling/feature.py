@@ -110,9 +110,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         if claims_gpus(replay):
             hint = "choose gpus: resource for the replay"
             raise InputError("nodes of node groups publish no devices to claim", where=self._where(), hint=hint)
-        options = self.options
+        groups = self._fleet.groups.values()
         grows = self._has_scaler
-        if not (options.has_trace_nodes or any(one.max if grows else one.at_start for one in options.groups.values())):
+        if not (self.options.has_trace_nodes or any(one.max if grows else one.at_start for one in groups)):
             reason = (
                 "every group has a maximum of 0" if grows else "groups start with none, and no autoscaler adds to them"
             )

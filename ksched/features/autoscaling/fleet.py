@@ -21,7 +21,7 @@ from ksched.features.autoscaling.karpenter.node_pools import (
 )
 from ksched.features.autoscaling.karpenter.supply import Supply
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
-from ksched.features.autoscaling.recorded import recorded_groups, recorded_scaler
+from ksched.features.autoscaling.recorded import recorded_groups, recorded_scaler, with_variants
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
@@ -73,6 +73,8 @@ class Fleet:
             assert self.scaler is not None
             derived = recorded_groups(setup.trace(), options, self.scaler, self._where)
             self.groups, self.recorded, self.successors = derived
+            if isinstance(self.scaler, KarpenterOptions):
+                self.scaler = with_variants(self.scaler, self.recorded)
         if setup.replay is not None and any(group.like and not group.price for group in self.groups.values()):
             self.groups = _with_trace_prices(self.groups, setup.trace())
         known = self._machines() if any(group.like for group in self.groups.values()) else {}
@@ -111,6 +113,8 @@ class Fleet:
         try:
             if self.scaler is not None:
                 self.scaler.check_groups(self.groups)
+            listing = {name: keys for name, keys in self._settings.get("pools", {}).items() if keys.get("groups")}
+            KarpenterOptions.model_validate({"pools": listing}).check_groups(self.groups)
         except ValueError as error:
             raise InputError(str(error), where=self._policy if self._settings else self._where("scaler")) from None
 

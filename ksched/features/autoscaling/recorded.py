@@ -115,15 +115,26 @@ def _undivided_name(pool: ScaledPool) -> str:
     return unused_name(f"{pool.name} {pool.zone}", ())
 
 
+def _variants_of(whole: str, pools: Mapping[str, ScaledPool]) -> list[str]:
+    """List the groups into which types and prices have divided the one of this name."""
+    return [name for name, pool in pools.items() if pool.variant and _undivided_name(pool) == whole]
+
+
+def with_variants(scaler: KarpenterOptions, pools: Mapping[str, ScaledPool]) -> KarpenterOptions:
+    """Let a NodePool that names a divided group have all its variants."""
+    keys = scaler.model_dump()
+    for pool in keys["pools"].values():
+        pool["groups"] = [part for name in pool["groups"] for part in _variants_of(name, pools) or [name]]
+    return KarpenterOptions.model_validate(keys)
+
+
 def _overrides_by_group(
     pools: Mapping[str, ScaledPool], given: Mapping[str, GroupOverrides]
 ) -> dict[str, GroupOverrides]:
     """Return each group's overrides. The variants of a pool share its bounds, in proportion to their recorded nodes."""
     overrides = dict.fromkeys(pools, GroupOverrides())
     for whole, keys in given.items():
-        parts = {
-            name: len(pool.nodes) for name, pool in pools.items() if pool.variant and _undivided_name(pool) == whole
-        }
+        parts = {name: len(pools[name].nodes) for name in _variants_of(whole, pools)}
         bounds = keys.model_dump(include={"min", "max"}, exclude_none=True)
         nodes = sum(parts.values())
         for name, own in parts.items():

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+import ksched
 from ksched.errors import InputError
 from ksched.features.autoscaling.fleet import Fleet
 from ksched.features.autoscaling.karpenter.instance_labels import labels_of_type
@@ -146,6 +147,20 @@ def test_equal_machines_keep_their_own_prices_and_share_the_bounds_of_their_pool
     nodes = [{"name": name, "pool": "p", "count": n, "cpu": 4, "mem_gb": 8, "price": price} for name, n, price in rows]
     resolved = fleet(trace=from_jobs(JOBS, nodes), overrides={"p": {"max": 8}})
     assert [(group.price, group.start, group.max) for group in resolved.groups.values()] == [(0.16, 3, 6), (0.52, 1, 2)]
+    named = fleet(trace=from_jobs(JOBS, nodes), scaler={"kind": "karpenter", "pools": {"a": {"groups": ["p"]}}})
+    assert named.scaler.pools["a"].groups == tuple(resolved.groups)
+
+
+def test_a_policy_cannot_name_an_unknown_group():
+    with pytest.raises(InputError, match="no node group 'nope'"):
+        fleet({"autoscaler": {"pools": {"general": {"groups": ["nope"]}}}})
+
+
+@pytest.mark.slow
+def test_recorded_groups_need_no_other_nodes():
+    cluster = {"autoscaling": {"recorded": True, "trace_nodes": False}}
+    tables = ksched.start_trace(from_jobs(JOBS, NODES), cluster=cluster).finish()
+    assert tables["jobs"]["state"].tolist() == ["completed"]
 
 
 def machine(cpu, price, **keys):
