@@ -112,7 +112,10 @@ class _Study:
         self, plan: Plan, trace: Trace, vary: str, kind: str, folder: Path, data: Path | None, progress: bool
     ) -> None:
         self._experiment = experiment = plan.experiment
-        self._kind, self._folder, self._data, self._progress = kind, folder, data, progress
+        self._kind = kind
+        self._folder = folder
+        self._data = data
+        self._progress = progress
         self._excused = never_ran_replicas(trace)
         written = experiment.document.data
         spec = plan.selected[0]

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import pyarrow as pa
 
-from ksched.common.nouns import count, did_you_mean
+from ksched.common.nouns import count, did_you_mean, first_of
 from ksched.errors import InputError
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.edit.tables import Change, Tables
@@ -153,6 +153,4 @@ def _with_prices(tables: Tables, values: Sequence[float | None]) -> Tables:
 
 
 def _some(names: Iterable[str]) -> str:
-    distinct = list(dict.fromkeys(names))
-    more = f", and {len(distinct) - _MOST_NAMED:,} more" if len(distinct) > _MOST_NAMED else ""
-    return ", ".join(distinct[:_MOST_NAMED]) + more
+    return first_of(list(dict.fromkeys(names)), _MOST_NAMED)

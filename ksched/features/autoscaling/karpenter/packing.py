@@ -27,10 +27,11 @@ from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, HOSTNAME_LABEL
 from ksched.scaler_options.karpenter import KarpenterOptions
 from ksched.tables import PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.traces.price_table import SPOT
 
 NODES = "nodes"
 """The limit of a pool on the number of its nodes."""
-_CAPACITY_TYPES = {"reserved": -2, "spot": -1}
+_CAPACITY_TYPES = {"reserved": -2, SPOT: -1}
 """The providers launch these before an on-demand machine, even a cheaper one."""
 
 
@@ -61,7 +62,7 @@ class PoolOfferings(Offerings):
             self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
         self.is_offered: BoolArray = np.array([owner is not None for owner in owners])
         self.is_offered[[self.rows[group] for group in drifted]] = False
-        self.is_spot: BoolArray = np.array([value == "spot" for value in self.label(CAPACITY_TYPE_LABEL)])
+        self.is_spot: BoolArray = np.array([value == SPOT for value in self.label(CAPACITY_TYPE_LABEL)])
 
     def counted(self, limit: str) -> Int64Array:
         """Return what a machine of each offering counts towards a limit."""
