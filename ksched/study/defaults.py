@@ -652,14 +652,15 @@ class _Resolution:
         traces = self._request.traces
         for given in traces:
             if given.values("replicates") == [ONE_REPLAY]:
-                windows = given.suggest_replicates(0, "windows") if given.is_timed else None
-                self._draft.fragments("trace")[given.name]["replicates"] = windows
+                # The cells of a named workload stay, since they set the size of its cluster.
+                cells = given.own_cells if given.is_timed else None
+                self._draft.fragments("trace")[given.name]["replicates"] = cells
         if any(given.values("replicates") for given in traces):
             return
         if self._request.has_seeds:  # they break ties, or select the cells of a named workload
             for given in traces:
-                if "cells" in (own := given.suggest_replicates(0, "windows") or {}):
-                    self._draft.choose("trace.replicates", own, _WHY_REPLICATES["cells"], of=given.name)
+                if given.own_cells:
+                    self._draft.choose("trace.replicates", given.own_cells, _WHY_REPLICATES["cells"], of=given.name)
             return
         replicates = self._suggested_replicates()
         if replicates is None:

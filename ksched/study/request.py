@@ -20,7 +20,7 @@ from ksched.study.metrics import experiment_metrics
 from ksched.study.policy_traits import PolicyTraits, policy_traits
 from ksched.traces.edit.prices import priced
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
-from ksched.traces.replicates import suggest_replicates
+from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.trace import Trace
 
 ONE_REPLAY = {"draws": 0}
@@ -35,6 +35,7 @@ class GivenTrace:
         mode: Its replay mode; "" if another axis varies that.
         keys: Its first variant, without the key ``replicates``.
         highest_load: The greatest factor on its arrival rate.
+        own_cells: The ``replicates`` of a named workload that has cells; otherwise None.
         suggest_replicates: :func:`ksched.traces.replicates.suggest_replicates` for this trace.
     """
 
@@ -59,6 +60,7 @@ class GivenTrace:
         self.cluster = ClusterTraits.of_trace(self.trace).in_replay({"mode": self.mode, "gpus": self.keys.replay.gpus})
         # A generator draws first, and the edits follow.
         sampled = source if self.is_generated else self.trace
+        self.own_cells = own_cells(sampled)
         self.suggest_replicates = cache(lambda draws, method: suggest_replicates(sampled, draws, method=method))
 
     @property

@@ -315,18 +315,25 @@ def own_replicates(workload: NamedWorkload | None) -> dict[str, Any] | None:
     return {"cells": workload.cells} if workload is not None and workload.cells else None
 
 
+def own_cells(trace: Trace) -> dict[str, Any] | None:
+    """Return the ``replicates`` of a trace that is a named workload with cells, and not yet one of these cells."""
+    if trace.manifest.applied.is_cell:
+        return None
+    return own_replicates(named_workload_of(trace))
+
+
 def suggest_replicates(trace: Trace, draws: int, *, method: str = "windows") -> dict[str, Any] | None:
     """Choose ``replicates`` for a timed replay; None if the trace has few jobs, or few distinct arrival times.
 
     A generated trace gets ``draws``. A recorded one gets the key ``method`` if it is long enough. Periods of either
     kind fall back to draws, and draws to windows.
     """
-    if not trace.manifest.applied.is_cell and (own := own_replicates(named_workload_of(trace))):
-        return own
+    if cells := own_cells(trace):
+        return cells
     config = generator_of(trace)
     arrivals = len(arrival_times(trace))
     with suppress(InputError):
-        if draws and config and build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
+        if config and build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
             for draw in range(1, draws + 1):  # a draw can fail to meet the load target
                 build_trace(generated_source(config, draw), "", None)
             return {"draws": draws}
@@ -334,7 +341,7 @@ def suggest_replicates(trace: Trace, draws: int, *, method: str = "windows") -> 
         with suppress(InputError):
             choose_windows(trace, ReplicateOptions(periods=PERIODS[method].number))
             return {method: PERIODS[method].number}
-    if draws and method != "windows" and arrivals >= _MIN_WINDOW_JOBS:
+    if method != "windows" and arrivals >= _MIN_WINDOW_JOBS:
         with suppress(InputError):
             describe_parts(trace.tables(), "days")
             return {"draws": draws} if config is None else {"draws": draws, "resample": "days"}

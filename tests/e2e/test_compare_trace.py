@@ -322,8 +322,27 @@ def test_one_replay_names_its_rival_beside_the_result_and_no_windows(cli):
     write_jobs("longer", 110, count=200)
     done = cli("compare", "longer", "--policy", "mine.py", "--rival", "fcfs", "--draws", "0", *OUTPUT)
     result = answer_lines(ksched.compare(ksched.open_results("out")))[0].plain
-    assert "than default" in result and "One replay" in result and "Against fcfs" in result
-    assert not re.search(r"\bwindows?\b", done.out + done.err)
+    assert "than default" in result and "no CI" in result and "Against fcfs" in result
+    page = Path("out/report/index.html").read_text("utf-8")
+    shown = re.sub(r"(?s)<script.*?</script>|<[^>]*>", " ", page)
+    assert not re.search(r"\bwindows?\b", done.out + done.err + shown)
+    assert "wins/ties/losses" not in done.out
+
+
+@pytest.mark.slow
+def test_one_replay_has_the_values_of_the_replay_that_periods_divide(cli):
+    write_jobs("longer", 110, count=400)
+    means = []
+    for replicates in ({"draws": 0}, {"periods": 12}):
+        result = ksched.evaluate(["default", "mine.py"], "longer", defaults="auto", replicates=replicates, jobs=1)
+        means.append(result.summary(["job_wait_mean", "nodes_in_use_mean"]))
+    pd.testing.assert_frame_equal(*means)
+
+
+def test_a_policy_that_needs_time_limits_names_the_alternatives(cli):
+    done = cli("compare", "jobs", "--policy", "shortest-first")
+    assert done.code == 2
+    assert "shortest-oracle" in done.err and "estimates: history" in done.err
 
 
 def test_one_run_is_counted_in_the_singular():
