@@ -6,7 +6,8 @@ import re
 
 from ksched.objects.gpu import MODEL_LABEL
 from ksched.objects.node_labels import GPU_MEMORY_LABEL, PLATFORM_LABEL
-from ksched.objects.wellknown import ARCH_LABEL, INSTANCE_TYPE_LABEL
+from ksched.objects.wellknown import ARCH_LABEL, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
+from ksched.traces.kubernetes.vendor_labels import SPOT_NODE
 
 _AWS = ("karpenter.k8s.aws/instance-", "eks.amazonaws.com/instance-", "karpenter.kwok.sh/instance-")
 _AZURE = "karpenter.azure.com/sku-"
@@ -19,7 +20,7 @@ _OF_TYPE = (
     *("beta.kubernetes.io/instance-type", "beta.kubernetes.io/arch"),
     *(INSTANCE_TYPE_LABEL, ARCH_LABEL, MODEL_LABEL, GPU_MEMORY_LABEL, PLATFORM_LABEL),
 )
-_OF_CAPACITY_TYPE = re.compile(r".*/(capacity-?type|scalesetpriority|priority|gke-spot|gke-preemptible)", re.IGNORECASE)
+_OF_CAPACITY_TYPE = frozenset({CAPACITY_TYPE_LABEL, *dict(SPOT_NODE)})
 _OF_PROVIDER = re.compile(r"(karpenter\.[\w.]+|([\w.]+\.)?(kubernetes\.io|k8s\.aws|amazonaws\.com|azure\.com))/.*")
 
 
@@ -35,7 +36,7 @@ def describes_zone(key: str) -> bool:
 
 def describes_offering(key: str) -> bool:
     """Return whether a label follows from what is bought, and not from its NodePool."""
-    return describes_type(key) or describes_zone(key) or bool(_OF_CAPACITY_TYPE.fullmatch(key))
+    return describes_type(key) or describes_zone(key) or key in _OF_CAPACITY_TYPE
 
 
 def is_set_by_provider(key: str) -> bool:

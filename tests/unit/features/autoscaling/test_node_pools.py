@@ -15,6 +15,7 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
 from ksched.traces import from_jobs
 from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.kubernetes.vendor_labels import SPOT_NODE
 from ksched.traces.nodes import cluster_nodes
 from tests.unit.features.autoscaling.scaled import Scaled
 
@@ -140,6 +141,15 @@ def test_a_node_pool_does_not_apply_to_a_managed_group():
     resolved = fleet(manifest((CAPACITY, "In", "spot")), trace)
     assert len(resolved.drifted) == 2
     assert list(resolved.scaler.pools.values())[-1].groups == ("system",)
+
+
+@pytest.mark.parametrize(("key", "value"), SPOT_NODE)
+def test_a_machine_on_demand_does_not_inherit_the_mark_of_recorded_spot_nodes(key, value):
+    spot = NODES[0] | {"labels": f"{LABELS},{key}={value},example.org/priority=high"}
+    trace = edit_trace(from_jobs(JOBS, [spot]), TraceEdits(prices="prices.csv"))
+    labels = offered(fleet(manifest((CAPACITY, "In", "on-demand")), trace))["m5.xlarge"].metadata.labels
+    assert key not in labels
+    assert labels["example.org/priority"] == "high"
 
 
 def test_equal_machines_keep_their_own_prices_and_share_the_bounds_of_their_pool():
