@@ -193,7 +193,7 @@ def check_size(experiment: Experiment, many: bool) -> None:
         )
 
 
-def _plan_placed_again(experiment: Experiment, resolver: _Resolver, specs: Mapping[str, RunSpec]) -> Plan:
+def _plan_placed_again(experiment: Experiment, resolver: _Resolver, specs: Mapping[str, RunSpec]) -> Plan | None:
     """Plan from an empty cluster the runs that give the value of the policies under study, or else of the others."""
     if not any("start" in spec.config["replay"] for spec in specs.values()):
         where = experiment.document.where(("placed_again",))
@@ -209,6 +209,8 @@ def _plan_placed_again(experiment: Experiment, resolver: _Resolver, specs: Mappi
             spec = resolver.resolve(replace(cell, trace=cell.trace.with_keys({"replay": {"start": "empty"}})))
             earlier = runs[spec.run_id].cells if spec.run_id in runs else ()
             runs[spec.run_id] = PlannedRun(spec, (*earlier, cell.axes))
+    if not runs:  # the baseline is alone
+        return None
     return Plan(again, tuple(runs.values()), tuple(run.spec for run in runs.values()), 0)
 
 

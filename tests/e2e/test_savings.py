@@ -255,6 +255,13 @@ def test_the_value_of_pods_placed_again_is_that_of_an_empty_start(replicates):
     assert recorded.answer.findings[0].placed_again == pytest.approx(empty.answer.findings[0].result.value)
 
 
+@pytest.mark.parametrize("keys", [{"defaults": "auto", "rivals": []}, {"placed_again": True}])
+def test_a_baseline_alone_has_no_pods_to_place_again(history, keys):
+    result = ksched.evaluate({"default": {}}, history, replay={"start": "recorded"}, **keys, **QUIET)
+    assert result.summary(["nodes_in_use_mean"]).index.tolist() == ["default"]
+    assert not result.answer.findings
+
+
 def test_the_saving_of_an_added_autoscaler_is_no_mismatch_with_the_record(history):
     policies = {"default": {}, "MostAllocated": "MostAllocated"}
     keys = {"prices": PRICES, "replay": {"start": "recorded"}, "focus": ["MostAllocated"], **QUIET}
