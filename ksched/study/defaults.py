@@ -24,7 +24,7 @@ from ksched.question import (
     workload_of,
 )
 from ksched.report.analysis.primary import own_metrics
-from ksched.report.analysis.recorded import MATCHING_SHARE
+from ksched.report.analysis.recorded import is_clearly_nearer
 from ksched.study.draft import Draft
 from ksched.study.facts import Fact, Facts, Message, Moves, Purpose, RecordMatch, Stops, Waits
 from ksched.study.flags import advice, title_of, unused_label
@@ -452,6 +452,11 @@ class _Resolution:
             return DEFAULT, "it is kube-scheduler's default profile"
         if self._question.baseline == PACKING:
             return PACKING, "the default profile spreads pods, so anything would beat it"
+        # After a switch, the record shows the policy under study, and not the scheduler that it replaced.
+        if any(policy.is_deployed for policy in self._studied.values()):
+            return DEFAULT, "the recorded pods name the policy under study, so the cluster has switched to it"
+        if any(map(_only_packs, self._studied.values())):
+            return DEFAULT, "it is kube-scheduler's default profile"
         if self._record_matches_packing():
             reason = f"the record is nearer to {PACKING} than to {DEFAULT}"
             other = advice(self._request.given, "--baseline", "baseline")
@@ -465,10 +470,7 @@ class _Resolution:
         if not self._measures_a_saving or metric is None or metric.recorded is None:
             return False
         match: RecordMatch | None = self._fact(Fact.RECORD, None)
-        if match is None:
-            return False
-        packing_error = abs(match.packing - match.recorded)
-        return abs(match.spreading - match.recorded) > max(MATCHING_SHARE * match.recorded, 2 * packing_error)
+        return match is not None and is_clearly_nearer(match.recorded, match.packing, match.spreading)
 
     def _listed_as(self, name: str) -> str:
         """Return the label under which the user listed a shipped policy; "" if there is none."""
@@ -742,6 +744,11 @@ def _reason_of(workload: Workload) -> str:
     if workload.is_snapshot:
         return "the pods of one moment are placed again"
     return "the workload is made for this question"
+
+
+def _only_packs(policy: PolicyTraits) -> bool:
+    """Return whether a policy is kube-scheduler's packing in another spelling, such as an exported profile."""
+    return policy.scores == _PACKING_SCORES and policy.points <= {"score"}
 
 
 def _is_recorded_batch(given: GivenTrace) -> bool:

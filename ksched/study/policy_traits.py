@@ -12,6 +12,7 @@ from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.protocols import SCALING_POINTS
+from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
 from ksched.policies.names import DEFAULT, expand_profile_name, plugins_of
 from ksched.runs.recording.preferences import Preferences, soft_taints
@@ -35,6 +36,7 @@ class PolicyTraits(NamedTuple):
         keys: Its keys, with those names expanded.
         scores: The keys that give its scores to another policy; none for the default scores.
         lacks_scores: Whether it adds plugins, and has the default scores without having asked for them.
+        is_deployed: Whether pods of the trace name one of its profiles as their second scheduler.
     """
 
     points: frozenset[str]
@@ -42,6 +44,7 @@ class PolicyTraits(NamedTuple):
     keys: dict[str, Any]
     scores: dict[str, Any]
     lacks_scores: bool
+    is_deployed: bool = False
 
     @property
     def orders_jobs(self) -> bool:
@@ -85,8 +88,14 @@ def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kube
         points.add("score")
     if loaded.autoscaler:
         points.add(_SETTINGS)
+    second_schedulers = {profile.scheduler_name for profile in loaded.profiles} - {DEFAULT_SCHEDULER}
     return PolicyTraits(
-        frozenset(points), tuple(policy.names), keys, _score_keys(completed), _lacks_scores(policy, points)
+        frozenset(points),
+        tuple(policy.names),
+        keys,
+        _score_keys(completed),
+        _lacks_scores(policy, points),
+        is_deployed=not second_schedulers.isdisjoint(cluster.scheduler_names or ()),
     )
 
 

@@ -212,6 +212,30 @@ def test_the_record_chooses_the_baseline(packs, baseline):
     assert result.results.axes["policy"] == (baseline, "WorstFit")
 
 
+@pytest.mark.parametrize(("scheduler", "is_edited"), [(None, False), ("packer", False), ("packer", True)])
+def test_a_history_after_a_switch_shows_the_saving_of_the_deployed_profile(cli, scheduler, is_edited):
+    named = ("--scheduler-name", scheduler) if scheduler else ()
+    assert cli("profile", "export", "MostAllocated", *named, "-o", "packer.yaml").code == 0
+    if is_edited:
+        with Path("packer.yaml").open("a") as file:
+            file.write("  plugins: {score: {disabled: [{name: ImageLocality}]}}\n")
+    after = history(services=1, packs=True, scheduler=scheduler)
+    answer = ksched.evaluate("packer.yaml", after, rivals=[], **ONCE, **AUTO).answer
+    (finding,) = answer.findings
+    assert answer.baseline == "default"
+    assert finding.result.value == finding.recorded == 1
+    assert finding.result.other_value > 2
+    assert not answer.assumptions.mismatches
+    assert "as if the cluster already ran packer" in str(answer)
+
+
+def test_a_record_that_no_policy_matches_is_still_a_mismatch():
+    policies = {"default": {}, "mine": {"score": {"FreeMemory": 1}}}
+    answer = ksched.evaluate(policies, history(services=1, packs=True), rivals=[], **ONCE, **AUTO).answer
+    assert answer.assumptions.mismatches
+    assert "already ran" not in str(answer)
+
+
 def test_a_mover_is_judged_by_nodes_although_an_empty_cluster_would_need_no_move():
     policy = {"plugins": ["MostAllocated", "Consolidate"], "args": {"Consolidate": {"budget": 100}}}
     answer = ksched.evaluate({"mine": policy}, history(), rivals=[], **ONCE, **AUTO).answer

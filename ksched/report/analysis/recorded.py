@@ -27,6 +27,11 @@ _COLUMNS = ["job", "wait_s", "jct_s", "restarts", "completed", "censored_wait_s"
 _WAIT = "mean wait"
 
 
+def is_clearly_nearer(recorded: float, value: float, other: float) -> bool:
+    """Return whether ``other`` misses a recorded value, and by more than twice as much as ``value`` does."""
+    return abs(other - recorded) > max(MATCHING_SHARE * recorded, 2 * abs(value - recorded))
+
+
 def beside_recorded(runs: Iterable[RunTables]) -> dict[str, float]:
     """Measure the same jobs in a policy's runs and in the record. Return means over the runs; nothing without a record.
 

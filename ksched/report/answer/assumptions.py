@@ -166,6 +166,8 @@ def _in_own_metric(comparison: Comparison, finding: Finding) -> list[str]:
     run = comparison.runs[result.workload][comparison.baseline][0]
     if not _starts_as_recorded(run) or _adds_autoscaler(run):
         return []
+    if finding.matches_record:  # the replay is right, and the answer says which policy the cluster seems to run
+        return []
     error = abs(result.other_value - finding.recorded)
     if error > max(MATCHING_SHARE * finding.recorded, abs(result.value - result.other_value)):
         return [result.metric.noun(result.part)]

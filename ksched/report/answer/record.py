@@ -9,6 +9,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from ksched.report.analysis.diagnosis import Refusals
+from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import Change, rounds_away
@@ -164,6 +165,12 @@ class Finding:
     placed_again: float = math.nan
     rival_costs: tuple[Difference, ...] = ()
     chosen_from: int = 1
+
+    @property
+    def matches_record(self) -> bool:
+        """Whether the policy has the recorded value and the baseline has not, as after a switch to the policy."""
+        is_close = abs(self.result.value - self.recorded) <= MATCHING_SHARE * self.recorded
+        return is_close and is_clearly_nearer(self.recorded, self.result.value, self.result.other_value)
 
     @property
     def named_costs(self) -> list[Difference]:

@@ -199,8 +199,13 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
     result = finding.result
     shown = pair_scale(result.unit, result.value, result.other_value)
     if not math.isnan(finding.recorded) and result.policy == answer.policies[0]:
-        record = "The record, without an autoscaler," if answer.assumptions.adds_autoscaler else "The record"
-        yield f"{record} has {shown.value(finding.recorded)}."
+        recorded = shown.value(finding.recorded)
+        if answer.assumptions.adds_autoscaler:
+            yield f"The record, without an autoscaler, has {recorded}."
+        elif finding.matches_record:
+            yield f"The record has {recorded}, as if the cluster already ran {result.policy}."
+        else:
+            yield f"The record has {recorded}."
     if not math.isnan(finding.placed_again):
         value = shown.value(finding.placed_again)
         opening = "Running pods stay on their nodes; if all" if result.policy == answer.policies[0] else "If all pods"
