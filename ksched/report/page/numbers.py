@@ -184,6 +184,8 @@ def range_text(change: Change, unit: str, *, signed: bool = True) -> str:
         suffix = first.suffix
     if signed:
         return f"{first.signed(low)} to {last.signed(high)}{suffix}"
+    if first.plain(low) == last.plain(high):
+        return f"{first.plain(low)}{suffix}"
     return f"{first.plain(low)} to {last.plain(high)}{suffix}"
 
 

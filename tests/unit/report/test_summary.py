@@ -18,7 +18,7 @@ from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import clause
 from ksched.report.page import validity
-from ksched.report.page.numbers import change, scale
+from ksched.report.page.numbers import Change, change, range_text, scale
 from ksched.report.page.tables import metric_cell
 from ksched.report.views.series import unscheduled_table
 from tests.unit.messages import Mentions
@@ -398,3 +398,8 @@ def test_reasons_are_averaged_over_all_runs_of_a_policy(found: Comparison) -> No
     mine = unscheduled[unscheduled["metric"] == "unscheduled_pods"].set_index("policy")["mean"]
     assert table.sum().to_dict() == pytest.approx(mine.to_dict())
     assert table.sum(axis=1).is_monotonic_decreasing
+
+
+@pytest.mark.parametrize(("low", "text"), [(-54.2, "54%"), (-55.2, "54 to 55%")])
+def test_an_interval_whose_ends_round_alike_is_one_number(low, text):
+    assert range_text(Change(-54, low, -53.9, is_relative=True), "nodes", signed=False) == text
