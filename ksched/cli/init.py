@@ -38,9 +38,7 @@ def init(
     typer.echo(f"the quickstart:   ksched compare {directory / 'experiment.yaml'}")
     typer.echo(f"your own policy:  edit {directory / 'my_policy.py'},")
     typer.echo(f"                  then ksched compare {directory / 'my_experiment.yaml'}")
-    typer.echo(
-        f"a cluster's past: ksched traces convert recording --data {directory / 'recording.jsonl.gz'} -o history"
-    )
+    typer.echo(f"a cluster's past: ksched traces convert recording --data {directory / 'recording.jsonl.gz'} -o pools")
 
 
 def _point_at_copies(folder: Path) -> None:

@@ -28,6 +28,7 @@ TRUTH = pd.read_csv(DATA / "truth.csv", index_col="run")
 TYPES = pd.read_csv(PRICES, index_col="name")
 RECORDINGS = {path.name.removesuffix(".jsonl.gz"): path for path in DATA.glob("*.jsonl.gz")}
 RECORDINGS["karpenter-default-1"] = EXAMPLE / "recording.jsonl.gz"
+RECORDINGS["karpenter-most-2"] = EXAMPLE / "after.jsonl.gz"
 RUNS = sorted(RECORDINGS)
 SWITCHED = [run for run in RUNS if run.startswith(("karpenter-default", "karpenter-most"))]
 """The runs of Karpenter that differ only in their profile."""
