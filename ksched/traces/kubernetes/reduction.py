@@ -158,7 +158,8 @@ def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
     if spec.get("schedulingGates"):
         yield "scheduling gates are left out: gated pods ask for a node at once", None
     if (name := spec.get("schedulerName") or DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
-        yield f"schedulerName {name} is ignored under a policy that has no profile of that name", None
+        effect = "it places these pods like any other"
+        yield f"schedulerName {name} is left out under a policy that has no profile of that name: {effect}", None
     if spec.get("schedulingGroup") or spec.get("workloadRef") or POD_GROUP_LABEL in (at(pod, "metadata.labels") or ()):
         yield "pod groups are left out: their members are scheduled one by one", None
 
