@@ -100,8 +100,8 @@ def test_windows_are_suggested_only_for_enough_jobs(shape, expected):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("shape", "draws", "seeds"),
-    [((50,), None, 12), ((49,), None, 9), ((400, 0), None, 9), ((3001,), None, 12), ((400,), 0, 8), ((50,), 0, 1)],
+    [((50,), None, 12), ((49,), None, 9), ((400, 0), None, 9), ((3001,), None, 12), ((400,), 0, 1), ((50,), 0, 1)],
 )
-def test_a_bare_trace_has_draws_if_it_can_and_windows_on_request(shape, draws, seeds, tmp_path):
+def test_a_bare_trace_has_draws_if_it_can_and_one_replay_on_request(shape, draws, seeds, tmp_path):
     write_trace(steady(*shape), tmp_path)
     assert len(load_experiment(tmp_path, study=TraceStudy(draws=draws)).axes["seed"].values) == seeds
