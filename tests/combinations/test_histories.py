@@ -62,12 +62,19 @@ def history(rng):
         nodes["late"] = {"begin": moment()}
     if rng.random() < 0.5:
         nodes["early"] = {"end": moment()}
-    has_daemons = rng.random() < 0.7
+    daemons = rng.random()
+    has_daemons = daemons < 0.7
+
+    def prioritize(pod):
+        # The preemption of a DaemonSet's pod ends the direct path, so most have a high priority, as in real clusters.
+        if daemons < 0.55:
+            pod["spec"]["priority"] = 10_000
+
     for name, options in nodes.items():
         recording.node(name, 4, **{"pool": "general"} | options)
         if has_daemons and name != "dedicated":
             times = options.get("begin", -1), options.get("end")
-            recording.pod(f"agent-{name}", name, *times, cpu=0.25, service="agent", kind="DaemonSet")
+            recording.pod(f"agent-{name}", name, *times, cpu=0.25, service="agent", kind="DaemonSet", edit=prioritize)
     for service in ("web", "db", "cache"):
         keys = {"service": service, "kind": rng.choice(["ReplicaSet", "StatefulSet"]), "edit": template(rng)}
         if rng.random() < 0.25:

@@ -60,7 +60,7 @@ RUN_END = "ksched.runs.jobs.run_end.RunEnd"
 RECOVERY = "ksched.runs.jobs.recovery.Recovery"
 BUGS = {
     "the run never ends": Bug("termination", "descheduler", f"{RUN_END}._check", do_nothing),
-    "a valid experiment is refused": Bug("refusal", "", "ksched.experiments.sweep.make_plan", refuse),
+    "a valid experiment is refused": Bug("refusal", "", "ksched.study.planner.make_plan", refuse),
     "a refusal comes during the run": Bug("crash", "", "ksched.runs.simulation.Simulation.run", refuse),
     "kubelets admit everything": Bug(
         "node_capacity",
