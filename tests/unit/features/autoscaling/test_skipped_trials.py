@@ -167,6 +167,7 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
 @pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", range(12))
+@pytest.mark.filterwarnings("ignore:.*Karpenter had to buy back a node")  # with and without the masks
 def test_masks_choose_the_machines_that_trying_every_offering_does(tmp_path, monkeypatch, seed):
     record = random_play(tmp_path, seed, workloads=6)
     monkeypatch.setattr(Offerings, "holding", lambda self, amounts: np.ones(len(self.groups), dtype=bool))
