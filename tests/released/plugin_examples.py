@@ -2,7 +2,7 @@
 
     python plugin_examples.py SOURCE_TREE FOLDER
 
-It may use only what release 0.6.0 offered.
+It may use only what release 0.6.0 offered, except in the keys of an example that came later.
 """
 
 from __future__ import annotations
@@ -35,6 +35,8 @@ JOBS = [
 ]
 _POD_LEVEL = ("filter", "score", "reserve", "permit")
 _ESTIMATES = {"replay": {"estimates": "run-time"}}
+_MACHINES = {f"like-n{number}": {"like": f"n{number}", "max": 6, "price": 0.2 + 0.1 * number} for number in range(3)}
+_KARPENTER = {"autoscaling": {"groups": _MACHINES, "scaler": "karpenter"}}
 
 
 def replayed(path):
@@ -47,7 +49,9 @@ def replayed(path):
         "MicroVm": ("default", {"cluster": {"runtime": {"name": reference}}}),
         "PodCap": ({"filter": [reference], "args": {"PodCap": {"pods": 3}}}, {}),
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
+        "Roomy": (reference, _KARPENTER),
         "Shortest": (reference, _ESTIMATES),
+        "Worth": (reference, _KARPENTER),
     }.get(name, (reference, {}))
     # These releases added no GpuShare here, so a pod could be spread over devices. That result has been corrected.
     policy = ({"profile": policy} if isinstance(policy, str) else policy) | {"disable": ["GpuShare"]}

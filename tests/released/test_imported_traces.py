@@ -30,6 +30,9 @@ HASHES = {
     "0.9.0/imported/kubectl": "6a7da2b091b53b75cce85529b47360adfd1e37eb176ff1337db028ba7b6adecc",
     "0.9.0/imported/audit-log": "e93c932afec795d8f3df550c52fceb37ed1ed5dee5be757cefcff2a2ababc95b",
     "0.9.0/imported/recording": "1cfd28521af00fdcf904a97b35de38a5aa7fb1d36502c1e2231966811a48a7a7",
+    "0.10.0/imported/kubectl": "6a7da2b091b53b75cce85529b47360adfd1e37eb176ff1337db028ba7b6adecc",
+    "0.10.0/imported/audit-log": "bae74d37ecd9bc61e33527b177f213cc803356e34382c111713027820513a390",
+    "0.10.0/imported/recording": "80f7c4c6c09c99acfdfa836d16729cb5e6bd431a61eacb9716c1d1fda299498a",
 }
 CORRECTED_DELETIONS = {
     "0.4.0/imported/audit-log": 4,

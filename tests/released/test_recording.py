@@ -43,3 +43,10 @@ def test_a_stored_recording_keeps_its_queues_and_jobs():
     folder = Path(__file__).parent / "0.6.0" / "imported"
     now = ksched.load_trace("recording", data=folder / "recording.jsonl.gz")
     assert now.content_hash == ksched.load_trace(folder / "recording").content_hash
+
+
+def test_a_stored_recording_keeps_its_node_pools_and_budgets():
+    folder = Path(__file__).parent / "0.10.0" / "imported"
+    now = ksched.load_trace("recording", data=folder / "recording.jsonl.gz")
+    assert now.content_hash == ksched.load_trace(folder / "recording").content_hash
+    assert {"NodePool", "PodDisruptionBudget"} <= set(now.table("objects")["kind"].to_pylist())

@@ -20,6 +20,7 @@ PERIODS = "0.7.0/periods"
 PLACEMENT = "0.8.0/placement"
 SAVINGS = "0.9.0/savings"
 CELLS = "0.9.0/cells"
+NODE_POOLS = "0.10.0/node_pools"
 
 pytestmark = pytest.mark.slow
 
@@ -59,7 +60,7 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder,
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS)
+@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS)
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -94,3 +95,24 @@ def test_explain_simulates_a_run_with_prices_again(folder):
     explained = ksched.explain_run(run.folder, decision["pod"])
     assert not isinstance(explained, StoredExplanation)
     assert explained.decision.node == decision["node"]
+
+
+@samples(NODE_POOLS)
+def test_explain_life_and_diff_simulate_a_run_under_a_node_pool_again(folder):
+    run = run_of(folder, "balanced", 0)
+    decision = [row for row in run.rows("decisions") if row["node"]][-1]
+    assert decision["node"] not in ksched.load_trace(folder / "trace").nodes["name"].to_pylist()
+    explained = ksched.explain_run(run.folder, decision["pod"])
+    assert not isinstance(explained, StoredExplanation)
+    assert explained.decision.node == decision["node"]
+    lived = json.loads(command("life", run.folder, "--pod", decision["pod"], "-o", "json"))
+    assert decision["t_us"] in {event["t_us"] for event in lived["events"]}
+    assert ksched.diff(run_of(folder, "today", 0).folder, run.folder).differing > 0
+
+
+@samples(NODE_POOLS)
+def test_a_stored_trace_is_replayed_under_its_node_pool(folder):
+    """The pool removes only empty nodes, so both stay at 0.4 an hour. A guessed pool would consolidate them."""
+    keys = {"prices": str(folder / "prices.csv"), "autoscaling": {"recorded": True}, "replay": {"start": "recorded"}}
+    result = ksched.evaluate({"today": {}}, folder / "trace", defaults="fixed", jobs=1, **keys)
+    assert result.summary(["cost_provisioned"])["cost_provisioned"].tolist() == pytest.approx([0.8])
