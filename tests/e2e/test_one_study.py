@@ -229,6 +229,29 @@ def test_a_history_after_a_switch_shows_the_saving_of_the_deployed_profile(cli, 
     assert "as if the cluster already ran packer" in str(answer)
 
 
+@pytest.mark.parametrize("names", [["east"], ["east", "west"]])
+def test_a_policy_that_happens_to_match_the_record_does_not_hide_the_error_of_the_baseline(cli, names):
+    """The record has one node. The policy needs a second one only for the six minutes of the pod `short`."""
+    recording = Recording()
+    for number in range(4):
+        recording.node(f"n{number}", 16, **POOL)
+    recording.pod("web-0", "n0", -1, service="web")
+    for number in range(8):
+        recording.pod(f"api{number}-0", "n0", 0.01 * (number + 1), service=f"api{number}")
+    recording.pod("short-0", "n0", 1, 1.1, cpu=4, service="short")
+    recorded = recording.trace(Path.cwd(), 3)
+    Path("keep.py").write_text(KEEP)
+    mine = {"score": {"BestFit": 1}, "filter": ["keep.py:Keep"], "args": {"Keep": {"spare": 4000}}}
+    traces = {name: {"path": shutil.copytree(recorded, name), **ONCE} for name in names}
+    policies = {"default": {}, "mine": mine}
+    keys = {"name": "lucky", "defaults": "auto", "rivals": [], "axes": {"trace": traces, "policy": policies}}
+    Path("lucky.yaml").write_text(yaml.safe_dump(keys))
+    compare(cli, "lucky.yaml")
+    answer = ksched.compare(ksched.open_results("out")).answer
+    assert [finding.result.value for finding in answer.findings] == pytest.approx([1 + 0.1 / 3] * len(names), rel=1e-3)
+    assert "replay differs from the record" in str(answer)
+
+
 def test_a_record_that_no_policy_matches_is_still_a_mismatch():
     policies = {"default": {}, "mine": {"score": {"FreeMemory": 1}}}
     answer = ksched.evaluate(policies, history(services=1, packs=True), rivals=[], **ONCE, **AUTO).answer

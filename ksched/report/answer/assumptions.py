@@ -166,7 +166,8 @@ def _in_own_metric(comparison: Comparison, finding: Finding) -> list[str]:
     run = comparison.runs[result.workload][comparison.baseline][0]
     if not _starts_as_recorded(run) or _adds_autoscaler(run):
         return []
-    if finding.matches_record:  # the replay is right, and the answer says which policy the cluster seems to run
+    # Only the answer on a single workload states the record, and with it the policy that the cluster seems to run.
+    if finding.matches_record and len(comparison.workloads) == 1:
         return []
     error = abs(result.other_value - finding.recorded)
     if error > max(MATCHING_SHARE * finding.recorded, abs(result.value - result.other_value)):

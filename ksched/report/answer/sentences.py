@@ -204,6 +204,7 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
             yield f"The record, without an autoscaler, has {recorded}."
         elif finding.matches_record:
             yield f"The record has {recorded}, as if the cluster already ran {result.policy}."
+            yield f"If it ran {result.other}, the replay differs from the record, and the change may not hold."
         else:
             yield f"The record has {recorded}."
     if not math.isnan(finding.placed_again):
