@@ -133,7 +133,9 @@ def _expand_names(names: Sequence[str], base: Path | None, where: str | None) ->
     args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
     plugins = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name, base, where)]
     records = {
-        name: registry.find(name, base=base, where=where).record for name in plugins if name not in SCORING_STRATEGIES
+        name: registry.find(name, base=base, where=where, other_names=(DEFAULT, *QUEUE_POLICIES)).record
+        for name in plugins
+        if name not in SCORING_STRATEGIES
     }
     score = {}
     if DEFAULT not in names:

@@ -178,9 +178,17 @@ def user_module_of(reference: str) -> str | None:
 
 
 def find(
-    reference: str, *, base: Path | None = None, where: str | None = None, family: Family = PLUGINS
+    reference: str,
+    *,
+    base: Path | None = None,
+    where: str | None = None,
+    family: Family = PLUGINS,
+    other_names: Iterable[str] = (),
 ) -> PluginClass:
-    """Resolve a plugin reference; files are relative to ``base`` (default: the working directory)."""
+    """Resolve a plugin reference; files are relative to ``base`` (default: the working directory).
+
+    The error for an unknown name may suggest one of ``other_names``, which the caller accepts in place of a plugin.
+    """
     if reference.endswith(".py"):
         reference = sole_plugin(reference, base, where)
     if ":" in reference:
@@ -198,8 +206,9 @@ def find(
         if point is None and family is PLUGINS and (foreign := foreign_plugin(reference, registered())):
             raise InputError(f"{reference} is {foreign.what}", where=where, hint=foreign.advice)
         if point is None:
+            known = [*registered(family), *strategies, *other_names]
             raise InputError(
-                f"unknown plugin {reference!r}{suggestion(reference, [*registered(family), *strategies])}",
+                f"unknown plugin {reference!r}{suggestion(reference, known)}",
                 where=where,
                 hint="`ksched plugins list` shows what is installed; a custom plugin is named module:Class or "
                 "path/to/file.py:Class",

@@ -175,6 +175,22 @@ def test_a_printed_name_combines_with_other_names_and_arguments():
         configuration_of("best-fat")
 
 
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ("defualt", "default"),
+        ("Default", "default"),
+        ("FCFS+BestFit", "fcfs"),
+        ("shortest_first", "shortest-first"),
+        ("backfil", "backfill"),
+        ("DefaultBindr", "DefaultBinder"),
+    ],
+)
+def test_a_misspelled_policy_is_matched_with_policies_and_plugins(written, meant):
+    with pytest.raises(InputError, match=f"did you mean '{meant}'"):
+        configuration_of(written)
+
+
 @pytest.mark.slow
 def test_capacity_takes_the_estimates_that_a_name_implies(tmp_path):
     """On one node, waits are 0, 99 and 1,098 s in order of arrival, and 0, 109 and 98 s with the shortest first."""
