@@ -126,7 +126,7 @@ class Objective:
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
         keys = _with_traces(_with_price_edit(written), partial(_prepared, data=data, keeps_decisions=has_own_metrics))
         if metric is None:
-            texts.insert(0, keys["primary"][0] if is_auto and keys.get("primary") else _default_metric(keys))
+            texts.insert(0, keys["primary"][0] if is_auto and keys.get("primary") else _default_metric(keys, data))
         experiment_metrics(experiment, functions, texts, CALLER)
         better = goal_of(experiment, texts[0], functions, CALLER).better
         for text in limits:
@@ -334,7 +334,7 @@ def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[Metr
     return texts, list(custom.values())
 
 
-def _default_metric(keys: dict[str, Any]) -> str:
+def _default_metric(keys: dict[str, Any], data: Path | str | None) -> str:
     """Return the metric of the experiment's question. Where jobs may queue, that is mean JCT, which includes waits."""
     fragment = keys["trace"] if "trace" in keys else next(iter(keys["axes"]["trace"].values()))
     traits = TraceTraits()
@@ -342,7 +342,7 @@ def _default_metric(keys: dict[str, Any]) -> str:
     with suppress(InputError, ValidationError):  # the workers report a mistake with its key
         given = TraceFragment.model_validate(fragment)
         if given.path:
-            trace = load_trace(Path(given.path))
+            trace = load_trace(Path(given.path), data=data)
             traits = question_traits(trace)
             replay["mode"] = trace.manifest.replay_mode
         replay |= given.replay.model_dump(include={"mode", "resource"}, exclude_none=True)

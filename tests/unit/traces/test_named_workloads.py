@@ -101,8 +101,9 @@ def test_runs_get_the_estimates_and_reports_state_the_edit(mirror, tmp_path):
 
 
 @pytest.fixture
-def invented_vms(tmp_path):
+def invented_vms(tmp_path, monkeypatch):
     """A folder with 50 machines in the first 16 days, the first without a lifetime, and one later."""
+    monkeypatch.delenv("KSCHED_DATA", raising=False)  # the published files would hide that data= is ignored
     rows = [f"{number},4,16,{number * 600}.0,{number * 10}.0" for number in range(50)]
     text = "\n".join(["vmid,cpu,mem,at,lt", *rows, f"50,1,1,{16 * DAY_S}.0,5.0"])
     (tmp_path / "Huawei-East-1-lt.csv").write_text(text)
