@@ -391,7 +391,8 @@ CONTROLLERS = TableSchema(
 
 USAGE = TableSchema(
     "usage",
-    "Actual usage of nodes, pods or the cluster, by time window.",
+    "Actual usage of nodes, pods or the cluster, by time window. A pod's value holds until its next window. The "
+    "windows of a service follow the trace's clock, and may precede its pod. Those of a job count from the first.",
     (
         _time("t0", "Start of the window.", nullable=False),
         _time("t1", "End of the window.", nullable=False),
