@@ -136,7 +136,7 @@ def test_nothing_that_ksched_ships_uses_an_old_name():
 
 def test_the_version_is_defined_once_and_cited():
     assert "version" not in tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    version, date = re.search(r"^## \[([\d.]+)\] - (\S+)", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.M).groups()
+    version, date = re.search(r"^## \[([\d.]+)\] - ([\d-]+)", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.M).groups()
     assert f"version: {version}\ndate-released: {date}\n" in (ROOT / "CITATION.cff").read_text()
     assert ksched.__version__ == version or ".dev" in ksched.__version__
 
