@@ -8,14 +8,16 @@ import re
 import types
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
-from typing import Annotated, Any, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
 from markup import markdown_table, plain_docstring
-from pydantic import BaseModel, BeforeValidator
+from pydantic import BaseModel, BeforeValidator, Field, create_model
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
+from ksched.common.warning_record import WarningRecord
 from ksched.objects.machinery.base import KubeModel
 from ksched.sim.delays import Constant, typed_duration
 
@@ -120,10 +122,23 @@ def _anchor(heading: str) -> str:
     return re.sub(r"[^\w\s-]", "", heading).strip().lower().replace(" ", "-")
 
 
+@cache
+def _as_model(record: type) -> type[BaseModel]:
+    """A dataclass as a model, with the descriptions under "Attributes:" in its docstring."""
+    summary, _, attributes = inspect.cleandoc(record.__doc__ or "").partition("Attributes:")
+    meanings = dict(re.findall(r"(\w+): (.*)", attributes))
+    keys: dict[str, Any] = {}
+    for name, annotation in get_type_hints(record).items():
+        keys[name] = (annotation, Field(getattr(record, name, ...), description=meanings[name]))
+    return create_model(record.__name__, __doc__=summary, **keys)
+
+
 def _models(annotation: Any) -> Iterator[tuple[type[BaseModel], str]]:
     """Models within an annotation, each with what a path to it needs: [] for a list, .<name> for a mapping."""
     if _is_delay(annotation) or _is_kubernetes(annotation):
         return
+    if annotation is WarningRecord:
+        annotation = _as_model(annotation)
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         yield annotation, ""
         return
@@ -163,10 +178,12 @@ def _words(annotation: Any) -> str:
     origin, arguments = get_origin(annotation), get_args(annotation)
     if annotation in _WORDS:
         return _WORDS[annotation]
+    if annotation is WarningRecord:
+        return "mapping"
     if origin is Annotated:
         return _DURATION if any(_is_duration(mark) for mark in arguments[1:]) else _words(arguments[0])
     if origin is Literal:
-        return " or ".join(f"`{value}`" for value in arguments)
+        return " or ".join(f"`{value}`" for value in arguments if value != "")
     if origin in (Union, types.UnionType):
         return " or ".join(dict.fromkeys(_words(a) for a in arguments if a is not type(None)))
     if origin in (tuple, list):

@@ -2,15 +2,24 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass
 from enum import IntEnum
+from typing import Literal
+
+PREFIX = "warning: "
+_OPENINGS = {"": "", "cluster": "in the imported cluster, ", "pods": "in imported pods, "}
 
 
 class Rank(IntEnum):
     """How much a warning matters. A full screen drops the lowest rank first."""
 
+    NOTE = -1
+    """It only says how an input was read, and is shown without the prefix."""
     MINOR = 0
+    """Advice, or a detail that hardly affects the values."""
     NORMAL = 1
+    """A doubt about the input or the model that concerns all policies alike."""
     DECISIVE = 2
     """It could change the verdict, so it is always shown."""
 
@@ -20,16 +29,45 @@ class WarningRecord:
     """A likely mistake in an input, or a limit of a result.
 
     Attributes:
-        kind: Its cause, such as ``blocked-drift``.
+        kind: Its cause, such as ``missing-kind`` or ``blocked-drift``.
         text: The problem and what to do, without a prefix.
         subject: The name of what it is about, such as a plugin or a column; "" for the whole input.
-        rank: How much it matters.
+        rank: How much it matters: -1 a note, 0 minor, 1 normal, 2 decisive.
+        about: In a Kubernetes import, whether it concerns the cluster or fields of pods. Every run repeats these.
+        hint: How to export the objects that are missing.
+        count: How many objects it concerns, where they are counted.
+        names: These objects or their kinds; in a Kubernetes import, the first ten.
     """
 
     kind: str
     text: str
     subject: str = ""
     rank: Rank = Rank.NORMAL
+    about: Literal["", "cluster", "pods"] = ""
+    hint: str = ""
+    count: int | None = None
+    names: tuple[str, ...] = ()
+
+    @property
+    def message(self) -> str:
+        """The whole sentence, without the prefix."""
+        text = _OPENINGS[self.about] + self.text
+        return f"{text}; {self.hint}" if self.hint else text
+
+    @property
+    def note(self) -> str:
+        """The line that is printed, or stored among a trace's notes."""
+        return self.message if self.rank is Rank.NOTE else PREFIX + self.message
 
     def __str__(self) -> str:
-        return f"warning: {self.text}"
+        return self.note
+
+
+def inference(text: str) -> WarningRecord:
+    """Return a note on how an input was read."""
+    return WarningRecord("inference", text, rank=Rank.NOTE)
+
+
+def print_warning(kind: str, text: str) -> None:
+    """Print a warning that no result keeps."""
+    sys.stderr.write(f"{WarningRecord(kind, text)}\n")

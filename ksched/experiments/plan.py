@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ksched.common.warning_record import WarningRecord
 from ksched.documents import validated
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
@@ -45,7 +46,6 @@ from ksched.runs.feature import Setup
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 from ksched.traces.replicates import RECORDED_SEED
-from ksched.traces.schema import ImportWarningRecord
 
 MANY_CELLS = 10_000
 """A larger sweep is probably a mistake, and needs confirmation."""
@@ -56,14 +56,14 @@ class ImportNotes(NamedTuple):
 
     columns: dict[str, str]
     notes: tuple[str, ...]
-    warnings: tuple[ImportWarningRecord, ...] = ()
+    warnings: tuple[WarningRecord, ...] = ()
     is_dump: bool = False
     origin: str = ""
     """Where the jobs of a named workload come from, and what is invented about them."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the entry in plan.json. Each warning has its note, by which a report finds it in a run."""
-        return self._asdict() | {"warnings": [one.model_dump() | {"note": one.note} for one in self.warnings]}
+        return self._asdict() | {"warnings": [vars(one) | {"note": one.note} for one in self.warnings]}
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.common.options import Options
+from ksched.common.warning_record import WarningRecord
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
@@ -38,7 +39,6 @@ from ksched.traces.load import requests
 from ksched.traces.named_workloads import origin_of
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.replicates import ReplicateOptions
-from ksched.traces.schema import ImportWarningRecord
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
 from ksched.traces.traits import question_traits
@@ -75,7 +75,7 @@ class TraceSummary:
     """What its import inferred, changed or left out."""
     window: TraceWindow | None = None
     pods: int = 0
-    warnings: tuple[ImportWarningRecord, ...] = ()
+    warnings: tuple[WarningRecord, ...] = ()
     is_dump: bool = False
     """Whether it is a Kubernetes cluster at one moment."""
     default_estimates: Estimates | None = None

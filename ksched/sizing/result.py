@@ -14,11 +14,11 @@ import pandas as pd
 from ksched.common import nouns
 from ksched.common.encoding import printable
 from ksched.common.plugin_warnings import is_about_plugin
+from ksched.common.warning_record import PREFIX as WARNING
 from ksched.report.answer.sentences import MISMATCH
 from ksched.report.charts.figure import PALETTE, Figure, csv_data
 from ksched.report.page.numbers import listed, scale
 from ksched.sizing.targets import Point, Target
-from ksched.traces.schema import WARNING
 
 _BAR = 24
 """Characters of the longest bar. The bound is at half of it."""

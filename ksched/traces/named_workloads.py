@@ -20,15 +20,14 @@ import pyarrow as pa
 
 from ksched.common import randomness
 from ksched.common.nouns import count
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.data_sets import DataSet, data_set_of
-from ksched.traces.schema import WARNING, Manifest
+from ksched.traces.schema import Manifest
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, with_column, workload_rows
 
 DAY_S = 86_400
-EDIT_NOTE = "the named workload "
-"""The start of the manifest's note that states the edit."""
 MAX_OVERESTIMATE = 3
 _SECOND_US = 1_000_000
 _EVERY_JOB = ""
@@ -121,7 +120,7 @@ class NamedWorkload:
     def edit_note(self) -> str:
         """The edit, as one sentence for reports."""
         text = (
-            f"{EDIT_NOTE}{self.name} is {self.days:g} days of {self.jobs_text}, from day {self.first_day}, "
+            f"the named workload {self.name} is {self.days:g} days of {self.jobs_text}, from day {self.first_day}, "
             f"on {self._nodes_text}, {_ESTIMATES_TEXT[self.estimates]}"
         )
         return f"{text}; its marks are invented: {_SSD_MARKS_TEXT}" if self.has_ssd_marks else text
@@ -244,9 +243,9 @@ def named_workload_of(trace: Trace) -> NamedWorkload | None:
     if not is_named_workload(trace):
         return None
     # A copy may have another name, but it keeps the notes.
-    for note in trace.manifest.notes:
-        if note.startswith(EDIT_NOTE):
-            return NAMED_WORKLOADS.get(note.removeprefix(EDIT_NOTE).split()[0])
+    for record in trace.manifest.import_records():
+        if record.kind == "named-workload":
+            return NAMED_WORKLOADS.get(record.subject)
     return None
 
 
@@ -340,11 +339,12 @@ def _manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Ta
         edits.append(f"requested run times: uniform between 1 and {MAX_OVERESTIMATE} times the run time")
     if workload.has_ssd_marks:
         edits.append(f"invented marks: {_SSD_MARKS_TEXT}")
-    notes = [workload.edit_note]
+    notes = [WarningRecord("named-workload", workload.edit_note, workload.name, Rank.NOTE)]
     job_count = tables["workloads"].num_rows
     if job_count != workload.job_count:
         difference = f"they give {job_count:,} jobs instead of {workload.job_count:,}"
-        notes.append(f"{WARNING}the files of {workload.source} are not the published ones: {difference}")
+        text = f"the files of {workload.source} are not the published ones: {difference}"
+        notes.append(WarningRecord("other-files", text, workload.source, Rank.DECISIVE))
     changed = {
         "name": workload.name,
         "importer": __name__,
@@ -352,9 +352,10 @@ def _manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Ta
         "t_end_us": last_time(tables["pods"]),
         "edits": tuple(edits),
         "applied": period.applied.altered(has_synthetic_requests=workload.estimates == "synthetic"),
-        "notes": tuple(notes),
+        "notes": (),
+        "records": (),
         # These count rows of the whole source.
         "changes": {},
         "drops": {},
     }
-    return period.model_copy(update=changed)
+    return period.model_copy(update=changed).with_notes(notes)

@@ -18,7 +18,7 @@ from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
 from ksched.objects.wellknown import HOSTNAME_LABEL, PRICE_ANNOTATION
 from ksched.traces.pod_metadata import label_text
-from ksched.traces.schema import PROPOSED_NODES, Departure, NodeEventKind
+from ksched.traces.schema import Departure, NodeEventKind
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid
 
@@ -220,9 +220,8 @@ def _named(node: Node, name: str) -> Node:
 
 def _has_recorded_nodes(trace: Trace) -> bool:
     manifest = trace.manifest
-    proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
-    replaced = manifest.applied.has_other_nodes
-    return (manifest.importer in _RECORDINGS and not (proposed or replaced)) or not trace.nodes["details"].null_count
+    replaced = manifest.has_proposed_nodes or manifest.applied.has_other_nodes
+    return (manifest.importer in _RECORDINGS and not replaced) or not trace.nodes["details"].null_count
 
 
 def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str, Any]:

@@ -9,7 +9,7 @@ import pyarrow as pa
 
 from ksched.traces.build import US_PER_S
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.schema import PROPOSED_NODES, EndState, Quality
+from ksched.traces.schema import EndState, Quality
 from ksched.traces.specs import object_name
 from ksched.traces.times import daemon_rows, last_time, services
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
@@ -36,10 +36,9 @@ def recorded_schedule(trace: Trace) -> pa.Table | None:
     pods = trace.pods
     manifest = trace.manifest
     start_column = min(("t_start", "t_sched"), key=lambda name: pods[name].null_count)
-    proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
     is_history = is_cluster(trace)
     has_starts = is_history or pods[start_column].null_count < len(pods)
-    if not is_as_recorded(trace) or proposed or manifest.generator or not has_starts:
+    if not is_as_recorded(trace) or manifest.has_proposed_nodes or manifest.generator or not has_starts:
         return None
     job = workload_rows(trace)
     start = column(pods, start_column)

@@ -12,9 +12,7 @@ from ksched.traces.schema import (
     AUDIT_LOG_SOURCE,
     JOB_HISTORY_VERSION,
     RECORDING_SOURCE,
-    REPEATED_BY_RUNS,
     UNKNOWN_RUN,
-    WARNING,
     ReplayMode,
 )
 from ksched.traces.times import cut_off
@@ -52,7 +50,7 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
     reported = [f"the edit {edit}" for edit in trace.manifest.applied.warnings]
-    reported += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(REPEATED_BY_RUNS)]
+    reported += [record.message for record in trace.manifest.import_records() if record.about]
     is_history = trace.manifest.source in (AUDIT_LOG_SOURCE, RECORDING_SOURCE)
     if is_history and trace.manifest.importer_version < JOB_HISTORY_VERSION:
         reported.append(_HISTORY_OF_PODS)

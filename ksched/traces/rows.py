@@ -13,6 +13,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import TextTable, column_key, read_text, refuse_values_as_header
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.schema import SourceFile
 
@@ -49,8 +50,8 @@ class Rows:
     """Number of dropped rows, by reason."""
     decimal: str | None = None
     """``point`` or ``comma``; None: inferred per column."""
-    notes: dict[str, list[str]] = field(default_factory=dict)
-    """Each inference, with the columns it applies to. Shared with the tables derived from this one."""
+    notes: dict[str | WarningRecord, list[str]] = field(default_factory=dict)
+    """Each inference or warning, with the columns it applies to. Shared with the tables derived from this one."""
     conflicting: frozenset[str] = frozenset()
     """The keys of duplicate columns with different values. Reading one is an error."""
     parts: tuple[tuple[int, str], ...] = ()
@@ -89,11 +90,15 @@ class Rows:
         if column_key(name) in self.conflicting:
             raise InputError(f"column {name} occurs twice", where=self.where, hint="drop or rename one")
 
-    def note(self, name: str, text: str) -> None:
+    def note(self, name: str, text: str | WarningRecord) -> None:
         """Record an inference about a column."""
         columns, name = self.notes.setdefault(text, []), self.names[column_key(name)]
         if name not in columns:
             columns.append(name)
+
+    def warn(self, name: str, kind: str, text: str, rank: Rank = Rank.NORMAL) -> None:
+        """Record a warning about a column."""
+        self.note(name, WarningRecord(kind, text, rank=rank))
 
     def parse(
         self, name: str, parse: Callable[[str], T], *, text: pa.Array | None = None, hint: str | None = None

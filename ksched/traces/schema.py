@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import enum
 import re
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -18,6 +19,8 @@ from pydantic import Field
 from ksched.common import nouns
 from ksched.common.files import file_sha256
 from ksched.common.options import Options
+from ksched.common.stored_notes import note_records
+from ksched.common.warning_record import WarningRecord, inference
 from ksched.traces.applied_edits import AppliedEdits
 
 
@@ -469,21 +472,9 @@ TABLES: dict[str, TableSchema] = {
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
-PROPOSED_NODES = "nodes: none given, proposed"
-"""The start of the entry in ``Manifest.changes`` of a trace whose nodes are not the real ones."""
-
-IGNORED_COLUMNS = ", ignored columns: "
-"""Separates a table's name from its unread columns in an entry of ``Manifest.notes``."""
 _MOST_IGNORED = 10
 
-WARNING = "warning: "
-"""The start of an entry in ``Manifest.notes`` that reports a likely error."""
-POD_FIELD_WARNING = f"{WARNING}in imported pods, "
-"""The prefix of notes that every run repeats."""
-CLUSTER_WARNING = f"{WARNING}in the imported cluster, "
-"""Likewise, for what is missing from the objects of a Kubernetes cluster."""
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
-REPEATED_BY_RUNS = (POD_FIELD_WARNING, CLUSTER_WARNING)
 
 AUDIT_LOG_SOURCE = "audit log of a Kubernetes api-server"
 RECORDING_SOURCE = "recording of a Kubernetes cluster"
@@ -505,23 +496,6 @@ class SourceFile(Options):
     def of(cls, path: Path) -> SourceFile:
         """Describe the current contents of a file."""
         return cls(name=path.name, sha256=file_sha256(path), bytes=path.stat().st_size)
-
-
-class ImportWarningRecord(Options):
-    """A warning of a Kubernetes import, for programs. ``notes`` has it as a sentence."""
-
-    kind: str = Field(description="The cause, such as missing-kind, missing-nodes, rollout or dropped-pod-field.")
-    about: Literal["cluster", "pods"] = Field(default="cluster", description="Whether it concerns fields of pods.")
-    text: str = Field(description="The problem and its effect.")
-    hint: str = Field(default="", description="How to export the objects that are missing.")
-    count: int | None = Field(default=None, description="How many objects it concerns, where they are counted.")
-    names: tuple[str, ...] = Field(default=(), description="The first ten of these objects, or their kinds.")
-
-    @property
-    def note(self) -> str:
-        """The entry in ``Manifest.notes``."""
-        prefix = POD_FIELD_WARNING if self.about == "pods" else CLUSTER_WARNING
-        return f"{prefix}{self.text}; {self.hint}" if self.hint else prefix + self.text
 
 
 class Manifest(Options):
@@ -559,9 +533,11 @@ class Manifest(Options):
     notes: tuple[str, ...] = Field(
         default=(), description="Formats that an import inferred, columns it ignored, and implausible values."
     )
-    warnings: tuple[ImportWarningRecord, ...] = Field(
+    records: tuple[WarningRecord, ...] = Field(default=(), description="The kind, subject and rank of each note.")
+    warnings: tuple[WarningRecord, ...] = Field(
         default=(), description="The warnings of a Kubernetes import among the notes."
     )
+    has_proposed_nodes: bool = Field(default=False, description="Whether the import made up the nodes.")
     drops: dict[str, int] = Field(default_factory=dict, description="Rows of the source left out, by reason.")
     unknown_values: dict[str, int] = Field(
         default_factory=dict, description="Values the importer does not know and left empty, with their rows."
@@ -574,17 +550,32 @@ class Manifest(Options):
     rows: dict[str, int] = Field(default_factory=dict, description="Rows per table.")
     content_hash: str | None = Field(default=None, description="sha256 of the tables in canonical form.")
 
-    def import_notes(self, *, first_ignored: bool = False) -> tuple[str, ...]:
-        """List what the import inferred, changed, left out or did not understand, a line each.
+    def with_notes(self, records: Iterable[WarningRecord]) -> Manifest:
+        """Return a copy with further notes and warnings."""
+        added = tuple(records)
+        changed = {
+            "notes": (*self.notes, *(record.note for record in added)),
+            "records": (*self.records, *added),
+            "warnings": (*self.warnings, *(record for record in added if record.about)),
+        }
+        return self.model_copy(update=changed)
+
+    def import_records(self, *, first_ignored: bool = False) -> tuple[WarningRecord, ...]:
+        """List what the import inferred, changed, left out or did not understand.
 
         A long list of ignored columns is only counted, or cut short with ``first_ignored``.
         """
-        return (
-            *(_shortened(note, first_ignored) for note in self.notes),
+        noted = note_records(self.notes, (*self.warnings, *self.records))
+        counted = (
             *(f"{reason} ({count:,} rows)" if count > 1 else reason for reason, count in self.changes.items() if count),
             *(f"left out: {nouns.count(n, 'row', ',')} of the source, {reason}" for reason, n in self.drops.items()),
             *(f"not understood: {text} in {nouns.count(n, 'row', ',')}" for text, n in self.unknown_by_column()),
         )
+        return (*(_shortened(record, first_ignored) for record in noted), *(inference(text) for text in counted))
+
+    def import_notes(self, *, first_ignored: bool = False) -> tuple[str, ...]:
+        """Return the :meth:`import_records` as a line each."""
+        return tuple(record.note for record in self.import_records(first_ignored=first_ignored))
 
     def unknown_by_column(self) -> list[tuple[str, int]]:
         """Summarize ``unknown_values``: each column's name with its most frequent values, and its number of rows."""
@@ -600,10 +591,10 @@ class Manifest(Options):
         return column and f" (column {column})"
 
 
-def _shortened(note: str, first_ignored: bool) -> str:
-    table, _, listed = note.partition(IGNORED_COLUMNS)
-    if len(names := listed.split(", ")) <= _MOST_IGNORED:
-        return note
+def _shortened(record: WarningRecord, first_ignored: bool) -> WarningRecord:
+    if record.kind != "ignored-columns" or len(record.names) <= _MOST_IGNORED:
+        return record
     if first_ignored:
-        return f"{table}{IGNORED_COLUMNS}{nouns.first_of(names, _MOST_IGNORED)} (all are in manifest.json)"
-    return f"{table}: {len(names):,} ignored columns"
+        first = nouns.first_of(record.names, _MOST_IGNORED)
+        return replace(record, text=f"{record.subject}, ignored columns: {first} (all are in manifest.json)")
+    return replace(record, text=f"{record.subject}: {len(record.names):,} ignored columns", names=())

@@ -16,10 +16,11 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
+from ksched.common import stored_notes
 from ksched.common.encoding import printable
 from ksched.documents import described, read_document, validated
 from ksched.errors import InputError
-from ksched.traces.applied_edits import migrate_edits
+from ksched.traces.applied_edits import AppliedEdits
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
 from ksched.traces.validate import check_references, conform
 
@@ -223,9 +224,11 @@ def read_manifest(directory: Path) -> Manifest:
             f"expected a map with the manifest of a trace, found {described(document.data)}", where=str(path)
         )
     manifest = validated(Manifest, document)
-    if "applied" in document.data:
-        return manifest
-    return manifest.model_copy(update={"applied": migrate_edits(manifest.edits)})
+    if "applied" not in document.data:
+        manifest = manifest.model_copy(update={"applied": AppliedEdits(**stored_notes.applied_edits(manifest.edits))})
+    if "has_proposed_nodes" not in document.data and stored_notes.has_proposed_nodes(manifest.changes):
+        manifest = manifest.model_copy(update={"has_proposed_nodes": True})
+    return manifest
 
 
 def _read_table(path: Path, schema: TableSchema) -> pa.Table:
@@ -293,8 +296,9 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
             _write_table(table, TABLES[name], staging / f"{name}.parquet")
         # Earlier releases reject unknown keys, so an empty one is left out.
         data = manifest.model_dump(mode="json")
-        if not manifest.warnings:
-            del data["warnings"]
+        for key in ("records", "warnings", "has_proposed_nodes"):
+            if not data[key]:
+                del data[key]
         if not manifest.edits:
             del data["applied"]
         text = json.dumps(data, indent=2, ensure_ascii=False)

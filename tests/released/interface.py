@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import importlib
 import inspect
 from importlib.metadata import entry_points
@@ -113,6 +114,8 @@ def _keys(model: type[BaseModel] | None, path: str = "", within: tuple[type, ...
     found: set[str] = set()
     if model is None or model in within:
         return found
+    if dataclasses.is_dataclass(model):
+        return {path + field.name for field in dataclasses.fields(model)}
     for name, field in model.model_fields.items():
         key = f"{path}{field.alias or name}"
         found.add(key)
@@ -122,7 +125,7 @@ def _keys(model: type[BaseModel] | None, path: str = "", within: tuple[type, ...
 
 
 def _models(annotation: Any) -> Any:
-    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+    if isinstance(annotation, type) and (issubclass(annotation, BaseModel) or dataclasses.is_dataclass(annotation)):
         yield annotation
     for argument in get_args(annotation):
         yield from _models(argument)

@@ -180,7 +180,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
             raise InputError(f"{name}: no job is left", where=trace.where)
         if manifest.epoch_unix_us is not None:
             manifest = manifest.model_copy(update={"epoch_unix_us": manifest.epoch_unix_us + change.zero})
-        manifest = manifest.model_copy(update={"notes": (*manifest.notes, *change.notes)})
+        manifest = manifest.with_notes(change.notes)
         descriptions.append(f"{name}: {change.summary}")
         # After any other edit, the recorded times describe a different system.
         if edit not in (window, priced):

@@ -10,6 +10,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common import limits
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import texts_of
@@ -133,7 +134,7 @@ def _gpu_models(nodes: pa.Table) -> Array:
     return np.array([repr(row["gpu_count"] and row["gpu_model"]) for row in rows])
 
 
-def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[str, ...]]:
+def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[WarningRecord, ...]]:
     """Return the nodes of a file or a trace, and the notes on how the file was read."""
     if Path(name).is_file():
         from ksched.traces.jobs.cells import Clock

@@ -10,6 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.times import parse_duration
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import Manifest, Quality, WorkloadKind
@@ -24,7 +25,7 @@ class Change(NamedTuple):
     tables: Tables
     summary: str
     zero: int = 0
-    notes: tuple[str, ...] = ()
+    notes: tuple[WarningRecord, ...] = ()
     """Additions to the manifest's notes."""
     end: int = 2**62
     """Where the edit has cut the trace off, on the new clock (us)."""

@@ -56,6 +56,7 @@ def _read(path: Path, variant: str) -> Trace:
         "licence": "CC BY 4.0",
         "citation": "Cortez et al., Resource Central, SOSP 2017",
         "changes": changes | {proposal: 1},
+        "has_proposed_nodes": True,
         **provenance(__name__, path),
     }
     return from_jobs(jobs, hosts, name=variant, units={"memory": "GiB"}, drop_faulty=True, manifest=manifest)

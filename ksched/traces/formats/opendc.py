@@ -57,7 +57,8 @@ def _read(path: Path, variant: str) -> Trace:
     if "deadline" in tasks:
         jobs["deadline"] = tasks["deadline"] / 1000
     changes = {f"memory is taken for {unit}": len(tasks)}
-    if (tasks["cpu_count"] == tasks["cpu_count"].iloc[0]).all() and len(tasks) > 1:
+    has_one_size = (tasks["cpu_count"] == tasks["cpu_count"].iloc[0]).all() and len(tasks) > 1
+    if has_one_size:
         count = nodes_needed(jobs["submit"].to_numpy(), jobs["run"].to_numpy(), [np.ones(len(jobs))])
         size = {"cpu": [jobs["cpu"][0]], f"memory_{unit}": [jobs["memory"].max()]}
         nodes = pa.table({"name": ["node"], "count": [count], **size})
@@ -70,6 +71,7 @@ def _read(path: Path, variant: str) -> Trace:
         "licence": "MIT; cite the source",
         "citation": "Mastenbroek et al., OpenDC 2.0, CCGrid 2021; of Bitbrains: Shen, van Beek, Iosup, CCGrid 2015",
         "changes": changes,
+        "has_proposed_nodes": not has_one_size,
         **provenance(__name__, path),
     }
     return from_jobs(jobs, nodes, name=variant, units={"memory": unit}, drop_faulty=True, manifest=manifest)

@@ -20,7 +20,7 @@ from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.nodes import VM_SLOTS
 from ksched.traces.rows import Rows
-from ksched.traces.schema import PROPOSED_NODES, Quality, SourceFile
+from ksched.traces.schema import Quality, SourceFile
 from ksched.traces.trace import Array, Trace, column, with_column
 
 Variants = Callable[[Path], Mapping[str, Path]]
@@ -154,8 +154,7 @@ def proposed_hosts(jobs: pd.DataFrame, memory_unit: str) -> tuple[pa.Table, str]
         "gpu": np.zeros(len(usable)),
     }
     times = usable["submit"].to_numpy(), usable["run"].to_numpy()
-    hosts, summary = proposed_nodes(*times, asked, pa.array([], pa.utf8()), slots=VM_SLOTS)
-    return hosts, f"{PROPOSED_NODES} {summary}"
+    return proposed_nodes(*times, asked, pa.array([], pa.utf8()), slots=VM_SLOTS)
 
 
 def spread(jobs: pd.DataFrame, amounts: pd.Series[Any], resource: str, per_node: int) -> pd.DataFrame:

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 import numpy as np
 
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.cells import Clock, amounts
@@ -18,7 +19,6 @@ from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.jobs.usual_columns import Taken, states_unit
 from ksched.traces.jobs.vocabulary import ALLOCATED, CAPACITY, MEANINGS, PLACE, REQUESTED, USAGE, suggests, words_of
 from ksched.traces.rows import Array, Rows, matches
-from ksched.traces.schema import WARNING
 
 _SIZES = ("memory", "disk")
 _TIMES = ("submit", "start", "end")
@@ -32,14 +32,14 @@ _HUGE_NODE = 1_000_000
 
 def suggestions(
     subject: str, rows: Rows, lacking: Iterable[str], ignored: Collection[str], first_time: Taken | None = None
-) -> Iterator[str]:
+) -> Iterator[WarningRecord]:
     """Yield a warning with the best candidates among the ``ignored`` keys, for each meaning that has some.
 
     A start or an end is offered only if it follows ``first_time``.
     """
     for name in lacking:
         if offer := _offer(f"{'nodes.' * (subject == 'nodes')}{name}", rows, ignored, first_time):
-            yield f"{WARNING}{subject}: no column is read as {name}; {offer}"
+            yield WarningRecord("missing-column", f"{subject}: no column is read as {name}; {offer}", name)
 
 
 def missing_submission(rows: Rows, ignored: Collection[str]) -> InputError:
@@ -139,7 +139,7 @@ def _scaled_unit(name: str, values: Array) -> str:
     return "?" if median > _MOST_PER_JOB[name] else ""
 
 
-def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
+def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[WarningRecord]:
     """Warn of columns that measure usage, and of units that give implausible values. ``units`` are those given."""
     for name in ("cpu", "memory", "gpu"):
         if (taken := jobs.taken.get(name)) is None:
@@ -147,20 +147,23 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
         key = taken.column.casefold()
         is_usage = re.search("time|hour" if re.search(REQUESTED, key) else USAGE, key)
         if name in jobs.chosen and is_usage and not key.endswith(f"({name})"):  # as a computed column does
-            yield f"{WARNING}{taken.column} is read as the request of {name}, but is named like usage or a time"
+            text = f"{taken.column} is read as the request of {name}, but is named like usage or a time"
+            yield WarningRecord("usage-as-request", text, taken.column)
         elif name in jobs.chosen and re.search("capacity|allocatable", key):
-            yield f"{WARNING}{taken.column} is read as the request of {name}, but is named like the size of a node"
+            text = f"{taken.column} is read as the request of {name}, but is named like the size of a node"
+            yield WarningRecord("doubtful-column", text, taken.column)
         if name in _MOST_PER_JOB and name not in units and taken.unit in ("cores", "gpus"):
             values = getattr(jobs, name) / (1000 if name == "cpu" else 1)
             if (values > 0).any() and _scaled_unit(name, values[values > 0]):
                 what, others = ("cores", ("%", "millicores")) if name == "cpu" else ("GPUs", ("%", "milli"))
                 usual = f"{np.median(values[values > 0]):,.0f} {what}"
                 text = f"the median request is {usual} ({taken.column}); if it has another unit"
-                yield f"{WARNING}{text}, {taken.unit_hint(*others)}"
+                yield WarningRecord("unit", f"{text}, {taken.unit_hint(*others)}", taken.column)
     is_dated = jobs.clock.dates and "submit" in jobs.taken and "submit" not in jobs.chosen
     if is_dated and len(jobs.submit) >= _FEWEST_ALIKE and not np.ptp(jobs.submit):
         text = f"all jobs are submitted at one time ({jobs.taken['submit'].column}), as in a snapshot of a queue"
-        yield f"{WARNING}{text}, which has no run times; export finished jobs, or give --column submit=COLUMN"
+        text += ", which has no run times; export finished jobs, or give --column submit=COLUMN"
+        yield WarningRecord("one-submission-time", text)
     yield from _limit_is_usage(jobs)
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
     yield from _brief_lives(jobs, seconds, units)
@@ -170,20 +173,24 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
         if not is_named and not 1 <= median <= 30 * 86_400:
             hint = run.unit_hint(*(("h", "min") if median < 1 else ("ms", "us")))
             hint += "" if jobs.clock.dates else ", and likewise --unit submit="
-            yield f"{WARNING}the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"
+            text = f"the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"
+            yield WarningRecord("unit", text, run.column)
 
 
-def _brief_lives(jobs: JobRows, seconds: Array, units: Mapping[str, str]) -> Iterator[str]:
+def _brief_lives(jobs: JobRows, seconds: Array, units: Mapping[str, str]) -> Iterator[WarningRecord]:
     """Warn of relative times without a unit by which most jobs end within a second, as fractions of days do."""
     end = jobs.taken.get("end")
     if "run" in jobs.taken or end is None or end.unit is not None or "end" in units or jobs.clock.dates:
         return
     if len(seconds) >= _FEWEST_ALIKE and (median := float(np.median(seconds))) < 1:
         options = " ".join(f"--unit {name}=days" for name in _TIMES if name in jobs.taken)
-        yield f"{WARNING}the median run time is {median:.3g} s; if the times are in days, give {options}"
+        text = f"the median run time is {median:.3g} s; if the times are in days, give {options}"
+        yield WarningRecord("unit", text, end.column)
 
 
-def millicore_doubts(jobs: JobRows, node_cpu: Taken | None, largest: float, given: Collection[str]) -> Iterator[str]:
+def millicore_doubts(
+    jobs: JobRows, node_cpu: Taken | None, largest: float, given: Collection[str]
+) -> Iterator[WarningRecord]:
     """Warn of a column read in cores that gives huge nodes. ``given`` are the options that named a unit.
 
     ``node_cpu`` is None if the nodes are proposed, and ``largest`` is the largest node in millicores.
@@ -198,10 +205,10 @@ def millicore_doubts(jobs: JobRows, node_cpu: Taken | None, largest: float, give
     for taken, millicores, subject in suspects:
         if taken and taken.unit == "cores" and taken.option not in given and millicores >= _HUGE_NODE:
             text = f"{subject} {millicores / 1000:,.0f} cores; if the column {taken.column} is in millicores"
-            yield f"{WARNING}{text}, {taken.unit_hint('millicores')}"
+            yield WarningRecord("unit", f"{text}, {taken.unit_hint('millicores')}", taken.column)
 
 
-def _limit_is_usage(jobs: JobRows) -> Iterator[str]:
+def _limit_is_usage(jobs: JobRows) -> Iterator[WarningRecord]:
     """Warn of a column such as ``walltime`` that has the time used, from which policies would know each run time."""
     known = jobs.has_run & (jobs.run > 0) & (jobs.limit > 0)
     run, limit = jobs.run[known] / US_PER_S, jobs.limit[known]
@@ -209,4 +216,5 @@ def _limit_is_usage(jobs: JobRows) -> Iterator[str]:
         multiple = np.round(limit / run)  # of the job's nodes or cores
         if ((multiple > 0) & np.isclose(limit, multiple * run, rtol=1e-6)).mean() > 0.9:
             text = f"{jobs.taken['time_limit'].column} is read as the time limit, but is a multiple of each run time"
-            yield f"{WARNING}{text}; if it is the time used, give --column time_limit="
+            text += "; if it is the time used, give --column time_limit="
+            yield WarningRecord("limit-is-run-time", text, jobs.taken["time_limit"].column, Rank.DECISIVE)

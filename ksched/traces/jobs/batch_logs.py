@@ -23,11 +23,12 @@ import pyarrow.compute as pc
 from ksched.common import nouns
 from ksched.common.csv_files import BATCH, column_key
 from ksched.common.files import opened
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces import known_files
 from ksched.traces.jobs.json_logs import json_jobs, sacct_fields
 from ksched.traces.rows import Rows, cell_text, matches
-from ksched.traces.schema import WARNING, SourceFile
+from ksched.traces.schema import SourceFile
 
 Record = tuple[int, dict[str, str]]
 """The line on which a record begins, and its fields."""
@@ -108,12 +109,15 @@ def read_log(path: Path) -> Rows | None:
     if kind == known_files.PBS_LOG and log.damaged and "end" not in columns:
         text = "this line is not a PBS record, and the records are incomplete: none has an end time"
         raise InputError(text, where=log.damaged[0], hint="if long lines were broken, put each record on one line")
-    notes: dict[str, list[str]] = {f"read as {kind}" + f" in {len(logs):,} files" * (len(logs) > 1): []}
+    reading = f"read as {kind}" + f" in {len(logs):,} files" * (len(logs) > 1)
+    notes: dict[str | WarningRecord, list[str]] = {reading: []}
     if skipped := [one.name for one in files if kinds[one] != kind]:
-        notes[f"{WARNING}files that are not such logs were skipped: {nouns.first_of(skipped, 3)}"] = []
+        text = f"files that are not such logs were skipped: {nouns.first_of(skipped, 3)}"
+        notes[WarningRecord("skipped-files", text)] = []
     if log.damaged:
         count = nouns.count(len(log.damaged), "line", ",")
-        notes[f"{WARNING}skipped {count} without a valid record; first: {log.damaged[0]}"] = []
+        text = f"skipped {count} without a valid record; first: {log.damaged[0]}"
+        notes[WarningRecord("damaged-lines", text)] = []
     rows = Rows(
         str(path),
         columns,

@@ -73,7 +73,7 @@ class _SystemTable:
     def warn(self, name: str, rows: Array, text: str) -> None:
         """Warn about a column if the table has it, and any of the ``rows`` is concerned."""
         for key in self.keys(name) if rows.any() else ():
-            self.table.rows.note(key, f"warning: {text}")
+            self.table.rows.warn(key, "batch-field", text)
 
     def derive(self, meaning: str, sources: Iterable[str], values: Array, unit: str | None = None) -> None:
         """Use computed values for a meaning, unless there are none or the user chose a column."""
@@ -244,7 +244,9 @@ def _htcondor(view: _SystemTable) -> None:
         asked, provisioned = map(view.values, names)
         for key in view.keys(names[0]) if meaning not in view.table.columns else ():
             if (np.isnan(asked) & np.isnan(provisioned) & matches(view.table.rows.text(key), "")).any():
-                view.table.rows.note(key, "warning: expressions are not evaluated, so these jobs request none")
+                view.table.rows.warn(
+                    key, "unread-requests", "expressions are not evaluated, so these jobs request none"
+                )
         view.derive(meaning, names, np.where(np.isnan(asked), provisioned, asked), unit)
     if (view.values("MinHosts") > 1).any():  # a parallel job claims so many slots, each with its requests
         view.table.select("pods", *view.keys("MinHosts"))
@@ -309,8 +311,12 @@ def _slurm_database(view: _SystemTable) -> None:
         for key in view.keys(*lists)[:1] if np.isnan(gpus).all() else ():
             cells = table.rows.text(key).drop_null().unique().to_pylist()
             if own := sorted({number for cell in cells for number in re.findall(r"(?:^|,)(\d{4})=", cell)}):
-                text = f"warning: no GPUs are read, as each site numbers its own resources (here {', '.join(own)})"
-                table.rows.note(key, f"{text}; if {own[0]} counts GPUs, give --column gpu=tres_{own[0]}; {_TRES_HINT}")
+                text = f"no GPUs are read, as each site numbers its own resources (here {', '.join(own)})"
+                table.rows.warn(
+                    key,
+                    "unread-requests",
+                    f"{text}; if {own[0]} counts GPUs, give --column gpu=tres_{own[0]}; {_TRES_HINT}",
+                )
     for meaning, sources, values, unit in amounts:
         if meaning not in table.columns and (values > 0).any():
             view.derive(meaning, sources, values, unit)

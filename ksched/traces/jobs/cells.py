@@ -207,7 +207,7 @@ def _with_decimal_suffixes(rows: Rows, column: str, text: pa.Array, values: Arra
         for power, suffix in enumerate(_DECIMAL_SUFFIXES, 1):
             values = np.where(matches(text, rf"\d{suffix}$"), values / 1024**power * 1000**power, values)
     elif any(matches(rows.columns[key], r"^\d+m$").any() for key in rows.columns if "cpu" in key and rows.is_text(key)):
-        rows.note(column, "warning: 1G read as 2^30 bytes, but Kubernetes means 10^9; for that, write bytes")
+        rows.warn(column, "unit", "1G read as 2^30 bytes, but Kubernetes means 10^9; for that, write bytes")
     return values
 
 

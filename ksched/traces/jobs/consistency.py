@@ -224,14 +224,14 @@ def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: M
     over = taken["pods"].column
     for name, vote in votes.items():
         if usual is None:
-            text = f"warning: read as the request of each of the {over}, which the table does not confirm"
-            rows.note(taken[name].column, f"{text}; give {_TOTAL_OPTIONS}")
+            text = f"read as the request of each of the {over}, which the table does not confirm"
+            rows.warn(taken[name].column, "totals", f"{text}; give {_TOTAL_OPTIONS}")
         elif vote is None and name in constant:
-            text = f"warning: read as {'totals' if usual else 'per node'} like the other requests, although it is equal"
-            rows.note(taken[name].column, f"{text} for any number of {over}; --total names the totals")
+            text = f"read as {'totals' if usual else 'per node'} like the other requests, although it is equal"
+            rows.warn(taken[name].column, "totals", f"{text} for any number of {over}; --total names the totals")
         elif vote is False and any(votes.values()) and not re.search("per_|ppn", column_key(taken[name].column)):
-            text = f"warning: read as the request of each of the {over}, although other requests are totals"
-            rows.note(taken[name].column, f"{text}; give {_TOTAL_OPTIONS}")
+            text = f"read as the request of each of the {over}, although other requests are totals"
+            rows.warn(taken[name].column, "totals", f"{text}; give {_TOTAL_OPTIONS}")
         elif usual if vote is None else vote:
             rows.note(taken[name].column, f"read as totals over {over}; give --total none if that is wrong")
         else:
@@ -245,8 +245,8 @@ def warn_of_other_totals(
     """Warn of requests that look like totals, but are not among the ``given`` ones."""
     with suppress(InputError):
         for name in sorted(find_totals(replace(rows, notes={}), taken, count, largest) - {*given}):
-            text = f"warning: looks like totals, but is read per pod, as --total does not name it; add --total {name}"
-            rows.note(taken[name].column, text)
+            text = f"looks like totals, but is read per pod, as --total does not name it; add --total {name}"
+            rows.warn(taken[name].column, "totals", text)
 
 
 def _is_total(rows: Rows, taken: Taken, values: Array, count: Array, node: float) -> bool | None:

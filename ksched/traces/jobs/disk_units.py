@@ -22,9 +22,9 @@ def disk_unit(rows: Rows, taken: Taken, values: Array, as_memory: str, memory: A
     A node's unit grows until its disk is plausible. A request may be small, so its unit is only doubted.
     """
     if taken.of_nodes and is_kind_of_disk(taken.column) and (values % 1 == 0).all() and 1 < values.max() < _MOST_DRIVES:
-        text = f"warning: {values.max():.0f} is read as GiB, but may be a number of drives"
+        text = f"{values.max():.0f} is read as GiB, but may be a number of drives"
         remedy = f"if so, ignore the column with --column {taken.option}=; for a size, {taken.unit_hint('gib', 'tib')}"
-        rows.note(taken.column, f"{text}; {remedy}")
+        rows.warn(taken.column, "doubtful-column", f"{text}; {remedy}")
         return as_memory
     median = float(np.median(values))
     usual_memory = float(np.median(memory[memory > 0])) if memory is not None and (memory > 0).any() else None
@@ -36,6 +36,6 @@ def disk_unit(rows: Rows, taken: Taken, values: Array, as_memory: str, memory: A
     size = median * UNITS["memory"][unit]
     is_doubtful = usual_memory is not None and size < min(usual_memory / _DOUBTFUL_RATIO, _SMALLEST_HOST_DISK)
     if is_doubtful and (taken.of_nodes or unit != "gib"):
-        text = f"warning: in {unit}, the usual disk is far smaller than the memory"
-        rows.note(taken.column, f"{text}; if that is wrong, {taken.unit_hint(_LARGER_UNIT.get(unit, 'tib'))}")
+        text = f"in {unit}, the usual disk is far smaller than the memory"
+        rows.warn(taken.column, "unit", f"{text}; if that is wrong, {taken.unit_hint(_LARGER_UNIT.get(unit, 'tib'))}")
     return unit

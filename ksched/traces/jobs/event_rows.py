@@ -24,7 +24,7 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.jobs.vocabulary import EVENT_HEADER, ID_HEADER, MEANINGS, Step, event_of
 from ksched.traces.rows import Array, Rows
-from ksched.traces.schema import WARNING, EndState
+from ksched.traces.schema import EndState
 
 _MOST_KINDS = 20
 _AGREEING = 0.9
@@ -332,12 +332,14 @@ class _Lives:
                 rows.refuse(has_word & leaves_open, kind, "is the last event of a job, but no known end", hint)
         words = rows.text(kind).filter(pa.array(is_unknown)).fill_null("").unique().to_pylist()
         text = f"unknown events are ignored: {nouns.first_of([*map(repr, words)], 5)}"
-        rows.note(kind, f"{WARNING}{text}; if one begins or ends a run, replace it by start, finish, fail or kill")
+        rows.warn(
+            kind, "unknown-events", f"{text}; if one begins or ends a run, replace it by start, finish, fail or kill"
+        )
 
     def _warn(self, rows: Array, problem: str) -> None:
         if len(rows):
             text = f"{len(rows):,} of {len(self._attempts):,} jobs {problem}; first: {self._rows.place(int(rows[0]))}"
-            self._rows.note(self._events.kind, WARNING + text)
+            self._rows.warn(self._events.kind, "event-order", text)
 
 
 def _settled_steps(events: _Events, times: Array) -> Array:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
+from ksched.common.warning_record import Rank, WarningRecord, inference
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import doubts, millicore_doubts, missing_submission, suggestions
@@ -32,7 +33,7 @@ from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usual_columns import Taken, assign, rival_columns, usual_names
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS
 from ksched.traces.rows import Rows
-from ksched.traces.schema import IGNORED_COLUMNS, PROPOSED_NODES, WARNING, Manifest
+from ksched.traces.schema import Manifest
 from ksched.traces.trace import Array, Trace, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
@@ -165,8 +166,9 @@ def from_jobs(
     notes = [*column_notes("jobs", table, taken), *notes, *implausible(work, machines)] if infer else []
     if table.consumed and {"run", "end"}.isdisjoint({*taken, *table.columns}):  # a known system gets no suggestions
         hint = SACCT_HINT if slurm else "export the run time or the end too, or give --column run=COLUMN"
-        notes.append(f"{WARNING}jobs: no column has the run time or the end, so no job finishes; {hint}")
-    elif infer and not any(re.search("no column is read as (run|end)", note) for note in notes):
+        text = f"jobs: no column has the run time or the end, so no job finishes; {hint}"
+        notes.append(WarningRecord("endless-jobs", text, rank=Rank.DECISIVE))
+    elif infer and not any(note.kind == "missing-column" and note.subject in ("run", "end") for note in notes):
         notes += filter(None, [endless_warning(work, ignored_columns(table, taken))])
     if infer:
         notes += doubts(work, table.units)
@@ -174,6 +176,7 @@ def from_jobs(
         notes += millicore_doubts(
             work, node_taken.get("cpu"), column(machines, "cpu_milli").max(initial=0), given_units
         )
+    notes += contradictions(work, fit)
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
     facts = {
         "name": name or (Path(rows.where).name.split(".")[0] if rows.source else "jobs"),
@@ -183,7 +186,7 @@ def from_jobs(
         "tz": timezone,
         **({"cpu_unit": "normalised", "cpu_scale": scale * 1000.0} if scale > 1 else {}),
         "columns": {column.option: str(column) for column in (*taken.values(), *node_taken.values())},
-        "notes": (*notes, *contradictions(work, fit)),
+        "has_proposed_nodes": listed is None,
         "unknown_values": work.unknown,
         "importer": "ksched.traces.from_jobs",
         **(manifest or {}),
@@ -193,7 +196,9 @@ def from_jobs(
         facts[key] = {reason: count for reason, count in {**own, **facts.get(key, {})}.items() if count}
     where = rows.where
     del rows, table, work, fit  # free them before the tables are validated
-    return Trace.from_tables(Manifest.model_validate(facts), tables, where)
+    if "notes" in facts:  # the caller's replace ours
+        notes = []
+    return Trace.from_tables(Manifest.model_validate(facts).with_notes(notes), tables, where)
 
 
 def _lists_tasks(rows: Rows) -> bool:
@@ -215,18 +220,20 @@ def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
         del work.taken["gpu_model"]
     if work.taken.pop("node_selector", None):
         work.changes["node selectors: left out, the nodes are proposed"] = 1
-    work.changes[f"{PROPOSED_NODES} {summary}"] = 1
+    work.changes[summary] = 1
     return nodes
 
 
-def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) -> Iterator[str]:
+def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) -> Iterator[WarningRecord]:
     """List what was inferred about a table, and the columns that were not read."""
     rows = table.rows
     for note, columns in rows.notes.items():
-        text = f"{', '.join([subject, *columns])}: {note.removeprefix(WARNING)}"
-        yield WARNING + text if note.startswith(WARNING) else text
+        record = inference(note) if isinstance(note, str) else note
+        yield replace(record, text=f"{', '.join([subject, *columns])}: {record.text}", subject=", ".join(columns))
     if ignored := ignored_columns(table, taken):
-        yield f"{subject}{IGNORED_COLUMNS}{', '.join(rows.names[key] for key in ignored)}"
+        names = tuple(rows.names[key] for key in ignored)
+        text = f"{subject}, ignored columns: {', '.join(names)}"
+        yield WarningRecord("ignored-columns", text, subject, Rank.NOTE, names=names)
     if table.consumed:  # a known system, whose columns are all understood
         return
     if subject == "prices":  # no option chooses its columns
@@ -234,7 +241,8 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     for name in (name for name in REQUESTS if name in taken and name not in table.columns):
         if rivals := rival_columns(rows, taken[name].meaning, ignored):
             option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
-            yield f"{WARNING}{subject}: {name} is read from {taken[name].column}; for the other, {option}={rivals[0]}"
+            text = f"{subject}: {name} is read from {taken[name].column}; for the other, {option}={rivals[0]}"
+            yield WarningRecord("doubtful-column", text, taken[name].column)
     wanted = list(REQUESTS)
     if subject == "jobs":
         wanted += ["pods", *(["run"] if "end" not in taken else []), *(["start", "end"] if "run" not in taken else [])]
@@ -244,13 +252,14 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     yield from suggestions(subject, rows, lacking, ignored, taken.get("submit") or taken.get("start"))
 
 
-def node_notes(table: InputTable, taken: Mapping[str, Taken], subject: str = "nodes") -> Iterator[str]:
+def node_notes(table: InputTable, taken: Mapping[str, Taken], subject: str = "nodes") -> Iterator[WarningRecord]:
     """List what was inferred about a node table, and what was left out of it."""
     yield from column_notes(subject, table, taken)
-    yield from (f"{subject}, left out: {reason} ({count:,})" for reason, count in table.rows.left_out.items())
+    for reason, count in table.rows.left_out.items():
+        yield inference(f"{subject}, left out: {reason} ({count:,})")
 
 
-def contradictions(jobs: JobRows, fit: NodeFit) -> Iterator[str]:
+def contradictions(jobs: JobRows, fit: NodeFit) -> Iterator[WarningRecord]:
     """Warn of rows that contradict their own times, their limit or the nodes."""
     run = np.where(jobs.has_run, jobs.run / US_PER_S, np.nan)
     if "run" in jobs.taken:
@@ -265,13 +274,13 @@ def contradictions(jobs: JobRows, fit: NodeFit) -> Iterator[str]:
     yield from _warning(jobs, unfit, problem)
 
 
-def _warning(jobs: JobRows, rows: Array, problem: str) -> Iterator[str]:
+def _warning(jobs: JobRows, rows: Array, problem: str) -> Iterator[WarningRecord]:
     if rows.any():
         count, place = len(np.unique(jobs.job[rows])), jobs.rows.place(int(rows.argmax()))
-        yield f"{WARNING}{count:,} of {len(jobs.first):,} jobs {problem}; first: {place}"
+        yield WarningRecord("implausible-jobs", f"{count:,} of {len(jobs.first):,} jobs {problem}; first: {place}")
 
 
-def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[str]:
+def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
     """Warn of values that suggest a wrong unit or a missed column."""
     gpu = np.nan_to_num(jobs.gpu)
     memory, disk = (
@@ -312,4 +321,5 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[str]:
     for problem, rows in node_problems.items():
         if rows.any():
             first = nodes["name"][int(rows.argmax())]
-            yield f"{WARNING}{count[rows].sum():,} of {count.sum():,} nodes have {problem}; first: {first}"
+            text = f"{count[rows].sum():,} of {count.sum():,} nodes have {problem}; first: {first}"
+            yield WarningRecord("implausible-nodes", text)

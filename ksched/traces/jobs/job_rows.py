@@ -336,8 +336,8 @@ class JobRows:
 
     def _warn_of_seconds(self, run: Taken) -> None:
         if "s" in duration_readings(self.rows, run):
-            text = f"warning: read as seconds, although the times are in {self.clock.unit}"
-            self.rows.note(run.column, f"{text}; {run.unit_hint('s', self.clock.unit or '')}")
+            text = f"read as seconds, although the times are in {self.clock.unit}"
+            self.rows.warn(run.column, "unit", f"{text}; {run.unit_hint('s', self.clock.unit or '')}")
 
     def fewest_nodes(self) -> int:
         """Count the nodes that a limit per node requires for the pods that a job submits at once."""
@@ -411,9 +411,13 @@ def job_names(jobs: JobRows) -> pa.Array:
     text = f"and are joined, so {len(job):,} rows are {nouns.count(int(job.max()) + 1, 'job', ',')}"
     jobs.rows.note(column, f"{summary} {text}; --column job= makes each row a job")
     if (again := _repeated(jobs, shared)).any():
-        text = f"warning: {nouns.count(int(again.sum()), 'row', ',')} repeating an earlier one in every column"
+        text = f"{nouns.count(int(again.sum()), 'row', ',')} repeating an earlier one in every column"
         place = jobs.rows.place(int(np.flatnonzero(shared)[again.argmax()]))
-        jobs.rows.note(column, f"{text}, read as further pods of the job; remove them if they are not; first: {place}")
+        jobs.rows.warn(
+            column,
+            "repeated-rows",
+            f"{text}, read as further pods of the job; remove them if they are not; first: {place}",
+        )
     return names
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import is_time
 from ksched.traces.jobs.cells import amounts
@@ -16,7 +17,6 @@ from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.usual_columns import Taken, assign, bare_name
 from ksched.traces.jobs.vocabulary import MEANINGS, is_named_as, suggests
 from ksched.traces.rows import Rows
-from ksched.traces.schema import WARNING
 
 
 def further_times(
@@ -73,7 +73,7 @@ def _is_duration(rows: Rows, run: Taken) -> bool:
     return bool((seconds > 0).any() and not (seconds < 0).any())
 
 
-def endless_warning(jobs: JobRows, ignored: Collection[str]) -> str | None:
+def endless_warning(jobs: JobRows, ignored: Collection[str]) -> WarningRecord | None:
     """Warn if no job ever ends, and name a column of later times if there is one."""
     is_intended = any(name in jobs.chosen and name not in jobs.taken for name in ("run", "end"))  # as in --column run=
     if jobs.has_run.any() or is_intended:
@@ -91,4 +91,5 @@ def endless_warning(jobs: JobRows, ignored: Collection[str]) -> str | None:
         remedy = f"{read.column} has no value; name another column with --column end=COLUMN or --column run=COLUMN"
     else:
         remedy = "unless they are services, give --column end=COLUMN or --column run=COLUMN"
-    return f"{WARNING}jobs: no job has a run time or an end, so none ever leaves its node; {remedy}"
+    text = f"jobs: no job has a run time or an end, so none ever leaves its node; {remedy}"
+    return WarningRecord("endless-jobs", text, rank=Rank.DECISIVE)

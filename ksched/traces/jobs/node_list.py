@@ -85,9 +85,9 @@ def _totals(table: InputTable, taken: Mapping[str, Taken]) -> dict[str, Taken]:
         one, over = taken[name], taken["count"].column
         if name in found:
             text = f"read as totals and divided by {over}; --column {one.option}={one.column} reads it per node"
+            rows.note(one.column, text)
         else:
-            text = f"warning: read as the size of each node; if it is a total, divide it by {over}"
-        rows.note(one.column, text)
+            rows.warn(one.column, "totals", f"read as the size of each node; if it is a total, divide it by {over}")
     return found
 
 
@@ -255,7 +255,7 @@ def proposed_nodes(
         node["max_pods"] = slots
     if for_slots > max(for_requests, at_least):
         summary += f"; their {slots:,} pod slots each decide the number, and {for_requests:,} would hold the requests"
-    return table_of(NODES, {name: [value] for name, value in node.items()}), summary
+    return table_of(NODES, {name: [value] for name, value in node.items()}), f"nodes: none given, proposed {summary}"
 
 
 def _usual(values: Array) -> float:

@@ -20,7 +20,7 @@ from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.nodes import partition_label, valid_label
 from ksched.traces.rows import Array, Rows, matches
-from ksched.traces.schema import TEMPLATES, WARNING
+from ksched.traces.schema import TEMPLATES
 
 _EXAMPLES = {
     "labels": "disk=ssd,team=a",
@@ -98,7 +98,11 @@ def has_preferences(rows: Rows, taken: Taken) -> bool:
         parsed(rows, taken)
     except InputError as error:
         example = _EXAMPLES["prefers"]
-        rows.note(taken.column, f"{WARNING}ignored; {error.where}: {error.message}; write for example '{example}'")
+        rows.warn(
+            taken.column,
+            "unread-preferences",
+            f"ignored; {error.where}: {error.message}; write for example '{example}'",
+        )
         return False
     return True
 

@@ -22,7 +22,6 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, assign
 from ksched.traces.jobs.vocabulary import MEANINGS, UNITS, has_word_for, words_of
 from ksched.traces.rows import Array, Rows, matches
-from ksched.traces.schema import WARNING
 
 _USAGE = ("cpu_used", "memory_used")
 _PLAIN_UNITS = {"cpu": "cores", "memory": "bytes", "gpu": "gpus"}
@@ -107,8 +106,9 @@ class PodRequests:
         text = f"changes over time in {has_changed.sum():,} of {len(has_changed):,} pods, which request their largest"
         is_mean = re.search("request.*(seconds|hours|av(era)?g)", column.column.casefold())  # lower in a partial window
         if has_changed.mean() > 0.5 and not is_mean:
-            text = f"{WARNING}{text}; it may be their usage"
-        self._rows.note(column.column, text)
+            self._rows.warn(column.column, "usage-as-request", f"{text}; it may be their usage")
+        else:
+            self._rows.note(column.column, text)
 
     def _refuse_totals(self, pod: Array) -> None:
         column = self._taken["container"].column
@@ -162,7 +162,7 @@ def spread_resources(table: InputTable, taken: dict[str, Taken], ignored: Collec
         is_read |= is_own
     others = resources.filter(pa.array(~is_read)).drop_null().unique().to_pylist()
     if others and is_read.any():
-        rows.note("resource", f"{WARNING}requests of {nouns.first_of(others, 5)} are not read")
+        rows.warn("resource", "unread-requests", f"requests of {nouns.first_of(others, 5)} are not read")
 
 
 def divide_time_products(table: InputTable, taken: dict[str, Taken], ignored: Collection[str], clock: Clock) -> None:

@@ -9,6 +9,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.objects.validation.names import qualified_name
 from ksched.objects.wellknown import ARCH_LABEL, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
@@ -29,7 +30,7 @@ _OF_SINGLE_NODES = ("name", "join", "leave", "pool", "rack", "partition")
 """The columns of a node table that say nothing about an instance type."""
 
 
-def read_prices(file: str, node_types: Iterable[str]) -> tuple[pa.Table, tuple[str, ...]]:
+def read_prices(file: str, node_types: Iterable[str]) -> tuple[pa.Table, tuple[WarningRecord, ...]]:
     """Return the table ``prices``, and the notes on how the file was read.
 
     An instance type that differs from one of ``node_types`` only in case gets that spelling.

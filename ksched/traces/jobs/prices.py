@@ -54,13 +54,15 @@ def hourly_prices(rows: Rows, taken: Taken) -> tuple[Array, Taken]:
     rows.refuse(values < 0, column, "is negative", hint)
     if np.isnan(values).any() and not np.isnan(values).all():
         first = rows.place(int(np.isnan(values).argmax()))
-        rows.note(column, f"warning: empty in {np.isnan(values).sum():,} of {len(rows):,} rows; first: {first}")
+        rows.warn(
+            column, "missing-prices", f"empty in {np.isnan(values).sum():,} of {len(rows):,} rows; first: {first}"
+        )
 
     if taken.unit is None and any(_PERIODS[price.period or period] != 1 for price in distinct):
         is_bare = np.array([price.period is None for price in prices])[codes] & (values > 0)
         if is_bare.any():
             first = rows.place(int(is_bare.argmax()))
-            rows.note(column, f"warning: prices without a period are read as hourly, unlike others; first: {first}")
+            rows.warn(column, "unit", f"prices without a period are read as hourly, unlike others; first: {first}")
     factors = np.array([_PERIODS[price.period or period] for price in prices])[codes]
     if (factors != 1).any():
         rows.note(column, "converted to prices per hour; a month has 730 hours")
@@ -84,7 +86,7 @@ def unit_price(rows: Rows, taken: Taken, count: Array) -> Taken:
             return other
     if bare_name(taken.column, taken.meaning) == "cost":
         advice = "if it is the total of a row, divide it by the count; otherwise put 'Unit' before 'Cost'"
-        rows.note(taken.column, f"warning: read as the price of one node; {advice}")
+        rows.warn(taken.column, "totals", f"read as the price of one node; {advice}")
     return taken
 
 

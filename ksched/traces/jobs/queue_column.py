@@ -14,7 +14,6 @@ from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.usual_columns import Taken, rival_columns
 from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Array
-from ksched.traces.schema import WARNING
 
 _ROUNDING_S = 1
 
@@ -38,7 +37,7 @@ def settle_queue(jobs: JobRows, ignored: Iterable[str]) -> None:
             jobs.taken["queue"] = Taken(taken.meaning, rivals[0])
     elif rivals:
         text = f"its numbers are read as names of queues; if they are waits, give --column queue={rivals[0]}"
-        jobs.rows.note(taken.column, WARNING + text)
+        jobs.rows.warn(taken.column, "doubtful-column", text)
 
 
 def _equals_wait(jobs: JobRows, values: Array) -> bool:

@@ -22,7 +22,6 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, is_alias
 from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.rows import matches, translated
-from ksched.traces.schema import WARNING
 
 _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster")
 _SCRAPE_LABELS = {"job": r"kube-state-metrics|kubelet|cadvisor|^kubernetes-|^integrations/", "task": r"^\S+:\d{4,5}$"}
@@ -126,8 +125,8 @@ def _ignore_containers(table: InputTable, taken: dict[str, Taken], pod: str) -> 
     if container and not pod and "job" in taken and "task" not in taken and "pod" not in table.columns:
         job = taken["job"].column
         if varies(rows, container.column, identity(rows, [job])):
-            text = f"{WARNING}each row is read as a pod; if they are the containers of one, give --column pod={job}"
-            rows.note(container.column, text)
+            text = f"each row is read as a pod; if they are the containers of one, give --column pod={job}"
+            rows.warn(container.column, "containers-as-pods", text)
 
 
 def _name_after_pods(table: InputTable, taken: dict[str, Taken]) -> None:

@@ -19,7 +19,6 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, counts_nodes
 from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.rows import Array, Rows, matches
-from ksched.traces.schema import WARNING
 
 _TASKS = r"tasks$|tasks?_?(count|num)$"
 _TASKS_PER_NODE = r"tasks_?per_?node$"
@@ -86,10 +85,10 @@ def group_tasks(table: InputTable, taken: dict[str, Taken], ignored: Collection[
     for name in sorted(per_task):
         rows.note(taken[name].column, "multiplied by the job's tasks, and shared by its nodes")
     for name in per_node if unknown.any() else ():
-        text = f"{WARNING}read as per node, with one node for {unknown.sum():,} of {len(rows):,} jobs"
+        text = f"read as per node, with one node for {unknown.sum():,} of {len(rows):,} jobs"
         advice = "if they had more, add a column num_nodes"
         advice += "; for a pod per task, give --total none" * (by_task and not has_gres)
-        rows.note(taken[name].column, f"{text} that have several tasks; {advice}")
+        rows.warn(taken[name].column, "totals", f"{text} that have several tasks; {advice}")
     return Tasks(column, frozenset(per_task), frozenset(per_task | summed))
 
 

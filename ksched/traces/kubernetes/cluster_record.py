@@ -18,6 +18,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.objects import Node, Pod, PodDisruptionBudget
 from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
@@ -57,7 +58,6 @@ from ksched.traces.schema import (
     OBJECTS,
     TEMPLATES,
     UNKNOWN_RUN,
-    ImportWarningRecord,
     WorkloadKind,
 )
 from ksched.traces.trace import Trace, column, valid, with_column
@@ -140,7 +140,7 @@ class ClusterRecord:
         self.objects = Inventory()
         self.budgets = BudgetHistory()
         self.changes: Counter[str] = Counter()
-        self.warnings: dict[str, ImportWarningRecord] = {}
+        self.warnings: dict[str, WarningRecord] = {}
         """By their texts, since many pods can give the same one."""
         self.node_details: defaultdict[str, Json] = defaultdict(dict)
         """By node, further keys of the column ``details``."""
@@ -228,12 +228,12 @@ class ClusterRecord:
         """Note something about the cluster that every run of the trace repeats."""
         if text not in self.warnings:
             first = tuple(names[:_MOST_NAMES])
-            self.warnings[text] = ImportWarningRecord(kind=kind, text=text, hint=hint, count=count, names=first)
+            self.warnings[text] = WarningRecord(kind, text, about="cluster", hint=hint, count=count, names=first)
 
     def _warn_of_fields(self, kind: str, texts: Iterable[str]) -> None:
         for text in texts:
             if text not in self.warnings:
-                self.warnings[text] = ImportWarningRecord(kind=kind, about="pods", text=text)
+                self.warnings[text] = WarningRecord(kind, text, about="pods")
 
     def trace(
         self,
@@ -483,13 +483,12 @@ class _Builder:
             columns = {"kind": [obj["kind"] for obj in rows], "manifest": list(map(canonical, rows))}
             tables[schema.name] = table_of(schema, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
-        warnings = tuple(self._record.warnings.values())
-        notes = (*trace.manifest.notes, *(warning.note for warning in warnings))
-        facts: Json = {"notes": notes, "warnings": warnings, "changes": changes}
+        manifest = trace.manifest.with_notes(self._record.warnings.values())
+        facts: Json = {"changes": changes}
         if end is not None:
             observed = round((end - min(pod.submit for pod in self._pods)) * 1e6)
             facts["t_end_us"] = max(trace.manifest.t_end_us, observed)
-        return Trace.from_tables(trace.manifest.model_copy(update=facts), tables, trace.where)
+        return Trace.from_tables(manifest.model_copy(update=facts), tables, trace.where)
 
     def _pod_place(self, row: int) -> str:
         pod = self._pods[row]

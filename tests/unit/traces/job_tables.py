@@ -39,7 +39,7 @@ def column(table, name, unit=1):
 
 def noted(source, *facts):
     """Return whether a note of a trace or of rows mentions the facts."""
-    return Mentions(*facts) in list(source.notes)
+    return Mentions(*facts) in list(map(str, source.notes))
 
 
 def outcome(function, /, *arguments, **options):

@@ -469,7 +469,7 @@ def test_the_category_of_grid_engine_ends_before_its_io_wait(tmp_path, line, cat
     good = f"{GRID}:z:0.5:NONE:9\n"
     rows = read(tmp_path / "log", f"{good} \nx\n# comment\n{line}\n{good}")
     assert rows.text("category").to_pylist() == ["z", *[category] * bool(category), "z"]
-    assert [note[-5:] for note in rows.notes if "skipped" in note] == ["log:5"] * (not category)
+    assert [note[-5:] for note in map(str, rows.notes) if "skipped" in note] == ["log:5"] * (not category)
 
 
 def test_the_records_of_qacct_and_htcondor(tmp_path):

@@ -45,7 +45,7 @@ def test_pbs_keeps_the_last_run_of_each_job(tmp_path):
     rows = read(tmp_path, text + ended("2[].s") + "cut off\n" + ended("1.s", "n=3", created=T + 9999))
     assert cells(rows, "job_id", "n") == [("1.s", "2"), ("2[1].s", None), ("1.s", "3")]
     assert list(rows.left_out.values()) == [1, 1, 1]
-    assert any(note.startswith("warning") and note.endswith("log:6") for note in rows.notes)
+    assert any(note.startswith("warning") and note.endswith("log:6") for note in map(str, rows.notes))
 
 
 def test_pbs_records_that_were_wrapped_between_fields(tmp_path):
@@ -59,7 +59,7 @@ def test_pbs_records_that_were_wrapped_between_fields(tmp_path):
 def test_the_remainder_of_another_pbs_record_is_not_joined(tmp_path):
     rows = read(tmp_path, ended("1.s") + f"end={T + 999} Exit_status=1\n")
     assert cells(rows, "end", "Exit_status") == [(str(T + 65), None)]
-    assert any(note.startswith("warning") and note.endswith("log:2") for note in rows.notes)
+    assert any(note.startswith("warning") and note.endswith("log:2") for note in map(str, rows.notes))
 
 
 @pytest.mark.parametrize("width", [48, 54], ids=["value", "name"])

@@ -9,7 +9,6 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.schema import WARNING
 
 VMS = pd.DataFrame({"vmid": [7, 8, 9, 10], "cpu": [1, 2, 4, 2], "mem_gb": [2, 4, 8, 4], "at": [0, 40, 80, 120]})
 LIFETIMES = [500, 0, 30, None]
@@ -21,7 +20,7 @@ def lifetimes(trace):
 
 
 def warnings_of(trace):
-    return [note for note in trace.manifest.notes if note.startswith(WARNING)]
+    return [note for note in trace.manifest.notes if note.startswith("warning: ")]
 
 
 def arriving(header="created_at"):

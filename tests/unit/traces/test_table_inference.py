@@ -241,7 +241,11 @@ def test_requests_are_totals_if_their_size_or_growth_shows_it(nodes, requests, r
     rows, taken = matched({"nodes": nodes, **requests})
     totals = consistency.find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
     found = {
-        name: key for key, text in NOTES.items() for note in rows.notes if text in note for name in rows.notes[note]
+        name: key
+        for key, text in NOTES.items()
+        for note in rows.notes
+        if text in str(note)
+        for name in rows.notes[note]
     }
     assert [found.get(name) for name in requests] == readings
     assert {taken[name].column for name in totals} == {name for name in found if found[name] in ("total", "as totals")}
@@ -301,13 +305,13 @@ def test_a_total_that_the_option_omits_is_reported(totals, warned):
 def test_a_column_is_suggested_only_if_its_values_suit_the_meaning(name, values, unit):
     rows, _ = matched({name: values})
     found = list(suggestions("jobs", rows, ["cpu", "gpu", "memory", "run", "disk"], [name]))
-    assert [text.rpartition("=")[2] for text in found] == ([] if unit is None else [unit or name])
+    assert [one.text.rpartition("=")[2] for one in found] == ([] if unit is None else [unit or name])
 
 
 @pytest.mark.parametrize(("subject", "option"), [("jobs", "cpu"), ("nodes", "nodes.cpu")])
 def test_requests_are_suggested_before_allocations_and_at_most_three(subject, option):
     rows, _ = matched({"a_cpu": [1], "b_cpu": 1, "cpu_alloc": 1, "cpu asked": 1})
-    (text,) = suggestions(subject, rows, ["cpu"], rows.columns)
+    (text,) = map(str, suggestions(subject, rows, ["cpu"], rows.columns))
     assert text.endswith(f'--column "{option}=cpu asked" (also possible: cpu_alloc, a_cpu)')
 
 

@@ -122,7 +122,7 @@ def propose(cores, gib, gpus=0, models=(None,), run=10, **options):
     ],
 )
 def test_proposed_nodes_hold_the_largest_pod_and_the_demand(cores, gib, gpus, summary):
-    assert propose(cores, gib, gpus)[1] == summary
+    assert propose(cores, gib, gpus)[1] == f"nodes: none given, proposed {summary}"
 
 
 def test_proposed_nodes_have_the_disk_and_the_extended_resources_that_jobs_request():
