@@ -47,6 +47,12 @@ def edit(
     by: Annotated[str, typer.Option(metavar="job|user", help="Sample by job or by user.")] = "job",
     seed: Annotated[int, typer.Option(help="Random seed for --sample and the marks.")] = 0,
     load: Annotated[float, typer.Option(help="Multiply the arrival rate; run times are unchanged.")] = 1,
+    requests: Annotated[
+        str | None,
+        typer.Option(
+            metavar="50%", help="Scale the requests, or only some: cpu=1/3,memory=0.8. Usage and limits stay."
+        ),
+    ] = None,
     nodes: Annotated[
         str | None, typer.Option(metavar="50|50%|LIST", help="A node count, a node table (CSV) or another trace.")
     ] = None,
@@ -67,7 +73,7 @@ def edit(
     data: RawData = None,
     force: Force = False,
 ) -> None:
-    """Cut, filter, sample or join a trace, or change its load, nodes or constraints. The manifest records the edits.
+    """Cut, filter, sample or join a trace, or change its load, requests, nodes or constraints.
 
     Columns for --where: state, user, queue, app, name, kind, priority, pods, cpu, memory, gpus, model, run, submit.
     """
@@ -79,6 +85,7 @@ def edit(
     asked: dict[str, Any] = {
         "from": begin, "to": to, "where": where, "sample": sample, "by": by, "seed": seed, "load": load,
         "nodes": nodes, "join": join or [], "node_counts": dict(text.rpartition("=")[::2] for text in node_count or ()),
+        "requests": requests,
     }  # fmt: skip
     if "" in asked["node_counts"]:
         raise InputError("expected KIND=COUNT", where="--node-count", hint="for example T4=20 or 'gpus == 0=50%'")

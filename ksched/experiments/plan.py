@@ -317,6 +317,7 @@ class _Resolver:
                 "content_hash": trace.content_hash,
                 "mode": replay["mode"],
                 "synthetic": trace.synthetic,
+                **trace.assumed,
             },
             trace_source=trace.source,
             trace_edits=trace.edits,

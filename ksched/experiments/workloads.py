@@ -24,7 +24,7 @@ from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.policies import ClusterTraits
 from ksched.question import SUGGESTED_CELLS, TraceTraits
-from ksched.result_directory.layout import CELL, SEPARATE_PERIOD, ResultDirectory
+from ksched.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP, ResultDirectory
 from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
@@ -32,11 +32,12 @@ from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
 from ksched.traces.edit.cells import cell_of
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
+from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.kubernetes.scheduler_names import scheduler_names
 from ksched.traces.load import requests
-from ksched.traces.named_workloads import origin_of
+from ksched.traces.named_workloads import named_workload_of, origin_of
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.times import first_submission
@@ -83,6 +84,10 @@ class TraceSummary:
     has_recorded_nodes: bool = False
     origin: str = ""
     """See :attr:`ksched.traces.named_workloads.NamedWorkload.origin`."""
+    assumed: dict[str, Any] = field(default_factory=dict, compare=False)
+    """What is invented or scaled in it, as further keys of ``RunSpec.trace``."""
+    has_warm_up: bool = False
+    """Whether even a single replay leaves its beginning unmeasured."""
 
 
 @dataclass(frozen=True)
@@ -103,6 +108,7 @@ class Workloads:
         self._resolved: dict[str, RunWorkload] = {}
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
+        self._has_rollouts = cache(lambda source: has_rollouts(self._build(source, "").workloads).any())
         self._parts = cache(lambda source, edits, unit: describe_parts(self._build(source, edits).tables(), unit))
         self._scheduler_names = cache(lambda source: scheduler_names(replicates.build_trace(source, "", data)))
         self._summary = cache(self._summarize)
@@ -179,7 +185,10 @@ class Workloads:
             trace = replace(trace, question_traits=traits)
         whole = RunWorkload(trace, replay.resolved(trace.replay_mode, where=fragment.where()), seed)
         with _located(fragment):
-            found = whole if options is None else self._replicate(whole, options, seed)
+            found = self._warmed_up(whole) if options is None else self._replicate(whole, options, seed)
+        if unit == "rollouts" and found.replicate is not None:
+            # These draws are as good as the trace itself, so they are tested like those of a generator.
+            return replace(found, replicate=found.replicate | {"redrawn": unit})
         if unit and found.replicate is not None:
             label = "the trace itself" if seed == replicates.RECORDED_SEED else found.replicate["label"]
             with _located(fragment):
@@ -191,7 +200,9 @@ class Workloads:
         """Return whether a trace is replayed beside its replicates. A mistake is left to :meth:`resolve`."""
         try:
             model = validated(TraceFragment, fragment)
-            return bool(model.replicates and model.replicates.separate_periods) or bool(self._resampled_unit(model))
+            if model.replicates and model.replicates.separate_periods:
+                return True
+            return self._resampled_unit(model) in ("days", "users")
         except InputError:
             return False
 
@@ -201,6 +212,8 @@ class Workloads:
             return None
         if options.resample is None and (model.generate or self._generator(self._source(model, None))):
             return None
+        if options.resample is None and self._has_rollouts(self._source(model, None)):
+            return "rollouts"
         return options.resample or "days"
 
     def _source(self, model: TraceFragment, draw: int | None) -> str:
@@ -242,7 +255,21 @@ class Workloads:
             question_traits=study_traits(trace),
             has_recorded_nodes=trace.pods["node_id"].null_count < trace.pods.num_rows,
             origin=origin_of(trace),
+            assumed=_assumed(trace),
+            has_warm_up=replicates.warm_up_us(trace, None) is not None,
         )
+
+    def _warmed_up(self, whole: RunWorkload) -> RunWorkload:
+        """Leave a named workload's own warm-up out of a replay that has no replicates."""
+        if not whole.trace.has_warm_up or whole.replay["mode"] != "timestamp":
+            return whole
+        trace = self.load(whole.trace)
+        warm_up = replicates.warm_up_us(trace, None, _horizon_us(whole.replay))
+        if warm_up is None:
+            return whole
+        start, end = replicates.measured_interval(trace, replicates.whole_window(trace, warm_up))
+        replicate = {"kind": WARMED_UP, "index": whole.seed, "label": f"seed {whole.seed}"}
+        return replace(whole, replicate=replicate | {"measure_from_us": start, "measure_to_us": end})
 
     def _replicate(self, whole: RunWorkload, options: ReplicateOptions, seed: int) -> RunWorkload:
         summary, trace = whole.trace, self.load(whole.trace)
@@ -251,10 +278,11 @@ class Workloads:
             raise InputError("periods, windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
         if options.separate_periods:
             return _separate_period(whole, trace, options, seed)
+        warm_up = replicates.warm_up_us(trace, options, _horizon_us(whole.replay)) or 0
         if options.draws:
-            kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, options)
+            kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, warm_up)
         elif options.cells:
-            kind, label, window = CELL, f"cell {seed}", replicates.whole_window(trace, options)
+            kind, label, window = CELL, f"cell {seed}", replicates.whole_window(trace, warm_up)
         elif not options.separate:
             # All windows share one run, which is the same as the run without windows.
             return replace(whole, seed=DEFAULT_SEED, replicate=_windows_of_replay(trace, options, whole.replay))
@@ -277,6 +305,20 @@ class Workloads:
         if options.cells:
             replicate["nodes"] = len(cluster_nodes(trace))
         return RunWorkload(summary, whole.replay, seed, replicate)
+
+
+def _horizon_us(replay: dict[str, Any]) -> int | None:
+    return None if replay.get("horizon") is None else int(replay["horizon"]) // 1000
+
+
+def _assumed(trace: Trace) -> dict[str, Any]:
+    named = named_workload_of(trace)
+    assumed = {
+        "invented": "" if named is None else named.invented,
+        "has_rollouts": bool(has_rollouts(trace.workloads).any()),
+        "request_factors": trace.manifest.applied.requests,
+    }
+    return {key: value for key, value in assumed.items() if value}
 
 
 def study_traits(trace: Trace) -> TraceTraits:
@@ -317,7 +359,7 @@ def _as_json(edits: TraceEdits) -> str:
 def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str, Any]) -> dict[str, Any]:
     """Describe the windows or periods of a replay on the clock of its run, which starts at the first submission."""
     zero = first_submission(trace)
-    chosen = replicates.choose_windows(trace, options, None if replay["horizon"] is None else replay["horizon"] // 1000)
+    chosen = replicates.choose_windows(trace, options, _horizon_us(replay))
     windows: list[dict[str, Any]] = [
         {"label": one.label, "measure_from_us": max(one.start - zero, 0), "measure_to_us": one.end - zero}
         for one in chosen

@@ -63,6 +63,8 @@ RUN_COLUMNS = (
 same as the column."""
 PLACED_AGAIN = "placed-again"
 """The result directory, within another, of the same whole replays from an empty cluster."""
+WARMED_UP = "seed"
+"""The kind of ``config["replicate"]`` that varies no workload, and only leaves a warm-up unmeasured."""
 CELL = "cell"
 SEPARATE_PERIOD = "separate period"
 """The ``kind`` of a run's ``replicate`` under ``separate_periods``. The whole trace has the ``index`` 0."""

@@ -12,6 +12,9 @@ class AppliedEdits(Options):
 
     is_as_recorded: bool = Field(default=True, description="Whether it has no edit other than windows and prices.")
     load: float = Field(default=1.0, description="The product of the factors of its arrival rate.")
+    requests: dict[str, float] = Field(
+        default_factory=dict, description="The product of the factors of its requests, for `cpu` and `memory`."
+    )
     is_cell: bool = Field(default=False, description="Whether it is one cell of a larger trace.")
     is_draw: bool = Field(default=False, description="Whether its jobs were resampled.")
     has_other_nodes: bool = Field(default=False, description="Whether a list or another trace replaced its nodes.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 
 SOURCES = {
     "acme": "https://github.com/InternLM/AcmeTrace (data/job_trace)",
@@ -16,10 +17,12 @@ SOURCES = {
     "azure-packing": "https://github.com/Azure/AzurePublicDataset",
     "azure-vm": "https://github.com/Azure/AzurePublicDataset",
     "batsim": "https://github.com/oar-team/batsim",
+    "bitbrains-vms": "https://atlarge-research.com/gwa-t-12/",
     "chronus": "https://github.com/S-Lab-System-Group/ChronusArtifact",
     "elasticflow": "https://github.com/pkusys/ElasticFlow",
     "gavel": "https://github.com/stanford-futuredata/gavel",
     "google-2011": "https://github.com/google/cluster-data",
+    "google-2011-jobs": "https://github.com/HiPro-IT/CPU-and-Memory-resource-usage-from-Google-Cluster-Data",
     "google-2019": "https://github.com/google/cluster-data",
     "helios": "https://github.com/S-Lab-System-Group/HeliosData",
     "huawei-east-1": "https://github.com/ChanTinPing/SPANE (data), from huaweicloud/VM-placement-dataset",
@@ -59,6 +62,8 @@ class DataSet:
     format: str
     variant: str
     files: tuple[PinnedFile, ...]
+    archive: str = ""
+    """The zip file in which the cache keeps them, if they are many."""
 
     @property
     def trace_name(self) -> str:
@@ -72,6 +77,8 @@ _ALIBABA = "alibaba/clusterdata/7a6c496e4f4b6ce6150be8f881cb051bf2abff42"
 _BURST_BUFFER = "jankopanski/Burst-Buffer-Scheduling/55cbeede02a85086c93e00bcb9a110c27201b1bc"
 _SPANE = "ChanTinPing/SPANE/f1d7df9e9f717780513bded3fefd1c1d9484200c"
 _TRACE_GENERATION = "huaweicloud/trace_generation_rnn/fa856db037539396ae5dbc71f5a255f74c888443"
+_FORECASTING = "JessieRayeBauer/Time-Series-Forecasting-/0901a0da3024507c7732c782621e590077abca64"
+_HIPRO = "HiPro-IT/CPU-and-Memory-resource-usage-from-Google-Cluster-Data/327b8ce301d43fd09e0a6b63279edca0728d1af8"
 
 _PHILLY_FILES = (
     PinnedFile(
@@ -170,6 +177,19 @@ _AZURE_FILES = (
         "404436c751ac5a345092b8b5c9cb91ca99ae013c675fd932cfb7fc633eb9579d",
     ),
 )
+_BITBRAINS_FILES = tuple(
+    PinnedFile(f"{_FORECASTING}/rnd/2013-7/{name}", int(size), sha256)
+    for name, size, sha256 in map(
+        str.split, Path(__file__).with_name("bitbrains_files.txt").read_text("ascii").splitlines()
+    )
+)
+_GOOGLE_JOBS_FILES = (
+    PinnedFile(
+        f"{_HIPRO}/GCD_VMs.tar.gz",
+        3_253_406,
+        "3df5170967bd936b7d29d0d7e3b2459911dfde93e9dd1ac694f0ac7355090f73",
+    ),
+)
 
 DATA_SETS = {
     data_set.name: data_set
@@ -180,6 +200,8 @@ DATA_SETS = {
         DataSet("alibaba-dlrm-2025", "alibaba-dlrm-2025", "instances", _DLRM_FILES),
         DataSet("huawei-east-1", "huawei-east-1", "vms", _HUAWEI_FILES),
         DataSet("azure-batches", "azure-batches", "vms", _AZURE_FILES),
+        DataSet("bitbrains-vms", "bitbrains-vms", "2013-7", _BITBRAINS_FILES, archive="2013-7.zip"),
+        DataSet("google-2011-jobs", "google-2011-jobs", "usage", _GOOGLE_JOBS_FILES),
     )
 }
 

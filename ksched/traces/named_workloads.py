@@ -1,6 +1,7 @@
 """Named workloads: fixed periods of public traces, each of which answers one question.
 
-The ``azure`` and ``huawei`` workloads have spare nodes, and ask how many a placement keeps in use. The others have so
+The ``azure`` and ``huawei`` workloads have spare nodes, and ask how many a placement keeps in use. The ``bitbrains``
+and ``google`` workloads are services with measured usage (:class:`ServiceWorkload`). The others have so
 few nodes that jobs wait, and have run time estimates.
 
 Their periods and node counts follow from the load alone. The large ones keep every job of their period, at an offered
@@ -13,7 +14,7 @@ A released definition never changes, because stored results name it.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import ClassVar, Literal
 
 import numpy as np
 import pyarrow as pa
@@ -54,7 +55,7 @@ class NamedWorkload:
         first_day: The start of the period, in days since the trace's zero.
         days: Its length.
         job_count: How many jobs the published files give.
-        node_kind: A filter that selects identical nodes of the source.
+        node_kind: A filter that selects identical nodes of the source; "" if they are invented.
         node_count: How many of them there are.
         node_text: What each has, in words.
         estimates: Whether the requested run times are made up, the users' own, or absent.
@@ -63,6 +64,7 @@ class NamedWorkload:
         cells: How many cells it has, each with ``node_count`` nodes; 0 if it is one cluster.
         source_cells: Into how many cells the source is dealt, of which it has the first.
         caveat: What it lacks, which limits what its results say.
+        warm_up_days: How long it fills its cluster, which is not measured.
     """
 
     name: str
@@ -81,6 +83,7 @@ class NamedWorkload:
     cells: int = 0
     source_cells: int = 0
     caveat: str = ""
+    warm_up_days: int = 0
 
     @property
     def data_set(self) -> DataSet:
@@ -109,6 +112,11 @@ class NamedWorkload:
         return f"{self.cells} cells, each with {nodes}" if self.cells else nodes
 
     @property
+    def invented(self) -> str:
+        """What every answer names as invented."""
+        return ""
+
+    @property
     def origin(self) -> str:
         """What still holds after an edit: where its jobs come from, and what is invented."""
         text = f"Its jobs are from {self.jobs_text.removeprefix('all of ')}, beginning on day {self.first_day}."
@@ -126,6 +134,69 @@ class NamedWorkload:
         return f"{text}; its marks are invented: {_SSD_MARKS_TEXT}" if self.has_ssd_marks else text
 
 
+@dataclass(frozen=True, kw_only=True)
+class ServiceWorkload(NamedWorkload):
+    """Services with measured usage, whose pods are replaced once a day. The days before ``first_day`` are their past.
+
+    Attributes:
+        overcommitment: A pod's limits divided by its requests.
+        invented_size: The limits in words, if the source has no sizes.
+    """
+
+    CORES: ClassVar[int] = 16
+    MEMORY_GIB: ClassVar[int] = 64
+
+    where: str = f"cpu <= {CORES} and memory <= {MEMORY_GIB}Gi"
+    node_kind: str = ""
+    node_text: str = f"{CORES} cores and {MEMORY_GIB} GiB"
+    estimates: Literal["none"] = "none"
+    metric: str = "nodes_in_use_mean"
+    warm_up_days: int = 1
+    overcommitment: int = 1
+    invented_size: str = ""
+
+    @property
+    def description(self) -> str:
+        """One line for lists of traces."""
+        text = f"{self.days:g} days of {self.data_set.name} with measured usage, on {self._nodes_text}"
+        return text if self.overcommitment == 1 else f"{text}, with 1/{self.overcommitment} of the requests"
+
+    @property
+    def invented(self) -> str:
+        """What every answer names as invented."""
+        parts = ["the nodes"]
+        if self.invented_size:
+            parts.append(f"the pods' size ({self.invented_size})")
+        if self.overcommitment != 1:
+            parts.append(f"requests of 1/{self.overcommitment} of a pod's size")
+        return f"{', '.join(parts)} and the daily replacement of each pod"
+
+    @property
+    def edit_note(self) -> str:
+        """The edit, as one sentence for reports."""
+        return f"{super().edit_note}; invented: {self.invented}"
+
+
+_BITBRAINS = ServiceWorkload(
+    name="bitbrains",
+    source="bitbrains-vms:2013-7",
+    jobs_text="Bitbrains' virtual machines of July 2013 that fit a node",
+    first_day=7,
+    days=23,
+    job_count=492,
+    node_count=100,
+    caveat="probably has the hypervisor's active memory, which is less than a working set",
+)
+_GOOGLE = ServiceWorkload(
+    name="google-jobs",
+    source="google-2011-jobs:usage",
+    jobs_text="a selection of Google's jobs of May 2011",
+    first_day=1,
+    days=9,
+    job_count=329,
+    node_count=60,
+    invented_size="4 cores, 16 GiB",
+)
 _HUAWEI = NamedWorkload(
     name="huawei",
     source="huawei-east-1:vms",
@@ -229,6 +300,10 @@ NAMED_WORKLOADS = {
         replace(_AZURE, name="azure-ssd", has_ssd_marks=True),
         _HUAWEI,
         replace(_HUAWEI, name="huawei-ssd", has_ssd_marks=True),
+        _BITBRAINS,
+        replace(_BITBRAINS, name="bitbrains-overcommitted", node_count=36, overcommitment=3, metric="unserved_cpu"),
+        _GOOGLE,
+        replace(_GOOGLE, name="google-overcommitted", node_count=14, overcommitment=4, metric="memory_evictions"),
     )
 }
 
@@ -278,9 +353,7 @@ def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
         selected = _first_cells(workload, source) if workload.cells else edit_trace(source, selection)
         is_of_kind = nodes_of_kind(source.tables(), workload.node_kind)
     except InputError as error:
-        problem = f"{workload.name} cannot be made from these files: {error.message}"
-        hint = f"expected the published files of {workload.source}; without them in --data or $KSCHED_DATA, ksched "
-        raise InputError(problem, where=source.where, hint=hint + "downloads them") from None
+        raise unusable_source(workload, source.where, error) from None
     period = edit_trace(selected, TraceEdits.model_validate({"from": f"{workload.first_day}d"}))
     tables = keep_nodes(period.tables(), source.nodes.filter(pa.array(is_of_kind)))
     tables = resized(tables, ALL_NODES, str(workload.all_nodes)).tables
@@ -293,7 +366,14 @@ def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
         tables["workloads"] = _with_estimates(tables)
     if workload.has_ssd_marks:
         tables = with_ssd_marks(tables, workload.cells or 1)
-    return Trace.from_tables(_manifest(workload, period.manifest, tables), tables, workload.name)
+    return Trace.from_tables(workload_manifest(workload, period.manifest, tables), tables, workload.name)
+
+
+def unusable_source(workload: NamedWorkload, where: str, cause: InputError) -> InputError:
+    """Build the error for files that lack a workload's jobs or nodes."""
+    problem = f"{workload.name} cannot be made from these files: {cause.message}"
+    hint = f"expected the published files of {workload.source}; without them in --data or $KSCHED_DATA, ksched "
+    return InputError(problem, where=where, hint=hint + "downloads them")
 
 
 def _first_cells(workload: NamedWorkload, source: Trace) -> Trace:
@@ -330,11 +410,11 @@ def _with_estimates(tables: dict[str, pa.Table]) -> pa.Table:
     return with_column(workloads, "requested_runtime_us", (run_s + excess_s) * _SECOND_US)
 
 
-def _manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Table]) -> Manifest:
-    edits = [
-        *period.edits,
-        f"nodes {workload.all_nodes}: of those with {workload.node_kind}",
-    ]
+def workload_manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Table]) -> Manifest:
+    """Describe a named workload, given the manifest of its period and its own tables."""
+    edits = list(period.edits)
+    if workload.node_kind:
+        edits.append(f"nodes {workload.all_nodes}: of those with {workload.node_kind}")
     if workload.estimates == "synthetic":
         edits.append(f"requested run times: uniform between 1 and {MAX_OVERESTIMATE} times the run time")
     if workload.has_ssd_marks:

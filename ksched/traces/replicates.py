@@ -17,10 +17,11 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.resampling import Unit, describe_parts
+from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.edit.tables import pods_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.known_files import dump_paths
-from ksched.traces.named_workloads import NamedWorkload, named_workload_of
+from ksched.traces.named_workloads import DAY_S, NamedWorkload, named_workload_of
 from ksched.traces.sources import load_trace, provide_files, workload_named
 from ksched.traces.times import arrival_times, first_submission, observed_end
 from ksched.traces.trace import Trace
@@ -33,6 +34,8 @@ WARM_UP_SHARE = 0.25
 _SEEDS_APART = 1_000_003
 RECORDED_SEED = 0
 """The seed that selects the trace itself, where the others select its draws or separate periods."""
+ROLLOUT_DRAWS = 8
+"""Enough for a verdict after the correction for six tests."""
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50
 
@@ -89,8 +92,8 @@ class ReplicateOptions(Options):
     )
     resample: Unit | None = Field(
         None,
-        description="what the draws resample: blocks of days (shorter ones in a trace of up to six days), or users; "
-        "default: days, unless the trace has a generator",
+        description="what the draws resample: blocks of days (shorter ones in a trace of up to six days), users, or "
+        "the invented rollouts of a named workload; default: these rollouts, the trace's generator, or else days",
     )
     windows: PositiveInt | None = Field(
         None,
@@ -103,7 +106,8 @@ class ReplicateOptions(Options):
     warm_up: _Duration | None = Field(
         None,
         description="time that is simulated but not measured: at the start of a trace, cell or draw, or before each "
-        "separate window; default: a quarter of a window with `length` or `separate`, otherwise none",
+        "separate window; default: a day for a named workload with usage, a quarter of a window with `length` or "
+        "`separate`, otherwise none",
     )
     separate: bool = Field(
         False,
@@ -192,6 +196,18 @@ def generator_of(trace: Trace) -> GeneratorConfig | None:
     return None if trace.manifest.generator is None else GeneratorConfig.model_validate(trace.manifest.generator)
 
 
+def warm_up_us(trace: Trace, options: ReplicateOptions | None, horizon_us: int | None = None) -> int | None:
+    """Return the warm-up that is given, or else that of a named workload, unless the replay ends within that."""
+    if options is not None and options.warm_up is not None:
+        return _microseconds(options.warm_up)
+    workload = named_workload_of(trace)
+    if workload is None or not workload.warm_up_days:
+        return None
+    own_us = workload.warm_up_days * DAY_S * 1_000_000
+    span_us = int(np.ptp(arrival_times(trace)))
+    return own_us if own_us < min(span_us, horizon_us or span_us) else None
+
+
 def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | None = None) -> list[Window]:
     """Choose windows that do not overlap and in which jobs arrive, or periods, which may be empty.
 
@@ -213,7 +229,7 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
         last = int(arrivals[-1])
     elif horizon_us is not None:
         last = min(last, int(arrivals[0]) + horizon_us)
-    warm_up = None if options.warm_up is None else _microseconds(options.warm_up)
+    warm_up = warm_up_us(trace, options, horizon_us)
     if options.period_count:
         return _equal_periods(int(arrivals[0]), last, options.period_count, warm_up or 0)
     if options.length is None:
@@ -278,11 +294,11 @@ def _spread_starts(arrivals: np.ndarray[Any, Any], count: int, length: int, orig
     return [origin + int(slots[(2 * number + 1) * len(slots) // (2 * count)]) * length for number in range(count)]
 
 
-def whole_window(trace: Trace, options: ReplicateOptions) -> Window:
-    """Return the measured part of a draw: from the end of the warm-up to the last arrival."""
+def whole_window(trace: Trace, warm_up: int) -> Window:
+    """Return the measured part of a draw: from the end of the warm-up (us) to the last arrival."""
     arrivals = arrival_times(trace)
     last = max(int(arrivals[-1]), observed_end(trace) or 0)
-    window = Window(0, int(arrivals[0]) + _microseconds(options.warm_up or "0"), last + 1)
+    window = Window(0, int(arrivals[0]) + warm_up, last + 1)
     if window.start >= window.end:
         raise InputError("all jobs of a draw arrive during the warm-up", hint="shorten warm_up, or generate more pods")
     return window
@@ -325,11 +341,14 @@ def own_cells(trace: Trace) -> dict[str, Any] | None:
 def suggest_replicates(trace: Trace, draws: int, *, method: str = "windows") -> dict[str, Any] | None:
     """Choose ``replicates`` for a timed replay; None if the trace has few jobs, or few distinct arrival times.
 
-    A generated trace gets ``draws``. A recorded one gets the key ``method`` if it is long enough. Periods of either
+    A generated trace gets ``draws``, and so does one with invented rollouts, which are its main noise.
+    A recorded one gets the key ``method`` if it is long enough. Periods of either
     kind fall back to draws, and draws to windows.
     """
     if cells := own_cells(trace):
         return cells
+    if has_rollouts(trace.workloads).any():
+        return {"draws": min(draws, ROLLOUT_DRAWS)}
     config = generator_of(trace)
     arrivals = len(arrival_times(trace))
     with suppress(InputError):

@@ -397,8 +397,8 @@ USAGE = TableSchema(
     "Actual usage of nodes, pods or the cluster, by time window. A pod's value holds until its next window. The "
     "windows of a service follow the trace's clock, and may precede its pod. Those of a job count from the first.",
     (
-        _time("t0", "Start of the window.", nullable=False),
-        _time("t1", "End of the window.", nullable=False),
+        Column("t0", I64, "Start of the window; negative before the trace's zero.", "us", nullable=False),
+        Column("t1", I64, "End of the window.", "us", nullable=False),
         Column("subject", U8, "0 node, 1 pod, 2 cluster.", nullable=False, minimum=0, maximum=2),
         Column("subject_id", I64, "node_id or pod_id.", nullable=False, minimum=0),
         *(

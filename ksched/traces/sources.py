@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
 from ksched.traces.data_sets import DATA_SETS, DataSet, data_set_of, source_hint
-from ksched.traces.downloads import cache_folder, fetch, missing_files, terms_of_use
+from ksched.traces.downloads import cache_folder, fetch, missing_files, remembered_sha256, terms_of_use
 from ksched.traces.formats import TraceFormat, format_names, found_files, trace_format
 from ksched.traces.known_files import FROM_PROMETHEUS, dump_paths, refuse_known_file
-from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload, build_workload
+from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload, ServiceWorkload, build_workload
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 from ksched.traces.workload_cache import cached_trace
 
@@ -156,11 +155,19 @@ def provide_files(data_set: DataSet, data: Path | None) -> tuple[Path, str]:
 
 def _files_digest(data_set: DataSet, folder: Path, main_file: Path) -> str:
     """Hash each file that a reader may take for one of a data set, whatever its suffix."""
+    if main_file.is_dir():
+        return _digest_of(main_file.iterdir())
+    if data_set.archive:
+        return _digest_of([main_file])
     patterns = [f"{Path(file.name).stem}*" for file in data_set.files]
     paths = {main_file, *found_files(folder, *patterns)}
     for pattern in patterns:  # also a plain file that has a gzipped copy
         paths.update(main_file.parent.glob(pattern))
-    return ascii([(path.name, file_sha256(path)) for path in sorted(paths) if path.is_file()])
+    return _digest_of(paths)
+
+
+def _digest_of(paths: Iterable[Path]) -> str:
+    return ascii([(path.name, remembered_sha256(path)) for path in sorted(paths) if path.is_file()])
 
 
 def provide_trace(name: str, data: Path | None) -> str:
@@ -184,7 +191,16 @@ def load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
 def _built_workload(workload: NamedWorkload, folder: Path, digest: str) -> Trace:
     """Load a workload once per process, not once per draw."""
 
+    def take_source() -> Trace:
+        source = _source_trace(workload.source, folder, digest)
+        _source_trace.cache_clear()  # it is too large to keep
+        return source
+
     def build() -> Trace:
+        if isinstance(workload, ServiceWorkload):
+            from ksched.traces.service_workloads import build_services  # the edits import this module
+
+            return build_services(workload, take_source)
         return build_workload(workload, _source_trace(workload.source, folder, digest))
 
     return cached_trace(workload, digest, "whole", build)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import numpy as np
 import pyarrow as pa
 
@@ -46,10 +48,11 @@ def arrival_times(trace: Trace) -> Array:
     return np.sort(np.concatenate([submit, created[is_added]]))
 
 
-def services(trace: Trace) -> Array:
-    """Mark the workloads that run until they are deleted."""
+def services(trace: Trace | Mapping[str, pa.Table]) -> Array:
+    """Mark the workloads that run until they are deleted, of a trace or its tables."""
+    workloads = trace.workloads if isinstance(trace, Trace) else trace["workloads"]
     kinds = (WorkloadKind.SERVICE, WorkloadKind.ALLOC_SET, WorkloadKind.DAEMON)
-    return np.isin(column(trace.workloads, "kind"), [kind.value for kind in kinds])
+    return np.isin(column(workloads, "kind"), [kind.value for kind in kinds])
 
 
 def daemon_rows(trace: Trace) -> Array:

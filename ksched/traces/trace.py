@@ -175,6 +175,19 @@ def with_column(table: pa.Table, name: str, values: Any) -> pa.Table:
     return table.set_column(table.schema.get_field_index(name), field, array)
 
 
+def without_empty_columns(table: pa.Table) -> pa.Table:
+    """Drop the columns that have only nulls."""
+    return table.select([name for name in table.column_names if table[name].null_count < table.num_rows])
+
+
+def with_empty_columns(table: pa.Table, schema: pa.Schema) -> pa.Table:
+    """Add the columns of ``schema`` that a table lacks. As children of a null struct, they share one buffer."""
+    lacking = [field.with_nullable(True) for field in schema if field.name not in table.column_names]
+    absent = pa.nulls(table.num_rows, pa.struct(lacking))
+    columns = [table[name] if name in table.column_names else absent.field(name) for name in schema.names]
+    return pa.Table.from_arrays(columns, schema=schema)
+
+
 def logical_pods(row: Array, pods: pa.Table, workloads: int) -> Array:
     """Count each workload's logical pods among ``pods``, ignoring retries."""
     pairs = np.unique(np.stack([row, column(pods, "index")]), axis=1)
@@ -299,6 +312,8 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
         for key in ("records", "warnings", "has_proposed_nodes"):
             if not data[key]:
                 del data[key]
+        if not manifest.applied.requests:
+            del data["applied"]["requests"]
         if not manifest.edits:
             del data["applied"]
         text = json.dumps(data, indent=2, ensure_ascii=False)
@@ -356,7 +371,8 @@ def content_hash(tables: Mapping[str, pa.Table]) -> str:
             array = table.column(field)
             if array.null_count < table.num_rows:
                 digest.update(f"\0column {field}".encode())
-                _hash_array(digest, array.combine_chunks())
+                # Combining would copy a single chunk.
+                _hash_array(digest, array.chunk(0) if array.num_chunks == 1 else array.combine_chunks())
     return digest.hexdigest()
 
 
@@ -380,4 +396,7 @@ def _hash_array(digest: Any, array: pa.Array) -> None:
         digest.update(pc.fill_null(pc.binary_length(array), 0).to_numpy().tobytes())
         digest.update("".join(array.drop_null().to_pylist()).encode())
     else:
-        digest.update(array.fill_null(pa.scalar(0).cast(array.type)).to_numpy(zero_copy_only=False).tobytes())
+        if array.null_count:
+            array = array.fill_null(pa.scalar(0).cast(array.type))
+        values = array.to_numpy(zero_copy_only=False)
+        digest.update(values.data if values.dtype.kind in "iuf" else values.tobytes())

@@ -1,7 +1,8 @@
 """Keep named workloads and their cells in the user's cache.
 
 ``workloads/NAME`` has one version of a workload, with a file for the whole and one for each cell. A file holds a line
-of JSON, and then the tables as Arrow streams. These restore a table exactly, so it needs no second validation.
+of JSON, and then two Arrow streams for each table: its schema, and the columns that are not empty.
+These restore a table exactly, so it needs no second validation.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from ksched.common.cache_files import code_digest, read_cached, remove_outdated,
 from ksched.common.user_cache import cache_directory
 from ksched.traces.named_workloads import NamedWorkload
 from ksched.traces.schema import Manifest
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Trace, with_empty_columns, without_empty_columns
 
 
 def cached_trace(workload: NamedWorkload, files_digest: str, part: str, build: Callable[[], Trace]) -> Trace:
@@ -30,6 +31,7 @@ def cached_trace(workload: NamedWorkload, files_digest: str, part: str, build: C
     trace = build()
     remove_outdated(path.parent, lambda name: version in name)
     write_cached(path, path.name, _serialize(trace))
+    pa.default_memory_pool().release_unused()
     return trace
 
 
@@ -40,8 +42,9 @@ def _serialize(trace: Trace) -> bytes:
     # A process with threads cannot fork its workers.
     options = pa.ipc.IpcWriteOptions(compression="zstd", use_threads=False)
     for table in tables.values():
-        with pa.ipc.new_stream(streams, table.schema, options=options) as writer:
-            writer.write_table(table)
+        for part in (table.schema.empty_table(), without_empty_columns(table)):
+            with pa.ipc.new_stream(streams, part.schema, options=options) as writer:
+                writer.write_table(part)
     return json.dumps(header).encode() + b"\n" + bytes(streams.getvalue())
 
 
@@ -50,5 +53,8 @@ def _deserialize(content: bytes) -> Trace:
     header = json.loads(line)
     streams = pa.BufferReader(body)
     options = pa.ipc.IpcReadOptions(use_threads=False)
-    tables = {name: pa.ipc.open_stream(streams, options=options).read_all() for name in header["tables"]}
+    tables = {}
+    for name in header["tables"]:
+        schema = pa.ipc.open_stream(streams, options=options).read_all().schema
+        tables[name] = with_empty_columns(pa.ipc.open_stream(streams, options=options).read_all(), schema)
     return Trace(Manifest.model_validate(header["manifest"]), header["where"], tables.get)

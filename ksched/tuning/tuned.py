@@ -32,7 +32,7 @@ from ksched.report.data.opening import open_results
 from ksched.report.data.windows import PERIOD
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.record_check import record_sentences
-from ksched.result_directory.layout import CELL, SEPARATE_PERIOD
+from ksched.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
 from ksched.study.facts import Message, Purpose
@@ -395,7 +395,8 @@ def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun
 
     def gives_verdict(spec: RunSpec) -> bool:
         replicate = spec.config.get("replicate", {})
-        return "resampled" in replicate or replicate.get("kind") in (PERIOD, SEPARATE_PERIOD, CELL)
+        is_drawn_from_trace = "resampled" in replicate or "redrawn" in replicate
+        return is_drawn_from_trace or replicate.get("kind") in (PERIOD, SEPARATE_PERIOD, CELL)
 
     return [run for run in evaluation.runs if gives_verdict(run.spec) and is_seen(_undrawn(run.spec))]
 
@@ -403,7 +404,7 @@ def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun
 def _repeats_a_timed_replay(evaluation: Plan, training: Plan) -> bool:
     """Return whether a trace that is evaluated whole has jobs that the search replayed in the same order."""
     timed = [spec for spec in training.selected if spec.trace["mode"] != "inflate"]
-    whole = [spec for spec in evaluation.selected if "replicate" not in spec.config]
+    whole = [spec for spec in evaluation.selected if spec.config.get("replicate", {}).get("kind") in (None, WARMED_UP)]
     if {*map(_arrivals, timed)} & {*map(_arrivals, whole)}:
         return True
     is_seen = _sharing_jobs_with(timed)

@@ -35,6 +35,7 @@ from ksched.report.data.results import Run, RunTables, find_replicas, is_among, 
 from ksched.report.data.windows import ALL_WINDOWS, whole_replay
 from ksched.report.metrics.outcomes import waiting_share, was_placed
 from ksched.report.metrics.registry import Metric, unaltered_names
+from ksched.result_directory.layout import WARMED_UP
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""
@@ -188,7 +189,7 @@ def _collect_pair(
     baseline: str,
     known: Mapping[str, Metric],
 ) -> None:
-    if tables.run.replicate:
+    if tables.run.replicate.get("kind", WARMED_UP) != WARMED_UP:
         collected.replicate_kinds[key[0]] = tables.run.replicate["kind"]
     collected.runs[key] = tables.run
     collected.values[key] = _values(collected, tables, known)

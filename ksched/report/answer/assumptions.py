@@ -34,6 +34,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         cell_nodes=_cell_nodes(comparison),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
+    assumptions = _about_traces(comparison, assumptions)
     assumptions = _about_node_pools(comparison, assumptions)
     if comparison.question.topic is SNAPSHOT:
         assumptions = _about_snapshot(comparison, assumptions)
@@ -41,6 +42,21 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
+
+
+def _about_traces(comparison: Comparison, assumptions: Assumptions) -> Assumptions:
+    """Add what is invented in the traces, and how edits scaled their requests."""
+    runs = list(_all_runs(comparison))
+    named = [run for run in runs if "invented" in run.trace]
+    warm_ups_us = {run.replicate.get("measure_from_us", 0) for run in named}
+    edits = [run.trace["request_factors"] for run in runs if "request_factors" in run.trace]
+    return replace(
+        assumptions,
+        invented={run.trace["name"]: run.trace["invented"] for run in named},
+        unmeasured_s=warm_ups_us.pop() / 1e6 if len(warm_ups_us) == 1 else 0.0,
+        redraws_rollouts=len({run.seed for run in runs if "redrawn" in run.replicate}) > 1,
+        request_factors=tuple(sorted({(edit.get("cpu", 1), edit.get("memory", 1)) for edit in edits})),
+    )
 
 
 def _about_node_pools(comparison: Comparison, assumptions: Assumptions) -> Assumptions:

@@ -231,6 +231,10 @@ class Assumptions:
         drifted_nodes: How many of the initial nodes the NodePools of a policy have to replace, at most.
         unmodelled_fields: The fields of NodePools that have no effect.
         allows_cells: Whether the workloads could be divided into cells instead of separate periods.
+        invented: What is invented in each named workload with usage.
+        unmeasured_s: The warm-up of these workloads, if they all have the same.
+        redraws_rollouts: Whether the replicates differ only in the invented times at which pods are replaced.
+        request_factors: The factors of CPU and memory requests, for each edit that scaled them.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -255,6 +259,10 @@ class Assumptions:
     drifted_nodes: int = 0
     unmodelled_fields: tuple[str, ...] = ()
     allows_cells: bool = False
+    invented: Mapping[str, str] = field(default_factory=dict)
+    unmeasured_s: float = 0.0
+    redraws_rollouts: bool = False
+    request_factors: tuple[tuple[float, float], ...] = ()
 
 
 class Obstacle(Enum):

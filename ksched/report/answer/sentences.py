@@ -519,6 +519,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         yield Advised(
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
+    yield from _traces(answer)
     yield from _guessed_bounds(answer)
     yield from _node_pools(answer)
     yield from foresight(assumptions.foresight)
@@ -531,6 +532,25 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
         yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
+
+
+def _traces(answer: Answer) -> Iterator[str]:
+    assumptions = answer.assumptions
+    for name, invented in assumptions.invented.items():
+        yield f"Invented in {name}: {invented}." if len(answer.workloads) > 1 else f"Invented: {invented}."
+    if assumptions.redraws_rollouts:
+        yield "Draws vary only the times of replacement, so the result holds for these services."
+    if assumptions.unmeasured_s:
+        yield f"The first {assumptions.unmeasured_s / 3600:.4g} h are not measured."
+    if assumptions.request_factors:
+        factors = " or ".join(_factors(cpu, memory) for cpu, memory in assumptions.request_factors)
+        yield f"An edit scales the requests to {factors}, and keeps usage and limits."
+
+
+def _factors(cpu: float, memory: float) -> str:
+    if cpu == memory:
+        return f"{cpu * 100:.4g}%"
+    return f"{cpu * 100:.4g}% (CPU) and {memory * 100:.4g}% (memory)"
 
 
 def _node_pools(answer: Answer) -> Iterator[Sentence]:

@@ -252,11 +252,17 @@ class RunTables:
 
     @cached_property
     def _measured_jobs(self) -> RunTables | None:
-        submitted = self.job_records["t_submit_us"].to_numpy(dtype="float64", na_value=np.nan)
-        jobs = self.job_records["job"][self.is_measured(submitted)]
-        if len(jobs) == len(submitted):
+        # Services with rollouts arrive during the warm-up, so each of their replicas counts by its own arrival.
+        is_by_replica = self.run.trace.get("has_rollouts")
+        arrivals = self.replicas if is_by_replica else self.job_records
+        is_kept = self.is_measured(arrivals["t_submit_us"].to_numpy(dtype="float64", na_value=np.nan))
+        if is_kept.all():
             return None
-        measured = self._subset(is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs))
+        if is_by_replica:
+            measured = self._subset(np.append(is_kept, False)[self.replica_rows], is_kept)
+        else:
+            jobs = arrivals["job"][is_kept]
+            measured = self._subset(is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs))
         measured._unmeasured = RunTables(self.run)  # a copy: a reference cycle would keep the tables in memory
         measured._unmeasured.__dict__.update(self.__dict__)
         return measured

@@ -48,7 +48,7 @@ def describe_workload(comparison: Comparison, workload: str, *, with_load: bool 
     jobs, pods, nodes, span = (
         fmean(getattr(p, name) for p in profiles) for name in ("jobs", "pods", "nodes", "span_s")
     )
-    if run.replicate:
+    if run.replicate and workload in comparison.replicate_kinds:
         per_replicate = "" if workload in comparison.of_whole_replays else f", mean per {run.replicate['kind']}"
         text += f", measured {run.replicate['kind']}s" if workload in comparison.continuous else per_replicate
     text += f": {nouns.count(round(jobs), 'job', ',')} ({nouns.count(round(pods), 'pod', ',')})"
@@ -100,7 +100,7 @@ def scope(comparison: Comparison) -> str:
         return f"There is one {comparison.replicate_name}, {only}."
     sentences = []
     if comparison.replicate_kinds:
-        varied = " or ".join(dict.fromkeys(_VARIED[kind] for kind in comparison.replicate_kinds.values()))
+        varied = " or ".join(dict.fromkeys(_varied(comparison, workload) for workload in comparison.replicate_kinds))
         opening = f"The workload varies over {count} {varied}."
         if comparison.replicate_kinds.keys() == comparison.continuous:
             is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
@@ -124,6 +124,12 @@ def scope(comparison: Comparison) -> str:
         effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
         sentences.append(f"{subject} {count} seeds {effect}, {only}.")
     return " ".join([*sentences, *_percentile_note(comparison, [comparison.answer.column])])
+
+
+def _varied(comparison: Comparison, workload: str) -> str:
+    if "redrawn" in next(iter(comparison.runs[workload].values()))[0].replicate:
+        return "draws of its rollouts"
+    return _VARIED[comparison.replicate_kinds[workload]]
 
 
 def _resampled_parts(comparison: Comparison, workload: str) -> str:

@@ -308,7 +308,7 @@ def tested_text(comparison: Comparison) -> str:
 def describe_seed_variation(comparison: Comparison) -> str:
     """State what the confidence intervals cover."""
     labels = dict.fromkeys(str(run.replicate["label"]) for run in comparison.results.finished if run.replicate)
-    if not labels:
+    if not comparison.replicate_kinds:
         return "Intervals cover variation between seeds, not between workloads."
     labels.pop("the trace itself", None)
     if comparison.is_resampled:

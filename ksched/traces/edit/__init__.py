@@ -2,7 +2,8 @@
 
 Where to change what:
 
-- To change how a recorded trace is resampled: ``resampling.py``.
+- To change how a recorded trace is resampled: ``resampling.py``; for invented rollouts, ``rollouts.py``.
+- To change what a cut in time does to usage: ``usage_cuts.py``.
 """
 
 from __future__ import annotations

@@ -17,23 +17,27 @@ from ksched.traces.edit.jobs import chosen, joined, sampled
 from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
 from ksched.traces.edit.prices import priced
+from ksched.traces.edit.requests import RequestFactors, scaled_requests
 from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, workload_rows
+from ksched.traces.usage_windows import copied
 
 
 def faster(tables: Tables, factor: float) -> Change:
     """Multiply the arrival rate by ``factor``, shifting each job as a whole. Node changes move likewise.
 
-    The tables usage and pod_events are dropped, since they were measured at the original rate.
+    A pod's usage moves with it. The table pod_events is dropped, since it was recorded at the original rate.
     """
     submit = column(tables["workloads"], "t_submit")
     by = np.rint(submit / factor).astype(np.int64) - submit
-    result = {name: table for name, table in tables.items() if name not in ("usage", "pod_events")}
+    result = {name: table for name, table in tables.items() if name != "pod_events"}
     result["pods"] = moved(tables["pods"], POD_TIMES, by[workload_rows(tables)])
     result["workloads"] = moved(tables["workloads"], WORKLOAD_TIMES, by)
+    if "usage" in tables:
+        result["usage"] = copied(tables["usage"], tables["pods"], np.arange(len(tables["pods"])), result["pods"])
     for name, times in (("nodes", ("t_add", "t_remove")), ("node_events", ("t",))):
         for time in times if name in result else ():
             was = column(result[name], time)
@@ -70,7 +74,8 @@ class TraceEdits(Options):
 
     ``join``: traces whose jobs are added. ``begin``, ``to``: a time window, shifted to 0, including jobs running at its
     start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
-    multiplier. ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
+    multiplier. ``requests``: the factor of CPU and memory requests.
+    ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
     single kinds. ``mark_jobs``: labels, selectors, preferences and tolerations. ``prices``: those of the nodes.
     ``cell``: a share of the jobs and nodes. ``draw``: a workload resampled from the result.
     """
@@ -95,6 +100,10 @@ class TraceEdits(Options):
     by: Literal["job", "user"] = Field("job", description="sampling unit: jobs, or users with all their jobs")
     seed: int = Field(0, ge=0, description="random seed of the sample and of the marks")
     load: float = Field(1, gt=0, le=1e6, description="arrival rate multiplier")
+    requests: RequestFactors = Field(
+        default_factory=RequestFactors,
+        description="scale the requests, and keep usage and limits: `50%`, or `{cpu: 1/3, memory: 0.8}`",
+    )
     nodes: str | None = Field(
         None, description="`50` or `50%` of the nodes, pools in proportion; or those of a list (CSV) or another trace"
     )
@@ -122,7 +131,7 @@ class TraceEdits(Options):
         ge=1,
         description="replace the jobs by this draw from them (only in files)",
     )
-    resample: Unit = Field("days", description="what a draw resamples: blocks of time, or users")
+    resample: Unit = Field("days", description="what a draw resamples: blocks of time, users, or invented rollouts")
     blocks: int | None = Field(
         None,
         ge=2,
@@ -208,6 +217,10 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     if edits.load != 1:
         apply(f"load {edits.load:g}", faster, edits.load)
         applied = applied.altered(load=applied.load * edits.load)
+    if factors := edits.requests.changed:
+        apply(f"requests {edits.requests}", scaled_requests, factors)
+        products = {resource: applied.requests.get(resource, 1) * factor for resource, factor in factors.items()}
+        applied = applied.altered(requests=applied.requests | products)
     if edits.nodes is not None:
         apply(f"nodes {Path(edits.nodes).name}", other_machines, edits.nodes, data)
     if edits.prices and edits.nodes is not None:

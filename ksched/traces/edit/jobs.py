@@ -18,6 +18,7 @@ from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
+from ksched.traces.usage_windows import concatenated, copied
 
 MOST_NAMED = 10
 
@@ -210,11 +211,23 @@ def joined(tables: Tables, manifest: Manifest, source: str, data: Path | None) -
         if name == "pods":
             table = with_column(table, "node_id", pa.nulls(table.num_rows, pa.int32()))
         result[name] = _below(result[name], table) if name in result else table
+    result |= _joined_usage([tables, other.tables()], result["pods"])
     result = with_moved_absences(result, lambda time: time + max(-later, 0))
     objects = with_moved_absences(other.tables(), lambda time: time + max(later, 0)).get("objects")
     if objects is not None:  # of two objects with one name, a replay keeps the later
         result["objects"] = _below(objects, result["objects"]) if "objects" in tables else objects
     return Change(result, f"{added['pods'].num_rows:,} pods added to {tables['pods'].num_rows:,}", min(later, 0))
+
+
+def _joined_usage(parts: list[Tables], pods: pa.Table) -> Tables:
+    """Return the table ``usage``, if any part has one. ``pods`` has the pods of one part after the other."""
+    windows = []
+    for part in parts:
+        size = part["pods"].num_rows
+        if "usage" in part:
+            windows.append(copied(part["usage"], part["pods"], np.arange(size), pods.slice(0, size)))
+        pods = pods.slice(size)
+    return {"usage": concatenated(windows)} if windows else {}
 
 
 def _distance(tables: Tables, manifest: Manifest, other: Trace) -> int:

@@ -18,13 +18,15 @@ import pyarrow.compute as pc
 
 from ksched.errors import InputError
 from ksched.traces.edit.jobs import together
+from ksched.traces.edit.rollouts import redrawn_rollouts
 from ksched.traces.edit.tables import ENDLESS, POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
+from ksched.traces.usage_windows import copied
 
-Unit = Literal["days", "users"]
+Unit = Literal["days", "users", "rollouts"]
 _DAY = 86_400_000_000
 BLOCKS = 7
 """The blocks of a replicate's draw: few, so that it keeps its backlogs, but enough for a standard error."""
@@ -42,6 +44,8 @@ def resampled(tables: Tables, by: Unit, draw: int, blocks: int | None = None) ->
     A replica that a cluster's Deployment adds is an arrival.
     Without a number of equal ``blocks``, each is a quarter of the trace, rounded down to whole days.
     """
+    if by == "rollouts":
+        return redrawn_rollouts(tables, draw)
     jobs = tables["workloads"]
     tables, services = _replicas_apart(tables)
     workloads = tables["workloads"]
@@ -208,11 +212,15 @@ def _assembled(tables: Tables, parts: list[_Part]) -> tuple[Tables, Array]:
     sizes = np.bincount(owner, minlength=workloads.num_rows)
     new_owner = np.repeat(np.arange(len(source)), sizes[source])
     nth = np.arange(len(new_owner)) - np.searchsorted(new_owner, new_owner)
-    taken = pods.take(np.argsort(owner, kind="stable")[(np.cumsum(sizes) - sizes)[source[new_owner]] + nth])
+    originals = np.argsort(owner, kind="stable")[(np.cumsum(sizes) - sizes)[source[new_owner]] + nth]
+    taken = pods.take(originals)
     taken = with_column(_renamed(moved(taken, POD_TIMES, shift[new_owner]), copy[new_owner]), "workload_id", new_owner)
-    taken = taken.take(np.argsort(column(taken, "t_submit"), kind="stable"))
-    kept = {name: table for name, table in tables.items() if name not in ("usage", "pod_events")}
-    return kept | {"workloads": drawn, "pods": with_column(taken, "pod_id", np.arange(taken.num_rows))}, source
+    by_time = np.argsort(column(taken, "t_submit"), kind="stable")
+    taken = with_column(taken.take(by_time), "pod_id", np.arange(taken.num_rows))
+    kept = {name: table for name, table in tables.items() if name != "pod_events"}
+    if "usage" in tables:
+        kept["usage"] = copied(tables["usage"], pods, originals[by_time], taken)
+    return kept | {"workloads": drawn, "pods": taken}, source
 
 
 def _renamed(table: pa.Table, copy: Array) -> pa.Table:

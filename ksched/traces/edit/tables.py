@@ -12,9 +12,12 @@ import pyarrow.compute as pc
 from ksched.common.times import parse_duration
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
+from ksched.traces.edit.usage_cuts import resumed, with_inherited_past
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import Manifest, Quality, WorkloadKind
+from ksched.traces.times import services
 from ksched.traces.trace import Array, column, logical_pods, valid, with_column, workload_rows
+from ksched.traces.usage_windows import OF_NODE, OF_POD, selected, shifted
 
 Tables: TypeAlias = dict[str, pa.Table]
 
@@ -90,8 +93,8 @@ def _keep_records(tables: Tables, subject: Literal["pod", "node"]) -> Tables:
         tables[events] = tables[events].filter(pc.is_in(tables[events][key], there))
     if "usage" in tables:
         usage = tables["usage"]
-        of_others = (column(usage, "subject") == 1) != (subject == "pod")
-        tables["usage"] = usage.filter(pc.or_(of_others, pc.is_in(usage["subject_id"], there)))
+        of_others = column(usage, "subject") != (OF_POD if subject == "pod" else OF_NODE)
+        tables["usage"] = selected(usage, of_others | np.asarray(pc.is_in(usage["subject_id"], there), dtype=np.bool_))
     return tables
 
 
@@ -125,7 +128,10 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     pods = with_column(pods, "censor_left", column(pods, "censor_left").astype(bool) | running)
     clipped = np.where(running, column(pods, "quality") | Quality.CLIPPED.value, column(pods, "quality"))
     pods = with_column(pods, "quality", clipped)
-    tables = {**tables, "pods": pods}
+    tables = _with_past({**tables, "pods": pods}, keep, start_us)
+    if "usage" in tables:
+        is_job = ~services(tables)[workload_rows(tables)]
+        tables["usage"] = resumed(tables["usage"], pods, np.where(running & is_job, start_us - started, 0))
     if "objects" in tables:
         tables = _without_later_ends(tables, end_us)
     result = keep_pods({**tables, "pods": moved(tables["pods"], POD_TIMES, -start_us)}, keep)
@@ -133,6 +139,14 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     summary = f"{int(keep.sum()):,} of {len(keep):,} pods, {int(running.sum()):,} of them running at its beginning"
     result = with_moved_absences(result, lambda time: time - start_us)
     return Change(_machines(result, start_us, end_us), summary, start_us, end=end_us - start_us)
+
+
+def _with_past(tables: Tables, keep: Array, begin_us: int) -> Tables:
+    """Let the services that outlast ``begin_us`` keep the usage of their earlier pods."""
+    if "usage" not in tables:
+        return tables
+    is_over = services(tables)[workload_rows(tables)] & ~keep & (column(tables["pods"], "t_submit") < begin_us)
+    return tables | {"usage": with_inherited_past(tables, is_over, keep, begin_us)}
 
 
 def _recorded_stays(pods: pa.Table) -> tuple[Array, Array]:
@@ -154,7 +168,7 @@ def pods_of_period(tables: Tables, begin_us: int, end_us: int) -> Tables:
     keep = active_pods(tables["pods"], begin_us, end_us)
     if not keep.any():
         keep[column(tables["pods"], "t_submit").argmin()] = True
-    result = keep_pods(tables, keep)
+    result = keep_pods(_with_past(tables, keep, begin_us), keep)
     return {**result, "workloads": _submitted_with_pods(result, result["workloads"])}
 
 
@@ -192,13 +206,18 @@ def _machines(tables: Tables, begin: int, end: int) -> Tables:
     nodes = with_column(nodes, "t_add", pa.array(joined, mask=joined <= 0))
     nodes = moved(nodes, ("t_remove",), -begin)
     result = keep_nodes(tables, nodes)
-    for name, times in (("node_events", ("t",)), ("pod_events", ("t",)), ("usage", ("t0", "t1"))):
+    for name in ("node_events", "pod_events"):
         if name in result:
             table = result[name]
-            seen = column(table, times[0]) < end
+            seen = column(table, "t") < end
             if name != "node_events":
-                seen &= column(table, times[-1]) >= begin
-            result[name] = moved(table.filter(pa.array(seen)), times, -begin)
+                seen &= column(table, "t") >= begin
+            result[name] = moved(table.filter(pa.array(seen)), ("t",), -begin)
+    if "usage" in result:
+        usage = result["usage"]
+        seen = (column(usage, "t0") < end) & (column(usage, "t1") >= begin)
+        # A pod that outlasts the window needs the rest of its series.
+        result["usage"] = shifted(selected(usage, seen | (column(usage, "subject") == OF_POD)), -begin)
     return result
 
 

@@ -165,7 +165,7 @@ def test_files_without_the_period_are_refused(tmp_path):
 
 @pytest.mark.data
 @pytest.mark.slow
-@pytest.mark.parametrize("name", NAMED_WORKLOADS)
+@pytest.mark.parametrize("name", HASHES)
 def test_downloaded_and_local_files_give_the_released_workload(name, monkeypatch, tmp_path):
     files = published_files(NAMED_WORKLOADS[name])
     local = ksched.load_trace(name)
