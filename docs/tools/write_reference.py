@@ -33,7 +33,7 @@ from ksched.sim import delays
 from ksched.traces import schema
 from ksched.traces.edit import TraceEdits
 from ksched.traces.generator_config import GeneratorConfig
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS, Meaning
+from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS, USAGE_COLUMNS, Meaning
 from ksched.traces.replicates import ReplicateOptions
 
 FOLDER = Path(__file__).resolve().parents[1] / "reference"
@@ -154,6 +154,13 @@ or `--column nodes.cpu=NAME` for the node table.
 ## Jobs
 
 {_known_columns(JOB_COLUMNS)}
+
+## Usage
+
+These are the columns of a table given with `--usage`. In both tables, usage and limits have
+[many more headers](../guides/importing-usage.md#headers).
+
+{_known_columns(USAGE_COLUMNS)}
 
 ## Machines
 

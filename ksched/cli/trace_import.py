@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from ksched.traces.trace import Trace
 
 Output = Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace.")]
-NODES = "nodes."
 
 
 def import_trace(
@@ -33,6 +32,9 @@ def import_trace(
     ],
     nodes: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Node table or sinfo output; default: proposed nodes.")
+    ] = None,
+    usage: Annotated[
+        list[Path] | None, typer.Option(metavar="FILE", help="Table of the pods' measured usage; repeatable.")
     ] = None,
     output: Annotated[
         Path | None, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace; default: its name.")
@@ -69,7 +71,7 @@ def import_trace(
 ) -> None:
     """Import a table of jobs, the accounting data of a batch system, or a cluster dump, as a trace.
 
-    Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN.
+    Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN. Those for --usage take "usage.".
     """
     from ksched.cli.import_summary import print_summary
     from ksched.traces import from_jobs, write_trace
@@ -77,7 +79,10 @@ def import_trace(
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
 
     if dump_paths(jobs):
-        if any((nodes, column, unit, time_format, timezone, decimal, gangs, total, drop_faulty)) or preempt is not None:
+        if (
+            any((nodes, usage, column, unit, time_format, timezone, decimal, gangs, total, drop_faulty))
+            or preempt is not None
+        ):
             hint = "a job table is one file; to change a trace, use ksched traces edit"
             raise InputError(
                 "a cluster dump takes only --output, --name, --keep-annotation and --force",
@@ -90,8 +95,8 @@ def import_trace(
     if keep_annotation:
         raise InputError("a job table has no annotations", where=str(jobs[0]), hint="leave out --keep-annotation")
     (table,) = jobs
-    columns, node_columns = _pairs("--column", column)
-    units, node_units = _pairs("--unit", unit)
+    columns, node_columns, usage_columns = _pairs("--column", column)
+    units, node_units, usage_units = _pairs("--unit", unit)
     trace = from_jobs(
         table,
         nodes,
@@ -100,6 +105,9 @@ def import_trace(
         units=units,
         node_columns=node_columns,
         node_units=node_units,
+        usage=usage or None,
+        usage_columns=usage_columns,
+        usage_units=usage_units,
         time_format=time_format,
         timezone=timezone,
         decimal=decimal,
@@ -133,6 +141,8 @@ def contents(trace: Trace) -> str:
     """List the size of each table. A row of ``nodes`` may stand for many nodes."""
     counts = {name: len(table) for name, table in trace.tables().items()}
     counts["nodes"] = int(trace.nodes["count"].to_numpy().sum())
+    if "usage" in counts:
+        counts["usage windows"] = counts.pop("usage")
     return ", ".join(f"{count:,} {name.removesuffix('s') if count == 1 else name}" for name, count in counts.items())
 
 
@@ -148,17 +158,16 @@ def print_import_notes(manifest: Manifest) -> None:
         console.print(note, soft_wrap=True)
 
 
-def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str]]:
-    """Split ``MEANING=VALUE`` options into those for jobs and those for nodes."""
-    jobs: dict[str, str] = {}
-    nodes: dict[str, str] = {}
+def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
+    """Split ``MEANING=VALUE`` options into those for jobs, for nodes and for usage."""
+    by_prefix: dict[str, dict[str, str]] = {"nodes.": {}, "usage.": {}, "": {}}
     for text in given or ():
         meaning, equals, value = text.partition("=")
         if not equals:
             raise InputError(f"{option} {text}: expected MEANING=VALUE", hint="for example cpu=plan_cpu")
-        chosen = nodes if meaning.startswith(NODES) else jobs
-        chosen[meaning.removeprefix(NODES).strip()] = value.strip()
-    return jobs, nodes
+        prefix = next(filter(meaning.startswith, by_prefix))
+        by_prefix[prefix][meaning.removeprefix(prefix).strip()] = value.strip()
+    return by_prefix[""], by_prefix["nodes."], by_prefix["usage."]
 
 
 def _of_prometheus(name: str, metavar: str, text: str) -> Any:

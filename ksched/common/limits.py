@@ -24,6 +24,7 @@ class Limit(NamedTuple):
 
 PODS = Limit(100_000_000, "pods")
 REPLICAS = Limit(1_000_000, "replicas")
+SAMPLES = Limit(200_000_000, "samples of usage")
 NODES = Limit(1_000_000, "nodes")
 GPUS = Limit(32_767, "GPUs")
 AXIS_VALUES = Limit(100_000, "seeds or axis values")

@@ -56,12 +56,18 @@ class Rows:
     """The keys of duplicate columns with different values. Reading one is an error."""
     parts: tuple[tuple[int, str], ...] = ()
     """For rows from several files: the number of lines before each file, and its path."""
+    positions: Array | None = None
+    """int64[n]: each row's position before any was dropped; None if none was."""
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
 
     def __contains__(self, name: str) -> bool:
         return column_key(name) in self.columns
+
+    def origins(self) -> Array:
+        """Return each row's position in the table as it was read."""
+        return np.arange(len(self)) if self.positions is None else self.positions
 
     def place(self, row: int) -> str:
         """Return ``file:line`` of a row, or its number."""
@@ -185,7 +191,7 @@ class Rows:
         columns = {key: column.take(pa.array(rows)) for key, column in self.columns.items()}
         left_out = self.left_out | {reason: self.left_out.get(reason, 0) + len(self) - len(rows)}
         lines = None if self.lines is None else self.lines[rows]
-        return replace(self, columns=columns, lines=lines, left_out=left_out)
+        return replace(self, columns=columns, lines=lines, left_out=left_out, positions=self.origins()[rows])
 
     def numeric_text(self, name: str) -> pa.Array:
         """Return a column's text with decimal points and without thousands separators.

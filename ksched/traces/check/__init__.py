@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ksched.traces.check import demand, rows, workloads
+from ksched.traces.check import demand, rows, usage, workloads
 from ksched.traces.check.finding import Finding, Severity
 from ksched.traces.trace import Trace
 
@@ -26,6 +26,8 @@ PROBES: tuple[Callable[[Trace], Iterator[Finding]], ...] = (
     rows.duplicates,
     rows.heavy_tail,
     rows.quality,
+    usage.unmatched,
+    usage.implausible,
     workloads.counts,
     workloads.dependencies,
     workloads.ignored,

@@ -6,6 +6,7 @@
 - 0 is a missing time, and some tasks end before they start.
 - Tasks and instances that are Waiting or Ready never ran, and are left out.
 - A task spans all its instances, so ``tasks`` overstates run times. ``instances`` has a row for each attempt.
+- An instance has only its mean usage. The samples in ``container_usage`` belong to online services, which are not read.
 
 The variant ``sample`` is the hour in the package spar (sample_tasks, sample_instances): 16,749 jobs with arrivals.
 """

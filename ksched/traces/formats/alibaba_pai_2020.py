@@ -7,6 +7,7 @@ Source: alibaba/clusterdata, cluster-trace-gpu-v2020; published with Weng et al.
 - Times are shifted: hours and weekdays are right in Asia/Shanghai, but dates are not.
 - ``gpu_type`` is the allocated model; ``MISC`` stands for several old ones. The optional ``pai_group_tag_table`` has
   the requested model (empty for any), and identifies recurring jobs.
+- The optional ``pai_sensor_table`` has the mean usage of each worker. The source has no samples of a worker.
 """
 
 from __future__ import annotations
@@ -30,6 +31,11 @@ TASKS = {
 JOBS = {"job_name": TEXT, "inst_id": TEXT, "user": TEXT, "status": TEXT, "start_time": NUMBER, "end_time": NUMBER}
 GROUPS = {"inst_id": TEXT, "user": TEXT, "gpu_type_spec": TEXT, "group": TEXT, "workload": TEXT}
 MACHINES = {"machine": TEXT, "gpu_type": TEXT, "cap_cpu": NUMBER, "cap_mem": NUMBER, "cap_gpu": NUMBER}
+SENSORS = {
+    **dict.fromkeys(("job_name", "task_name", "worker_name", "inst_id", "machine", "gpu_name"), TEXT),
+    **dict.fromkeys(("cpu_usage", "gpu_wrk_util", "avg_mem", "max_mem", "avg_gpu_wrk_mem", "max_gpu_wrk_mem"), NUMBER),
+    **dict.fromkeys(("read", "write", "read_count", "write_count"), NUMBER),
+}
 VARIANTS = fixed_files(tasks="pai_task_table.csv*")
 
 
@@ -61,6 +67,12 @@ def read(path: Path, variant: str) -> Trace:
     changes["GPUs above one rounded up to whole ones"] = int(parts.sum())
     gpus = np.where(parts, np.ceil(gpus / 100) * 100, gpus)
     tasks = tasks.set_column(tasks.column_names.index("plan_gpu"), "plan_gpu", pa.array(gpus, from_pandas=True))
+    usage = None
+    if any(path.parent.glob("pai_sensor_table.csv*")):
+        files["sensors"] = beside(path, "pai_sensor_table.csv")
+        wanted = ["job_name", "task_name", "worker_name", "cpu_usage", "avg_mem"]
+        usage = read_plain(files["sensors"], SENSORS, header=False, wanted=wanted)
+        usage = usage.rename_columns(["job", "task", "pod", "cpu_used (% of core)", "memory_used (GiB)"])
     return from_jobs(
         tasks,
         read_plain(files["machines"], MACHINES, header=False),
@@ -68,6 +80,7 @@ def read(path: Path, variant: str) -> Trace:
         columns=columns,
         units={"cpu": "percent", "memory": "gib", "gpu": "percent"},
         node_units={"memory": "gib"},
+        usage=usage,
         gangs=True,
         drop_faulty=True,
         manifest={

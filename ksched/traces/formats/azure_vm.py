@@ -3,10 +3,13 @@
 - V2 has buckets of cores and memory. ``>24`` cores and ``>64`` GiB are read as 30 and 70, as in the authors' notebook.
 - A creation at 0 precedes the trace, and a deletion from 2,591,700 s on follows it.
 - There are no hosts, so they are proposed. Only their CPU and memory limit the VMs on them.
+- CPU usage is in percent of a VM's cores. A VM has its mean, unless ``vm_cpu_readings-file-*`` have its samples.
+  These files are in the order of time, so the mean also follows the last of them. Memory is not measured.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +17,7 @@ import pandas as pd
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
-from ksched.traces.formats.raw_files import file_format, named_files, proposed_hosts, provenance
+from ksched.traces.formats.raw_files import file_format, named_files, proposed_hosts, provenance, usage_files
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
@@ -22,7 +25,10 @@ COLUMNS = {
     "vmid": TEXT, "subscriptionid": TEXT, "deploymentid": TEXT, "created": NUMBER, "deleted": NUMBER, "maxcpu": NUMBER,
     "avgcpu": NUMBER, "p95maxcpu": NUMBER, "category": TEXT, "cores": TEXT, "memory": TEXT,
 }  # fmt: skip
-WANTED = ["subscriptionid", "deploymentid", "created", "deleted", "cores", "memory"]
+WANTED = ["subscriptionid", "deploymentid", "created", "deleted", "cores", "memory", "vmid", "avgcpu"]
+READINGS = {"sampled": NUMBER, "pod": TEXT, "mincpu": NUMBER, "maxcpu": NUMBER, "cpu_used": NUMBER}
+STEP = 300
+"""The seconds between two readings."""
 OPEN = {"cores": (">24", "30"), "memory": (">64", "70")}
 """The assumed sizes of the largest buckets."""
 LAST = 2_591_700
@@ -48,18 +54,42 @@ def _read(path: Path, variant: str) -> Trace:
             "memory": sizes["memory"],
             "tenant": vms["subscriptionid"],
             "app": vms["deploymentid"],
+            "pod": vms["vmid"],
+            "cpu_used": vms["avgcpu"].where(vms["avgcpu"] >= 0),
         }
     )
     hosts, proposal = proposed_hosts(jobs, "GiB")
+    folders = (path.parent, path.parent / "vm_cpu_readings", path.parent.parent / "vm_cpu_readings")
+    files = usage_files({file for folder in folders for file in folder.glob("*vm_cpu_readings-file-*.csv*")}, changes)
     manifest = {
         "source": "Azure VM trace",
         "licence": "CC BY 4.0",
         "citation": "Cortez et al., Resource Central, SOSP 2017",
         "changes": changes | {proposal: 1},
         "has_proposed_nodes": True,
-        **provenance(__name__, path),
+        **provenance(__name__, path, *files),
     }
-    return from_jobs(jobs, hosts, name=variant, units={"memory": "GiB"}, drop_faulty=True, manifest=manifest)
+    return from_jobs(
+        jobs,
+        hosts,
+        name=variant,
+        columns={"pod": "pod"},
+        units={"memory": "GiB", "cpu_used": "%request"},
+        usage=_usage(files, vms) if files else None,
+        drop_faulty=True,
+        manifest=manifest,
+    )
+
+
+def _usage(files: Sequence[Path], vms: pd.DataFrame) -> pd.DataFrame:
+    """Read the samples, and let the mean follow them for the VMs that outlive these files."""
+    wanted = ["sampled", "pod", "cpu_used"]
+    samples = pd.concat(read_plain(file, READINGS, header=False, wanted=wanted).to_pandas() for file in files)
+    end = samples["sampled"].max() + STEP
+    later = vms[(vms["deleted"] > end) & vms["vmid"].isin(samples["pod"].unique())]
+    means = pd.DataFrame({"sampled": end, "pod": later["vmid"], "cpu_used": later["avgcpu"]})
+    usage: pd.DataFrame = pd.concat([samples, means])
+    return usage.rename(columns={"cpu_used": "cpu_used (% of request)"})
 
 
 def _sizes(texts: pd.Series[Any], name: str, path: Path) -> pd.Series[Any]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,8 +11,9 @@ import numpy as np
 import pandas as pd
 
 from ksched.errors import InputError
+from ksched.traces.formats.raw_files import usage_files
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import EndState
+from ksched.traces.schema import EndState, SourceFile
 from ksched.traces.trace import Array, Trace
 
 SUBMIT, ENABLE, SCHEDULE, UPDATE = range(4)
@@ -34,6 +35,10 @@ SCALED = f"CPU and memory are shares of the largest machine, taken to have {CORE
 
 BEGIN, AFTER = 600e6, 2.0**62
 """The start of Google's traces, and a time after their end, in microseconds."""
+_USAGE_HEADERS = {
+    "sampled": "sampled_us", "end": "end_us", "cpu_used": "cpu_used_cores", "memory_used": "memory_used_bytes",
+    "memory_peak": "memory_peak_bytes",
+}  # fmt: skip
 
 
 class Attempts:
@@ -92,6 +97,8 @@ def cell_trace(
     job_columns: Sequence[pd.DataFrame],
     machine_events: Sequence[pd.DataFrame],
     *,
+    usage_shards: Iterable[Path],
+    read_usage: Callable[[Path], pd.DataFrame],
     task: str,
     where: Path,
     manifest: Mapping[str, Any],
@@ -99,7 +106,8 @@ def cell_trace(
     """Build the trace of a cell from the task events in the time-ordered files ``shards``.
 
     Times are microseconds, and CPU and memory shares of the largest machine. ``job_columns`` describe jobs by their
-    column ``job``. ``task`` is the format's term, for messages.
+    column ``job``. ``task`` is the format's term, for messages. ``read_usage`` returns the columns job, task, sampled,
+    end, cpu_used, memory_used and memory_peak.
     """
     attempts, drops, changes = Attempts(), Counter[str](), Counter({SCALED: 1})
     for shard in shards:
@@ -116,6 +124,14 @@ def cell_trace(
         machines = lifetimes(scaled(pd.concat(machine_events)), changes)
         jobs["node"] = placed(jobs, machines)
         machines = machines.drop(columns="machine")
+    measured = usage_files(usage_shards, changes)
+    samples = []
+    for shard in measured:
+        rows = read_usage(shard).dropna(subset=["sampled", "end"])
+        known = rows.merge(jobs[["job", "index"]].drop_duplicates().rename(columns={"index": "task"}))
+        drops[f"usage of {task}s that are in no file of events, or are left out"] += len(rows) - len(known)
+        samples.append(scaled(known).rename(columns=_USAGE_HEADERS))
+    sources = (*manifest["source_files"], *map(SourceFile.of, measured))
     return from_jobs(
         jobs.drop(columns="machine"),
         machines,
@@ -123,8 +139,9 @@ def cell_trace(
         columns={"task": "index"},
         units=dict.fromkeys(("submit", "start", "end"), "us"),
         node_units={"join": "us", "leave": "us"},
+        usage=pd.concat(samples) if any(map(len, samples)) else None,
         drop_faulty=True,
-        manifest={**manifest, **SCALE, "drops": dict(drops), "changes": dict(changes)},
+        manifest={**manifest, **SCALE, "source_files": sources, "drops": dict(drops), "changes": dict(changes)},
     )
 
 

@@ -7,6 +7,7 @@ first few files give the first hours.
 - The trace begins at 600 s. Time 0 precedes it, and 2^63 - 1 follows it.
 - CPU and memory are each relative to the largest machine.
 - Requests may be empty or change while a task waits. The last one before scheduling counts.
+- The optional folder ``task_usage`` has a sample for each task and five minutes. Version 2.1 added its last column.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from typing import Any
 import pandas as pd
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.common.files import opened
 from ksched.traces.formats import found_files
 from ksched.traces.formats.event_log import AFTER, END, SCHEDULE, SUBMIT, UPDATE, cell_trace
 from ksched.traces.formats.raw_files import file_format, provenance
@@ -37,6 +39,10 @@ JOB_EVENTS = {
 MACHINE_EVENTS = {
     "time": NUMBER, "machine": NUMBER, "kind": NUMBER, "platform": TEXT, "cpu": NUMBER, "memory": NUMBER,
 }  # fmt: skip
+TASK_USAGE = (
+    "sampled", "end", "job", "task", "machine", "cpu_used", "memory_used", "assigned_memory", "unmapped_cache", "cache",
+    "memory_peak", "disk_time", "disk", "max_cpu", "max_disk_time", "cpi", "mai", "portion", "aggregation", "random_cpu",
+)  # fmt: skip
 KINDS = {
     0: SUBMIT,
     1: SCHEDULE,
@@ -69,7 +75,18 @@ def _read(found: Path, variant: str) -> Trace:
         **provenance(__name__, *shards),
     }
     name = f"google-2011-{variant}"
-    return cell_trace(name, shards, _events, apps, machines, task="task", where=found, manifest=manifest)
+    return cell_trace(
+        name,
+        shards,
+        _events,
+        apps,
+        machines,
+        usage_shards=folder.glob("task_usage/part-*.csv*"),
+        read_usage=_usage,
+        task="task",
+        where=found,
+        manifest=manifest,
+    )
 
 
 def _events(path: Path, drops: Counter[str]) -> pd.DataFrame:
@@ -80,6 +97,15 @@ def _events(path: Path, drops: Counter[str]) -> pd.DataFrame:
     events = events[~after]
     apart = events.pop("different_machines").isin(("1", "true", "TRUE", "True"))
     return events.assign(kind=events.pop("event").map(KINDS), max_per_node=apart.astype(float).where(apart))
+
+
+def _usage(path: Path) -> pd.DataFrame:
+    with opened(path) as file:
+        width = max(file.readline(1 << 16).count(b",") + 1, len(TASK_USAGE) - 1)
+    wanted = ["sampled", "end", "job", "task", "cpu_used", "memory_used", "memory_peak"]
+    columns = dict.fromkeys(TASK_USAGE[:width], NUMBER)
+    samples: pd.DataFrame = read_plain(path, columns, header=False, wanted=wanted).to_pandas()
+    return samples
 
 
 def _parts(folder: Path, columns: Mapping[str, Any], *wanted: str) -> list[pd.DataFrame]:
@@ -93,6 +119,6 @@ FORMAT = file_format(
     _variants,
     _read,
     verified=False,
-    files="task_events/part-*.csv, machine_events/part-*.csv",
+    files="task_events/part-*.csv, machine_events/part-*.csv, task_usage/part-*.csv",
     missing="there is no folder {} with task_events/part-*.csv.gz",
 )

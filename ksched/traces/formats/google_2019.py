@@ -5,6 +5,7 @@ lines (integers may be strings) or Parquet. Attempts and times are as in 2011.
 
 - CPU and memory are relative to the largest machine of all cells.
 - Collections inside an alloc set are dropped, so that its resources count once.
+- The optional ``instance_usage`` has a sample for each instance and five minutes.
 - The sample ``borg_traces_data.csv`` has one event per instance, with a usage window of at most five minutes. Its event
   names are right, but its event numbers differ from the schema's.
 """
@@ -98,7 +99,18 @@ def _cell(shards: list[Path], folder: Path, variant: str) -> Trace:
     cell = re.search(r"(?:^|[-_])([a-h])$", variant)
     manifest = {**FACTS, **provenance(__name__, *shards), "tz": ZONES[cell[1]] if cell else None}
     name = f"google-2019-{variant}"
-    return cell_trace(name, shards, _instances, collections, machines, task="instance", where=folder, manifest=manifest)
+    return cell_trace(
+        name,
+        shards,
+        _instances,
+        collections,
+        machines,
+        usage_shards=_tables(folder, "instance_usage"),
+        read_usage=_usage,
+        task="instance",
+        where=folder,
+        manifest=manifest,
+    )
 
 
 def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
@@ -120,6 +132,21 @@ def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
     drops["events of instances inside an alloc set, whose room is taken once"] += int(inside.sum())
     drops["events after the trace, or of no known kind"] += int((after & ~inside).sum())
     return events[~(inside | after)]
+
+
+def _usage(path: Path) -> pd.DataFrame:
+    table = _records(path)
+    return pd.DataFrame(
+        {
+            "job": _numbers(table, "collection_id", path),
+            "task": _numbers(table, "instance_index", path),
+            "sampled": _numbers(table, "start_time", path),
+            "end": _numbers(table, "end_time", path),
+            "cpu_used": _numbers(table, "average_usage.cpus"),
+            "memory_used": _numbers(table, "average_usage.memory"),
+            "memory_peak": _numbers(table, "maximum_usage.memory"),
+        }
+    )
 
 
 def _collections(path: Path) -> pd.DataFrame:
@@ -240,6 +267,6 @@ FORMAT = file_format(
     _variants,
     _read,
     verified=False,
-    files="instance_events*, collection_events*, machine_events*; or borg_*.csv",
+    files="instance_events*, collection_events*, machine_events*, instance_usage*; or borg_*.csv",
     missing="there is no folder {} with instance_events files",
 )

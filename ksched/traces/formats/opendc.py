@@ -2,11 +2,12 @@
 
 - Memory is in KiB for Bitbrains and MiB elsewhere. A median above a million means KiB.
 - Each of SURF's tasks has a whole node of 16 cores, so nodes have that size.
-- The CPU usage in ``*_fragments`` is not read.
+- ``*fragments.parquet`` beside the tasks has their CPU usage in MHz, as successive periods. Memory is not measured.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
@@ -33,17 +34,39 @@ def _variants(data: Path) -> dict[str, Path]:
     return {path.parent.name if path.stem == "tasks" else path.stem.removesuffix("_tasks"): path for path in found}
 
 
-def _read(path: Path, variant: str) -> Trace:
+def _table(path: Path, required: Sequence[str]) -> pd.DataFrame:
     try:
         schema = pq.read_schema(path)
-        missing = [name for name in COLUMNS if name not in schema.names]
+        missing = [name for name in required if name not in schema.names]
         if missing:
             raise InputError(
                 f"column {missing[0]} is missing", where=str(path), hint="there: " + ", ".join(schema.names)
             )
-        tasks: pd.DataFrame = pq.read_table(path).to_pandas()
+        table: pd.DataFrame = pq.read_table(path).to_pandas()
     except (pa.ArrowException, OSError) as error:
         raise InputError(f"not a complete Parquet file: {str(error).splitlines()[0]}", where=str(path)) from None
+    return table
+
+
+def _usage(path: Path, tasks: pd.DataFrame) -> pd.DataFrame:
+    """Read the fragments as samples. A task's ``cpu_capacity`` is the MHz of all its cores."""
+    fragments = _table(path, ("id", "duration", "cpu_usage"))
+    task = tasks.drop_duplicates("id").set_index("id").reindex(fragments["id"]).reset_index()
+    end = task["submission_time"].fillna(0) + fragments.groupby("id")["duration"].cumsum()
+    cores = fragments["cpu_usage"] / task["cpu_capacity"].where(task["cpu_capacity"] > 0) * task["cpu_count"]
+    return pd.DataFrame(
+        {"job": fragments["id"], "sampled_ms": end - fragments["duration"], "end_ms": end, "cpu_used_cores": cores}
+    )
+
+
+def _read(path: Path, variant: str) -> Trace:
+    tasks = _table(path, COLUMNS)
+    fragments = path.with_name(path.name.removesuffix("tasks.parquet") + "fragments.parquet")
+    files = [path]
+    usage = None
+    if fragments.is_file() and "cpu_capacity" in tasks:
+        files.append(fragments)
+        usage = _usage(fragments, tasks)
     unit = "KiB" if tasks["mem_capacity"].median() > MOST_MIB else "MiB"
     jobs = pd.DataFrame(
         {
@@ -72,9 +95,11 @@ def _read(path: Path, variant: str) -> Trace:
         "citation": "Mastenbroek et al., OpenDC 2.0, CCGrid 2021; of Bitbrains: Shen, van Beek, Iosup, CCGrid 2015",
         "changes": changes,
         "has_proposed_nodes": not has_one_size,
-        **provenance(__name__, path),
+        **provenance(__name__, *files),
     }
-    return from_jobs(jobs, nodes, name=variant, units={"memory": unit}, drop_faulty=True, manifest=manifest)
+    return from_jobs(
+        jobs, nodes, name=variant, units={"memory": unit}, usage=usage, drop_faulty=True, manifest=manifest
+    )
 
 
 FORMAT = file_format(

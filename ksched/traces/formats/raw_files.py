@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
@@ -26,6 +26,19 @@ from ksched.traces.trace import Array, Trace, column, with_column
 Variants = Callable[[Path], Mapping[str, Path]]
 MOST_PODS = 10_000_000
 """The most pods of a trace, to bound the memory of reading it."""
+MOST_USAGE_BYTES = 1 << 30
+"""The most bytes of raw usage files, likewise."""
+
+
+def usage_files(paths: Iterable[Path], changes: dict[str, int]) -> list[Path]:
+    """Return a data set's files of usage samples, or none if they are too large. ``changes`` then says so."""
+    files = sorted(paths)
+    size = sum(path.stat().st_size for path in files)
+    if size <= MOST_USAGE_BYTES:
+        return files
+    problem = f"{files[0].name} and its like have {size / 2**30:,.1f} GiB"
+    changes[f"samples of usage: not read, {problem}; keep at most {MOST_USAGE_BYTES >> 30} GiB of them"] = 1
+    return []
 
 
 def named_files(*patterns: str) -> Variants:

@@ -5,6 +5,8 @@ Where to change what:
 - To read another batch system's log: its meanings in ``batch_systems.yaml``; a parser in ``batch_logs.py``, and its
   pattern in ``ksched/traces/known_files.py``.
 - To recognize another header, state or event: ``vocabulary.py``.
+- To recognize another header of usage or limits: ``usage_headers.py``, and ``usage_amounts.py`` for its unit.
+  ``usage_files.py`` matches a separate table to the pods, and ``usage_windows.py`` builds the trace's table.
 - To join another kind of rows: ``row_kinds.py``.
 - To check a job table against itself: ``consistency.py``, and ``node_list.py`` for the nodes.
 """

@@ -34,6 +34,8 @@ _SHORT_CLOCK = r"^\d+:\d\d(\.\d+)?$"
 _RESOURCE = re.compile(r"(?!nvidia\.com/gpu$)[a-z0-9-]+(\.[a-z0-9-]+)+/[\w.-]+")
 _GRES = re.compile(r"(?:^|[,/]|gres:)gpu(?::(?!\d+(?:[,(]|$))[^:,=(]+)?(?::(\d+))?(?=[,(]|$)")
 _DECIMAL_SUFFIXES = "kMGT"
+_METRICS_SUFFIXES = {"n": 1e-6, "u": 1e-3}
+"""The metrics API writes CPU in these. In a header, they would be no units."""
 _NO_VALUE = ("unlimited", "infinite", "partition_limit", "invalid", "unknown")
 _DEFAULT_UNIT = {"cpu": "cores", "gpu": "gpus", "duration": "s", "time": "s"}
 _MAX_AMOUNT = 2.0**60
@@ -89,7 +91,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | 
         counts, codes = rows.parse(column, lambda cell: sum(float(count or 1) for count in _GRES.findall(cell)))
         values, unit = np.array([*counts, np.nan])[codes], "gpus"
         rows.note(column, "GPUs counted as in Slurm's gpu:TYPE:N; types and other resources are not read")
-    elif _has_units(rows, column, *_NO_VALUE):
+    elif has_units(rows, column, *_NO_VALUE):
         values, unit = _with_units(rows, taken), "the units of its cells"
     else:
         values = rows.numbers(column)
@@ -103,7 +105,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | 
 def with_unit_of_nodes(rows: Rows, disk: Taken, node_rows: Rows, node_disk: Taken, largest: float) -> Taken:
     """Read bare disk requests in GiB if the nodes' bare sizes are, and all fit the ``largest`` (bytes) that way."""
     for table, taken in ((rows, disk), (node_rows, node_disk)):
-        if taken.unit is not None or _has_units(table, taken.column, *_NO_VALUE):
+        if taken.unit is not None or has_units(table, taken.column, *_NO_VALUE):
             return disk
     most_of_nodes = np.nanmax(node_rows.numbers(node_disk.column), initial=0)
     is_in_gib = largest > most_of_nodes * UNITS["memory"]["mib"]
@@ -130,7 +132,7 @@ def duration_readings(rows: Rows, taken: Taken) -> dict[str, Array]:
     rows = replace(rows, notes={})
     if taken.unit is not None or pa.types.is_duration(rows.columns[column_key(taken.column)].type):
         return {}
-    if not _has_units(rows, taken.column):
+    if not has_units(rows, taken.column):
         values = amounts(rows, taken)[0]
         return {unit: values * UNITS["duration"][unit] for unit in ("s", "min", "h", "days", "ms", "us", "ns")}
     if matches(rows.text(taken.column).drop_null(), _SHORT_CLOCK).all():
@@ -138,7 +140,8 @@ def duration_readings(rows: Rows, taken: Taken) -> dict[str, Array]:
     return {}
 
 
-def _has_units(rows: Rows, column: str, *words: str) -> bool:
+def has_units(rows: Rows, column: str, *words: str) -> bool:
+    """Return whether some cell has its own unit, or is one of the ``words``."""
     pattern = "|".join([r"(?i)\d\s*[a-zµ%]+$|\d:\d\d", *words])
     return rows.is_text(column) and bool(matches(rows.text(column), pattern).any())
 
@@ -234,6 +237,8 @@ def _amount(cell: str, kind: str, unit: str, short_clock: float) -> float:
     written = _WITH_UNIT.fullmatch(cell)
     if written and (written[2] or unit) in UNITS[kind]:
         return float(written[1]) * UNITS[kind][written[2] or unit]
+    if written and kind == "cpu" and written[2] in _METRICS_SUFFIXES:
+        return float(written[1]) * _METRICS_SUFFIXES[written[2]]
     if kind == "duration":
         return parse_duration(cell) / SECOND
     raise ValueError("is not a number with a known unit")

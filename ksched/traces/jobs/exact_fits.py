@@ -47,7 +47,8 @@ def cpu_scale(jobs: JobRows, nodes: pa.Table) -> int:
 def scale_cpu(jobs: JobRows, nodes: pa.Table, scale: int) -> pa.Table:
     """Multiply the jobs' CPU, and return the nodes with theirs multiplied."""
     jobs.cpu = jobs.cpu * scale
-    jobs.cpu_used = jobs.cpu_used * scale
+    if "cpu_limit" in jobs.measures:
+        jobs.measures["cpu_limit"] = jobs.measures["cpu_limit"] * scale
     if "cpu" in jobs.total:
         jobs.total["cpu"] = jobs.total["cpu"] * scale
     jobs.changes[f"CPU of jobs and nodes multiplied by {scale}: whole millicores are too coarse for these shares"] = 1

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
@@ -25,15 +26,18 @@ from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
 from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.queue_column import settle_queue
-from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, settle_rows
+from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, settle_columns, settle_rows
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
+from ksched.traces.jobs.usage_files import NAMING, read_usage, usage_tables
+from ksched.traces.jobs.usage_headers import usage_offers
+from ksched.traces.jobs.usage_windows import joined_samples, usage_table
 from ksched.traces.jobs.usual_columns import Taken, assign, rival_columns, usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS
+from ksched.traces.jobs.vocabulary import JOB_COLUMNS, USED
 from ksched.traces.rows import Rows
-from ksched.traces.schema import Manifest
+from ksched.traces.schema import Manifest, SourceFile
 from ksched.traces.trace import Array, Trace, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
@@ -48,6 +52,9 @@ def from_jobs(
     units: Mapping[str, str] | None = None,
     node_columns: Mapping[str, str] | None = None,
     node_units: Mapping[str, str] | None = None,
+    usage: Table | Sequence[Table] | None = None,
+    usage_columns: Mapping[str, str] | None = None,
+    usage_units: Mapping[str, str] | None = None,
     time_format: str | None = None,
     timezone: str | None = None,
     decimal: str | None = None,
@@ -70,6 +77,9 @@ def from_jobs(
         units: Units of columns, such as ``{"memory": "GiB"}``.
         node_columns: Like ``columns``, for the nodes.
         node_units: Like ``units``, for the nodes.
+        usage: A table with a row for each pod and time, or a list of such tables. Pods are matched by name.
+        usage_columns: Like ``columns``, for the usage.
+        usage_units: Like ``units``, for the usage, such as ``{"cpu_used": "%request"}``.
         time_format: The ``strptime`` format of dates.
         timezone: The zone of dates without an offset.
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
@@ -93,6 +103,9 @@ def from_jobs(
     """
     if decimal not in (None, "point", "comma"):
         raise InputError(f"unknown decimal mark {decimal!r}", hint="use point or comma")
+    if usage is None and (usage_columns or usage_units):
+        hint = "give it with --usage FILE or, for the job table's own columns, leave out the prefix usage."
+        raise InputError("there are options for a table of usage, but no such table", hint=hint)
     infer = "importer" not in (manifest or {})  # the reader of a published format knows its columns
     rows = rows_of(jobs, usual_names(JOB_COLUMNS) | SACCT_FIELDS | system_columns(), called="jobs", decimal=decimal)
     table = InputTable(rows.without_labelled_totals(), dict(columns or {}), dict(units or {}))
@@ -107,7 +120,13 @@ def from_jobs(
         table.select("app", "app", "name")
     clock = Clock(time_format, timezone, strict=infer)
     taken = assign(table.rows, JOB_COLUMNS, table.columns, table.units)
-    if infer and not table.consumed and len(table.rows):
+    is_generic = infer and not table.consumed and len(table.rows) > 0
+    if is_generic:
+        settle_columns(table, taken, has_usage_table=usage is not None)
+    # Joining rows renames some pods, but a usage table has their names as they were written.
+    table.rows = replace(table.rows, positions=None)
+    names = {name: table.rows.text(taken[name].column) for name in NAMING if name in taken and usage is not None}
+    if is_generic:
         settle_rows(table, taken, clock)
     else:
         taken = {name: column for name, column in taken.items() if name not in JOINING}
@@ -157,6 +176,8 @@ def from_jobs(
             reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
             work.changed(work.disk > 0, reason)
             work.disk = np.full(len(work.disk), np.nan)
+    further = () if usage is None else usage_tables(usage, usage_columns or {}, usage_units or {}, decimal)
+    measured = _samples(work, table, further, names)
     round_bytes(work, machines)
     if (scale := cpu_scale(work, machines)) > 1:
         machines = scale_cpu(work, machines, scale)
@@ -177,7 +198,14 @@ def from_jobs(
             work, node_taken.get("cpu"), column(machines, "cpu_milli").max(initial=0), given_units
         )
     notes += contradictions(work, fit)
+    if is_generic and usage is None:
+        notes += usage_offers(rows, {*taken, *table.columns}, ignored_columns(table, taken))
+    windows, usage_notes = usage_table(work, measured.samples, scale)
+    notes += [*measured.notes, *usage_notes]
+    if windows is not None:
+        tables["usage"] = windows
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
+    sources += measured.sources
     facts = {
         "name": name or (Path(rows.where).name.split(".")[0] if rows.source else "jobs"),
         "source": ", ".join(source.name for source in sources) or "a table in memory",
@@ -185,7 +213,8 @@ def from_jobs(
         "epoch_unix_us": work.zero if work.clock.dates and work.zero > 0 else None,
         "tz": timezone,
         **({"cpu_unit": "normalised", "cpu_scale": scale * 1000.0} if scale > 1 else {}),
-        "columns": {column.option: str(column) for column in (*taken.values(), *node_taken.values())},
+        "columns": {column.option: str(column) for column in (*taken.values(), *node_taken.values())}
+        | measured.columns,
         "has_proposed_nodes": listed is None,
         "unknown_values": work.unknown,
         "importer": "ksched.traces.from_jobs",
@@ -195,10 +224,44 @@ def from_jobs(
     for key, own in (("drops", work.rows.left_out), ("changes", work.changes)):
         facts[key] = {reason: count for reason, count in {**own, **facts.get(key, {})}.items() if count}
     where = rows.where
-    del rows, table, work, fit  # free them before the tables are validated
+    del rows, table, work, fit, measured  # free them before the tables are validated
     if "notes" in facts:  # the caller's replace ours
         notes = []
     return Trace.from_tables(Manifest.model_validate(facts).with_notes(notes), tables, where)
+
+
+class _Measured(NamedTuple):
+    """The samples of usage from all tables, and what the manifest says about them."""
+
+    samples: pd.DataFrame | None
+    columns: dict[str, str]
+    notes: list[WarningRecord]
+    sources: tuple[SourceFile, ...]
+
+
+def _samples(
+    jobs: JobRows, table: InputTable, further: Iterable[InputTable], names: Mapping[str, pa.Array]
+) -> _Measured:
+    """Collect the samples of the job ``table`` and of ``further`` ones. ``names`` has a cell for each original row."""
+    parts = []
+    columns = dict(table.read_as)
+    notes: list[WarningRecord] = []
+    sources: list[SourceFile] = []
+    names = {name: cells.take(jobs.rows.origins()) for name, cells in names.items()}
+    for other in further:
+        taken, samples = read_usage(other, jobs, names)
+        parts.append(samples)
+        columns |= {column.option: str(column) for column in taken.values()}
+        notes += [note for note in node_notes(other, taken, "usage") if jobs.clock.strict or note.rank > Rank.NOTE]
+        sources += filter(None, [other.rows.source])
+    if table.samples is not None:
+        # What a usage table measures replaces the job table's samples, and is not added to them.
+        replaced = {USED[name] for part in parts for name in USED if name in part}
+        own = table.samples.drop(columns=[name for name in USED if USED[name] in replaced], errors="ignore")
+        parts.append(joined_samples(jobs, own))
+        table.samples = None
+    every = pd.concat(parts, ignore_index=True) if parts else None
+    return _Measured(every, columns, list(dict.fromkeys(notes)), tuple(sources))
 
 
 def _lists_tasks(rows: Rows) -> bool:
@@ -236,7 +299,7 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
         yield WarningRecord("ignored-columns", text, subject, Rank.NOTE, names=names)
     if table.consumed:  # a known system, whose columns are all understood
         return
-    if subject == "prices":  # no option chooses its columns
+    if subject in ("prices", "usage"):  # these have no requests to suggest
         return
     for name in (name for name in REQUESTS if name in taken and name not in table.columns):
         if rivals := rival_columns(rows, taken[name].meaning, ignored):

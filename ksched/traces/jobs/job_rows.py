@@ -19,8 +19,9 @@ from ksched.traces.jobs import consistency
 from ksched.traces.jobs.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
 from ksched.traces.jobs.coded_columns import decoded
 from ksched.traces.jobs.task_counts import Tasks
-from ksched.traces.jobs.usual_columns import Taken, counts_nodes
-from ksched.traces.jobs.vocabulary import STATES, UNITS, VAGUE_PENDING, YES
+from ksched.traces.jobs.usage_amounts import read_measures
+from ksched.traces.jobs.usual_columns import Taken, counts_nodes, is_alias
+from ksched.traces.jobs.vocabulary import LIMITS, STATES, VAGUE_PENDING, YES
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
 
@@ -108,7 +109,8 @@ class JobRows:
         self.memory = self._requests("memory")
         self.disk = self._requests("disk")
         self.gpu = self._requests("gpu")
-        self.cpu_used, self.memory_used = self._used("cpu"), self._used("memory")
+        self.measures = self._measures()
+        """The usage and limits per pod, by meaning."""
         if clock.strict and "time_limit" in taken:
             run_unit = taken["run"].unit if "run" in taken else None
             taken["time_limit"] = consistency.with_limit_unit(rows, taken["time_limit"], self.run / US_PER_S, run_unit)
@@ -171,12 +173,24 @@ class JobRows:
             return np.where(uneven, np.ceil(shares), shares)
         return shares
 
-    def _used(self, name: str) -> Array:
-        """Read a usage column, by default in the unit of the request."""
-        used, asked = self.taken.get(f"{name}_used"), self.taken.get(name)
-        if used is not None and used.unit is None and asked is not None and asked.unit in UNITS[name]:
-            self.taken[f"{name}_used"] = Taken(used.meaning, used.column, asked.unit)
-        return self._requests(f"{name}_used")
+    def _measures(self) -> dict[str, Array]:
+        requests = {name: self.total.get(name, getattr(self, name)) for name in ("cpu", "memory")}
+        measures = read_measures(self.rows, self.taken, requests, is_checked=self.clock.strict)
+        for name, values in measures.items():
+            self.refuse(values < 0, name, "is negative")
+            if self.is_total(name):
+                measures[name] = values / self.pods
+                self.rows.note(self.taken[name].column, "divided among the pods of a row, like the request")
+        return measures
+
+    def is_total(self, name: str) -> bool:
+        """Return whether a column of usage or limits is for all pods of a row, as its request is."""
+        column = self.taken[name]
+        if column.meaning.kind not in self.totals:
+            return False
+        if name in LIMITS or (column.unit or "").endswith(("request", "limit")):
+            return True
+        return name not in self.chosen and not is_alias(column.column, column.meaning)  # `cpu_used` is per pod
 
     def _gpus(self) -> tuple[Array, Array]:
         """Return the GPU count and the thousandths of each GPU, per row."""
@@ -194,7 +208,7 @@ class JobRows:
     def _gang_min(self) -> Array:
         """Return the quorum of each job: that in its first row, else all its pods with ``gangs``, else 1."""
         size = self.n_pods[self.job]
-        least = self._number("gang_min", np.where(self.gangs | self.one_per_node, size, 1))
+        least = self._number("gang_min", np.where((self.gangs | self.one_per_node) & ~self.is_service, size, 1))
         self.refuse((least < 1) | (least > size), "gang_min", "is not between 1 and the job's number of pods")
         return np.asarray(least[self.first])
 
@@ -346,6 +360,10 @@ class JobRows:
         at_once = nodes.groupby([self.job[limited], self.submit[limited]]).sum()
         return int(np.ceil(at_once.to_numpy().round(6).max(initial=1)))
 
+    def begin(self) -> Array:
+        """Return each row's start, or else its submission."""
+        return np.where(self.started, self.start, self.submit)
+
     def known_run(self) -> Array:
         """Return run times, extending unknown ones to the end of the trace."""
         return np.where(self.has_run, self.run, self.last - self.submit)
@@ -369,7 +387,29 @@ class JobRows:
             again = (self.attempt > 0) & self.started & (self.submit == self.submit[self.first][self.job])
             self.submit = np.where(again, self.start, self.submit)
             self.changed(again, "later attempts: submitted when they started")
+        self.is_service = np.asarray(self.texts("service").is_valid())
+        if self.is_service.any():
+            self._join_services()
         self.n_pods, self.row, self.index = pod_numbers(self.job, part, self.pods)
+
+    def _join_services(self) -> None:
+        """Make the rows of each service one workload, whose replicas are deleted when they ended."""
+        services = self.texts("service")
+        is_taken = pc.is_in(services, value_set=self.names.filter(~self.is_service).drop_null())
+        services = pc.if_else(is_taken, pc.binary_join_element_wise(services, "service", "-"), services)
+        self.names = pc.coalesce(services, self.names)
+        last_row = self.last_row[self.job]
+        self.job = pd.factorize(np.where(self.is_service, -1 - codes(services), self.job))[0]
+        self.first = np.unique(self.job, return_index=True)[1]
+        self.last_row = last_row[self.first]
+        lacks_end = self.is_service & self.has_run & ~self.ended
+        self.end = np.where(lacks_end, self.begin() + self.run, self.end)
+        self.ended = self.ended | lacks_end
+        self.last = max(self.last, int(self.end.max()))
+        count = nouns.count(int(self.is_service[self.first].sum()), "service", ",")
+        self.rows.note(
+            self.taken["service"].column, f"pods are the replicas of {count}; --column service= makes them jobs"
+        )
 
 
 _PARTS = ("task", "attempt", "role", "gang_min", "node", "after")
@@ -393,7 +433,7 @@ def job_names(jobs: JobRows) -> pa.Array:
     if not repeated.any():
         return names
     if jobs.taken.keys().isdisjoint(("task", "attempt")):
-        other = jobs.submitted != jobs.submitted[first]
+        other = (jobs.submitted != jobs.submitted[first]) & np.asarray(jobs.texts("service").is_null())
         text = f"occurs twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
         hint = "give --column job= to make each row a job, or --column task=COLUMN if one numbers the rows of a job"
         hint += "; if the rows are events or samples of a job, --column event=COLUMN or sampled=COLUMN joins them"

@@ -19,16 +19,17 @@ from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.joined_rows import JoinedRows, times_of
 from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usual_columns import Taken, assign
-from ksched.traces.jobs.vocabulary import MEANINGS, UNITS, has_word_for, words_of
+from ksched.traces.jobs.vocabulary import LIMITS, MEANINGS, SHARES, UNITS, USED, has_word_for, words_of
 from ksched.traces.rows import Array, Rows, matches
 
-_USAGE = ("cpu_used", "memory_used")
 _PLAIN_UNITS = {"cpu": "cores", "memory": "bytes", "gpu": "gpus"}
 _RESOURCES = {"cpu": "cpu", "memory": "memory", "disk": "ephemeral.storage", "gpu": "(nvidia.com.)?gpu"}
 """The values of a column ``resource``. Prometheus replaces punctuation by underscores."""
 _VALUE_HEADER = re.compile(r"_?value(_#\w+)?|.*resource_requests?|requests?|quantity|amount")
-_TIME_PRODUCT = re.compile(r"(?=.*request).*_(core|byte)_(seconds|hours)")
+_TIME_PRODUCT = re.compile(r"(?=.*(?P<role>request|usage|limit)).*_(?P<unit>core|byte)_(?P<time>seconds|hours)")
+_ROLES = {"request": "", "usage": "_used", "limit": "_limit"}
 _CONTAINER_TYPE = re.compile(r"(is_?)?init(_?container)?|(container_?)?(type|kind)")
 
 
@@ -43,26 +44,32 @@ class PodRequests:
         self._has_containers = has_containers
         self._units: dict[str, Taken] = {}
         values: dict[str, Array] = {}
-        for name in filter(taken.__contains__, (*REQUESTS, *_USAGE)):
+        for name in filter(taken.__contains__, REQUESTS):
             values[name], self._units[name] = self._read(name, values)
+        measured = taken | self._units
+        for name, amount in read_measures(rows, measured, values).items():
+            rows.refuse(amount < 0, taken[name].column, "is negative")
+            values[name] = amount
+            self._units[name] = measured[name]
+        for name in taken.keys() - measured.keys():
+            del taken[name]
         values |= {column: rows.numbers(column) for column in resource_columns(rows)}
         self._values = pd.DataFrame(values, index=range(len(rows)))
 
     def _read(self, name: str, others: Mapping[str, Array]) -> tuple[Array, Taken]:
         column = self._taken[name]
-        if column.unit is None and (request := self._units.get(name.removesuffix("_used"))):
-            column = replace(column, unit=request.unit)
         rows = without_placeholders(self._rows, {name: column})
         cpu = others.get("cpu") if name == "memory" else None
         values, column = amounts(rows, column, cpu, others.get("memory"))
         rows.refuse(values < 0, column.column, "is negative")
-        if column.unit not in UNITS[column.meaning.kind]:  # the cells have their own
-            column = replace(column, unit=_PLAIN_UNITS[column.meaning.kind])
         return values, column
+
+    def _requests(self) -> pd.DataFrame:
+        return self._values.drop(columns=[*USED, *LIMITS], errors="ignore")
 
     def check_repeats(self, subject: str, each_a_job: str) -> None:
         """Raise InputError if two rows of one time may be containers, or give a container different requests."""
-        requests = self._values.drop(columns=list(_USAGE), errors="ignore")
+        requests = self._requests()
         at_once = requests.groupby([self._series, self._begin])
         if not self._has_containers:
             is_repeated = (at_once.transform("count") > 1).any(axis="columns") & (at_once.cumcount() > 0)
@@ -89,16 +96,32 @@ class PodRequests:
         spans = by_container.agg({"begin": "min", "end": "max", "is_init": "max"})
         runs_alone = spans["is_init"] | _overlap_none(spans)
         for name in map(str, self._values):
-            values = by_container[name].mean() if name in _USAGE else by_container[name].max()
+            values = by_container[name].mean() if name in ("cpu_used", "memory_used") else by_container[name].max()
             together = values.mask(runs_alone).groupby(level=0).sum(min_count=1)
             alone = values.where(runs_alone).groupby(level=0).max()
             amount = np.fmax(together.to_numpy(), alone.to_numpy())
             if (column := self._units.get(name)) is None:
                 joined.put_column(name, amount)
                 continue
-            joined.put(name, amount / UNITS[column.meaning.kind][column.unit or ""], column.column, column.unit)
+            if name in LIMITS:  # one container without a limit may use any amount
+                amount[~((values > 0) | spans["is_init"]).groupby(level=0).all().to_numpy()] = np.nan
+            kind = column.meaning.kind
+            unit = column.unit if column.unit in UNITS[kind] else _PLAIN_UNITS[kind]
+            joined.put(name, amount / UNITS[kind][unit], column.column, unit)
             if name in REQUESTS:
                 self._note_changes(column, (values > by_container[name].min()).groupby(level=0).any().to_numpy())
+
+    def keep_samples(self, table: InputTable, joined: JoinedRows, begin: Array, end: Array, is_live: Array) -> None:
+        """Store in ``table`` the usage of each row in which its pod ran."""
+        names = [name for name in USED if name in self._values]
+        if names:
+            origin = self._rows.origins()[joined.first][joined.job]
+            samples = self._values[names].assign(origin=origin, part=self._series, t0=begin, t1=end)
+            table.samples = samples[is_live & (joined.job >= 0)]
+
+    def shares(self) -> dict[str, str]:
+        """Describe the columns that held shares, which the joined rows have as amounts."""
+        return {name: str(column) for name, column in self._units.items() if column.unit in SHARES}
 
     def _note_changes(self, column: Taken, has_changed: Array) -> None:
         if not has_changed.any():
@@ -113,9 +136,13 @@ class PodRequests:
     def _refuse_totals(self, pod: Array) -> None:
         column = self._taken["container"].column
         is_unnamed = np.asarray(self._rows.text(column).is_null())
-        is_total = is_unnamed & np.isin(pod, pod[~is_unnamed]) & (pod >= 0) & (self._values > 0).any(axis="columns")
+        is_total = is_unnamed & np.isin(pod, pod[~is_unnamed]) & (pod >= 0) & (self._requests() > 0).any(axis="columns")
         problem = "names no container, unlike other rows of its pod, and may be their sum"
         self._rows.refuse(np.asarray(is_total), column, problem, "keep either the containers or the sums")
+        # cAdvisor has a series for the whole pod beside those of its containers.
+        for name in filter(self._values.__contains__, USED):
+            is_measured = ~is_unnamed & self._values[name].notna().to_numpy()
+            self._values.loc[is_unnamed & np.isin(pod, pod[is_measured]), name] = np.nan
 
     def _are_init(self, ignored: Collection[str], read: set[str]) -> Array:
         """Mark the rows of init containers, other than sidecars, if a column tells them."""
@@ -166,7 +193,7 @@ def spread_resources(table: InputTable, taken: dict[str, Taken], ignored: Collec
 
 
 def divide_time_products(table: InputTable, taken: dict[str, Taken], ignored: Collection[str], clock: Clock) -> None:
-    """Read requested core-seconds and byte-seconds, which cost reports have, as the mean over the row's window."""
+    """Read core-seconds and byte-seconds, which cost reports have, as the mean over the row's window."""
     rows = table.rows
     begin = taken.get("start") or taken.get("submit")
     if begin is None or "end" not in taken:
@@ -174,17 +201,21 @@ def divide_time_products(table: InputTable, taken: dict[str, Taken], ignored: Co
     for key in ignored:
         if (found := _TIME_PRODUCT.fullmatch(words_of(rows.names[key]))) is None:
             continue
-        name = "cpu" if found[1] == "core" else "memory"
-        if name in taken or name in table.columns or not has_word_for(name, rows.names[key]):
+        resource = "cpu" if found["unit"] == "core" else "memory"
+        name = resource + _ROLES[found["role"]]
+        if name in taken or name in table.columns or not has_word_for(resource, rows.names[key]):
             continue
         (start, has_start), (end, has_end) = times_of(rows, begin, clock), times_of(rows, taken["end"], clock)
         seconds = (end - start) / US_PER_S
-        rows.refuse(~has_start | ~has_end | (seconds <= 0), key, "has no time from a start to an end to divide it by")
+        lacks_time = ~has_start | ~has_end | (seconds <= 0)
+        if name == resource:
+            rows.refuse(lacks_time, key, "has no time from a start to an end to divide it by")
+        seconds[lacks_time] = np.nan
         seconds += seconds % 60 == 59  # 08:00:00 to 08:59:59 is an hour
         column = f"{rows.names[key]} ({name})"
-        means = rows.numbers(key) * UNITS["duration"][found[2]] / seconds
+        means = rows.numbers(key) * UNITS["duration"][found["time"]] / seconds
         table.rows = table.rows.with_columns({column: pa.array(means, from_pandas=True)})
-        taken[name] = Taken(MEANINGS[name], column, _PLAIN_UNITS[name])
+        taken[name] = Taken(MEANINGS[name], column, _PLAIN_UNITS[resource])
         table.counted.add(key)
         rows.note(key, "divided by the time from the row's start to its end")
 

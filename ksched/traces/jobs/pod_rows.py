@@ -25,7 +25,7 @@ from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of, varie
 from ksched.traces.jobs.pod_requests import PodRequests
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import MEANINGS, STATES, SUBJECT_HEADER, has_word_for
+from ksched.traces.jobs.vocabulary import MEANINGS, STATES, SUBJECT_HEADER, USED, has_word_for
 from ksched.traces.rows import Array, matches
 from ksched.traces.schema import EndState
 
@@ -37,6 +37,7 @@ _LONGEST_GAP = 2.5
 """In steps: a pod may miss one sample. After a longer absence, its name is that of another pod."""
 _REGULAR = 2 / 3
 """The share of a pod's successive rows that must be one step apart."""
+_REPLICA = re.compile(r"replica(_?(id|name|index|no|number))?")
 _UID = re.compile(r"(.*pod[_.]?)?uu?id")
 
 
@@ -66,11 +67,15 @@ def join_pods(table: InputTable, taken: dict[str, Taken], ignored: Collection[st
     others = [key for key in others if key not in table.rows.conflicting]
     if "container" in taken and not names:
         others.append(taken["container"].column)
+    if "service" in taken and not pod:  # a service and, for example, the number of its replica
+        others = [taken["service"].column, *others, *filter(_REPLICA.fullmatch, ignored)]
     columns = [*(taken[name].column for name in names), *others]
     if not columns:
         return
     key = identity(table.rows, [*columns, *(taken[name].column for name in ("attempt",) if name in taken)])
     subject = taken[pod].column if pod else columns[-1]
+    if names and not pod and "service" in taken:  # a job has no service
+        subject = taken[names[-1]].column
     is_named = np.asarray(table.rows.text(subject).is_valid())
     if len(np.unique(key[is_named])) == is_named.sum():
         return
@@ -151,6 +156,10 @@ class _PodRows:
             joined.tell_apart(named_by, self._key)
 
         is_step = pd.DataFrame({"series": self._series, "pod": spans.pod}).duplicated().to_numpy() & ~repeats
+        self._table.read_as |= requests.shares()
+        if is_step.any():
+            ends = np.where(spans.end == _OPEN, spans.begin, spans.end)
+            requests.keep_samples(self._table, joined, spans.begin, ends, is_live)
         kinds = ["containers"] * self._has_containers + ["samples" if sampled else "time windows"] * int(is_step.any())
         if kinds:
             pods = nouns.count(len(joined.first), "pod", ",")
@@ -172,13 +181,16 @@ class _PodRows:
         taken, rows = self._taken, self._rows
         if "sampled" in self._table.columns:
             return taken.get("sampled")
-        if "run" in taken or ("end" in taken and varies(rows, taken["end"].column, self._series)):
+        # A job table that was merged with its usage repeats the run time in each sample.
+        if "run" in taken and (taken.keys().isdisjoint(USED) or varies(rows, taken["run"].column, self._series)):
+            return None
+        if "end" in taken and varies(rows, taken["end"].column, self._series):
             return None
         candidates = [taken["sampled"]] if "sampled" in taken else []
         candidates += [
             Taken(MEANINGS["sampled"], rows.names[key]) for key in self._ignored if key in ("time", "timestamp")
         ]
-        if self._creation is None and (arrival := taken.get("submit") or taken.get("start")):
+        if self._creation is None and "run" not in taken and (arrival := taken.get("submit") or taken.get("start")):
             candidates.insert(0, arrival)
         return next((column for column in candidates if varies(rows, column.column, self._series)), None)
 
@@ -223,6 +235,9 @@ class _PodRows:
         pod[order] = np.cumsum(is_new) - 1
         text = f"samples every {step / US_PER_S:,g} s; a pod runs from its first until one step after its last"
         rows.note(column.column, text)
+        if step < US_PER_S and column.unit in ("ms", "us", "ns") and column.meaning.name not in self._table.units:
+            text = f"samples are less than a second apart; if the header's unit is wrong, {column.unit_hint('s')}"
+            rows.warn(column.column, "doubtful-unit", text)
         return _Spans(pod, times, times + step)
 
     def _put_sampled_times(self, joined: JoinedRows, column: Taken, spans: _Spans, is_live: Array) -> None:

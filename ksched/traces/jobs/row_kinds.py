@@ -18,14 +18,16 @@ from ksched.traces.jobs.joined_rows import identity, varies
 from ksched.traces.jobs.lifetimes import further_times
 from ksched.traces.jobs.pod_requests import divide_time_products, spread_resources, sum_lists
 from ksched.traces.jobs.pod_rows import join_pods
+from ksched.traces.jobs.services import find_service
 from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usage_headers import find_usage
 from ksched.traces.jobs.usual_columns import Taken, is_alias
-from ksched.traces.jobs.vocabulary import MEANINGS
+from ksched.traces.jobs.vocabulary import MEANINGS, SCRAPE_LABELS, USED, suggests
 from ksched.traces.rows import matches, translated
 
 _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster")
-_SCRAPE_LABELS = {"job": r"kube-state-metrics|kubelet|cadvisor|^kubernetes-|^integrations/", "task": r"^\S+:\d{4,5}$"}
-"""Prometheus adds the labels ``job`` and ``instance``, which name the exporter."""
+_NO_TIME = "(all at once)"
+_NO_RUN = "(one hour)"
 JOINING = ("pod", "namespace", "container", "event", "sampled")
 """The meanings that only serve to join rows."""
 
@@ -37,6 +39,13 @@ def ignored_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
     return [key for key in table.rows.names if key and key not in used]
 
 
+def settle_columns(table: InputTable, taken: dict[str, Taken], *, has_usage_table: bool) -> None:
+    """Add the columns of usage, limits and services to those ``taken``."""
+    find_usage(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
+    has_usage = has_usage_table or not taken.keys().isdisjoint(USED)
+    find_service(table, taken, ignored_columns(table, taken), has_usage=has_usage)
+
+
 def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> None:
     """Join the rows that describe one pod. Updates ``table`` and ``taken``.
 
@@ -45,7 +54,9 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
     """
     taken |= further_times(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     pod = _pod_meaning(table, taken)
-    if "sampled" in taken and (pod or "sampled" in table.columns) and taken.keys().isdisjoint(("submit", "start")):
+    _submit_at_once(table, taken)
+    may_be_samples = pod or "sampled" in table.columns or not taken.keys().isdisjoint(USED)
+    if "sampled" in taken and may_be_samples and taken.keys().isdisjoint(("submit", "start")):
         unit = table.units.get("submit", "").casefold() or taken["sampled"].unit
         taken |= {name: Taken(MEANINGS[name], taken["sampled"].column, unit) for name in ("submit", "sampled")}
     _qualify_names(table, taken)
@@ -65,6 +76,31 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
         _ignore_containers(table, taken, pod)
     if "pod" in taken:
         _name_after_pods(table, taken)
+
+
+def _submit_at_once(table: InputTable, taken: dict[str, Taken]) -> None:
+    """Give a list of pods with requests and usage, but without any time, a submission at 0."""
+    rows = table.rows
+    if (
+        "pod" not in taken
+        or taken.keys().isdisjoint(USED)
+        or not taken.keys().isdisjoint(("submit", "start", "sampled", "end"))
+    ):
+        return
+    if any(suggests(name, header) for header in rows.names.values() for name in ("submit", "start")):
+        return
+    naming = [taken[name].column for name in ("namespace", "pod", "container") if name in taken]
+    is_sum = np.logical_or.reduce([matches(rows.text(column), r"^\*$") for column in naming])
+    pods = identity(rows, naming)[~is_sum]
+    if not len(pods) or len(np.unique(pods)) < len(pods):  # then some column has the times of samples
+        return
+    table.rows = rows.without(is_sum, "sums, marked with *").with_columns({_NO_TIME: pa.array(np.zeros(len(pods)))})
+    taken["submit"] = Taken(MEANINGS["submit"], _NO_TIME, "s")
+    if "run" not in taken:
+        table.rows = table.rows.with_columns({_NO_RUN: pa.array(np.ones(len(pods)))})
+        taken["run"] = Taken(MEANINGS["run"], _NO_RUN, "h")
+    text = "the table has no times, so all pods are submitted at once and, without a run time, run for an hour"
+    table.rows.warn(taken["pod"].column, "invented-times", text)
 
 
 def _pod_meaning(table: InputTable, taken: dict[str, Taken]) -> str:
@@ -89,7 +125,7 @@ def _qualify_names(table: InputTable, taken: dict[str, Taken]) -> None:
             table.rows.text(scope), lambda text: column_key(text).strip("._").replace("_", "-"), pa.utf8()
         )
         table.rows = table.rows.with_columns({table.rows.names[column_key(scope)]: plain})
-        for column in (taken[name].column for name in ("job", "pod") if name in taken):
+        for column in (taken[name].column for name in ("job", "pod", "service") if name in taken):
             rows = table.rows
             name = identity(rows, [column])
             has_scope = np.asarray(rows.text(scope).is_valid()) & np.asarray(rows.text(column).is_valid())
@@ -108,13 +144,15 @@ def _drop_names_of_rows(table: InputTable, taken: dict[str, Taken], pod: str) ->
         return
     rows = table.rows
     pods = identity(rows, [taken["pod"].column])
-    for name, of_exporter in _SCRAPE_LABELS.items():
+    for name in ("job", "task"):
         if name not in taken or name in table.columns:
             continue
         column = taken[name].column
         is_finer = varies(rows, column, pods) and column_key(column) != "uid"
         numbers_rows = len(rows.text(column).unique()) == len(rows) and taken.keys().isdisjoint(("run", "end"))
-        if matches(rows.text(column), of_exporter).all() or (is_finer and ("container" in taken or numbers_rows)):
+        if matches(rows.text(column), SCRAPE_LABELS[name]).all() or (
+            is_finer and ("container" in taken or numbers_rows)
+        ):
             del taken[name]
 
 

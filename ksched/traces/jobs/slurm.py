@@ -71,6 +71,10 @@ class InputTable:
     consumed: set[str] = field(default_factory=set)
     totals: set[str] = field(default_factory=set)
     counted: set[str] = field(default_factory=set)
+    samples: pd.DataFrame | None = None
+    """The usage in rows that were joined, with the ``origin`` of the row that stands for them."""
+    read_as: dict[str, str] = field(default_factory=dict)
+    """By meaning, the column and unit of the values that were converted when rows were joined."""
 
     def derive(self, meaning: str, sources: list[str], values: Array | pa.Array) -> None:
         """Add a column computed from ``sources``, and select it for a meaning."""

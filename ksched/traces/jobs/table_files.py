@@ -26,7 +26,9 @@ from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, known_col
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.jobs.batch_logs import read_log
+from ksched.traces.jobs.percent_cells import percent_columns
 from ksched.traces.jobs.slurm import rejoin_free_text, rejoin_lines
+from ksched.traces.jobs.usage_headers import parse_header
 from ksched.traces.known_files import refuse_known_file
 from ksched.traces.rows import Rows, cell_text, file_rows
 from ksched.traces.schema import SourceFile
@@ -81,13 +83,13 @@ def _file(path: Path, usual: Collection[str], decimal: str | None, called: str) 
     if start.startswith(b"PAR1"):
         return _parquet(path)
     if start.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
-        return _workbook(path, usual, decimal)
+        return _workbook(path, usual, decimal, is_measured=called == "usage")
     if _JSON.match(start):
         raise InputError("is JSON, not a table", where=str(path), hint="convert it to CSV or Parquet")
     return file_rows(path, read_text(path, (), usual=usual, repair=Repair(rejoin_lines, rejoin_free_text)))
 
 
-def _workbook(path: Path, usual: Collection[str], decimal: str | None) -> Rows:
+def _workbook(path: Path, usual: Collection[str], decimal: str | None, *, is_measured: bool) -> Rows:
     """Read the sheet with the most known columns, so that one workbook can hold both jobs and nodes."""
     from python_calamine import CalamineError, CalamineWorkbook
 
@@ -98,6 +100,7 @@ def _workbook(path: Path, usual: Collection[str], decimal: str | None) -> Rows:
         best = max(sheets, key=lambda name: max([0, *(known_columns(r, usual) for r in sheets[name][:HEADER_WITHIN])]))
     except (CalamineError, ValueError) as error:
         raise InputError(f"is not a readable Excel workbook: {error}", where=str(path), hint="save it as CSV") from None
+    _restore_percentages(sheets[best], percent_columns(path, best), decimal, is_measured)
     # Numbers that were pasted as text follow the locale, unlike numeric cells.
     texts = {cell.strip() for row in sheets[best] for cell in row if isinstance(cell, str)}
     is_ambiguous = any(map(_THOUSANDS_POINTS.fullmatch, texts))
@@ -111,6 +114,18 @@ def _workbook(path: Path, usual: Collection[str], decimal: str | None) -> Rows:
     if len(sheets) > 1:
         rows.notes[f"read sheet {best!r} of {', '.join(sheets)}"] = []
     return rows
+
+
+def _restore_percentages(
+    sheet: list[list[Any]], columns: Collection[int], decimal: str | None, is_measured: bool
+) -> None:
+    """Write the usage in these ``columns`` as it is shown, so that 45% is not read as 0.45 cores."""
+    for column in sorted(columns):
+        headers = [row[column] for row in sheet[:HEADER_WITHIN] if column < len(row) and isinstance(row[column], str)]
+        if is_measured or any(map(parse_header, headers)):
+            for row in sheet:
+                if column < len(row) and isinstance(row[column], int | float):
+                    row[column] = f"{_cell_text(round(row[column] * 100.0, 10), decimal)}%"
 
 
 def _cell_text(value: object, decimal: str | None) -> str:

@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting.arrays import is_in
+from ksched.accounting.arrays import Groups, is_in
 from ksched.common.csv_files import column_key
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
@@ -24,11 +24,11 @@ from ksched.traces.jobs.placement import (
     renamed,
     valid_node_name,
 )
-from ksched.traces.jobs.vocabulary import STATES, YES
+from ksched.traces.jobs.vocabulary import LIMITS, STATES, YES
 from ksched.traces.nodes import valid_label
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.rows import model_lists, translated
-from ksched.traces.schema import PODS, USAGE, WORKLOADS, EndState, WorkloadKind
+from ksched.traces.schema import PODS, WORKLOADS, EndState, WorkloadKind
 from ksched.traces.trace import Array
 
 
@@ -48,8 +48,6 @@ def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[s
     if templates := pod_templates(jobs.rows, jobs.taken, nodes, {"preemptionPolicy": "Never"} if orders_only else {}):
         tables["templates"], references = templates
         tables["pods"] = tables["pods"].append_column("spec_ref", references.take(jobs.row))
-    if not (np.isnan(jobs.cpu_used).all() and np.isnan(jobs.memory_used).all()):
-        tables["usage"] = _usage(jobs)
     if owned:
         tables["constraints"] = required_labels([label] for label in required.values())
     return tables
@@ -78,7 +76,7 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
     np.minimum.at(submit, jobs.job, jobs.submit)
     columns: dict[str, Any] = {
         "workload_id": np.arange(len(jobs.first)),
-        "kind": np.full(len(jobs.first), WorkloadKind.JOB.value, dtype=np.uint8),
+        "kind": np.where(jobs.is_service[jobs.first], WorkloadKind.SERVICE.value, WorkloadKind.JOB.value),
         "t_submit": submit,
         "final_state": states.take(pa.array(jobs.last_row)),
         "gang_min": jobs.gang_min,
@@ -86,7 +84,12 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         "requested_runtime_us": jobs.limit[jobs.first] * US_PER_S,
         "think_us": jobs.think[jobs.first] * US_PER_S,
     }
-    if "job" in jobs.taken:
+    if jobs.is_service.any():
+        replicas = Groups(jobs.job, len(jobs.first))
+        columns["t_end"] = masked(
+            replicas.max(jobs.end), jobs.is_service[jobs.first] & (replicas.sum(~jobs.ended) == 0)
+        )
+    if "job" in jobs.taken or "service" in jobs.taken:
         columns["name"] = jobs.names.take(first)
     texts = ("user", "tenant", "queue", "app", "model")
     columns |= {name: jobs.texts(name).take(first) for name in texts if name in jobs.taken}
@@ -173,6 +176,7 @@ def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, ow
         "gpu_milli": jobs.gpu_milli[row] * (gpus > 0),
         "quality": jobs.quality[row],
     }
+    columns |= {name: _limits(jobs, name) for name in LIMITS if name in jobs.measures}
     if "role" in jobs.taken:
         columns["role"] = jobs.texts("role").take(pa.array(row))
     typed = {}
@@ -189,24 +193,17 @@ def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, ow
     return table_of(PODS, columns)
 
 
-def _usage(jobs: JobRows) -> pa.Table:
-    """Build one window of mean usage per pod."""
-    known = ~(np.isnan(jobs.cpu_used) & np.isnan(jobs.memory_used))[jobs.row]
-    begin = np.where(jobs.started, jobs.start, jobs.submit)
-    order = np.flatnonzero(known)[np.argsort(begin[jobs.row[known]], kind="stable")]
-    row = jobs.row[order]
-    return table_of(
-        USAGE,
-        {
-            "t0": begin[row],
-            "t1": (begin + jobs.known_run())[row],
-            "subject": np.ones(len(row), dtype=np.uint8),
-            "subject_id": order,
-            "cpu_mean": jobs.cpu_used[row],
-            "mem_mean": jobs.memory_used[row],
-            "unit": np.zeros(len(row), dtype=np.uint8),
-        },
-    )
+def _limits(jobs: JobRows, name: str) -> Array:
+    """Return each pod's limit, without those that Kubernetes would refuse or take as the request."""
+    limits = jobs.measures[name][jobs.row]
+    requests = jobs.per_pod(LIMITS[name], getattr(jobs, LIMITS[name]))
+    is_valid = (limits > 0) & (limits >= requests * (1 - 1e-6))
+    is_invalid = (limits > 0) & ~is_valid
+    if is_invalid.any():
+        text = f"not read for {is_invalid.sum():,} of {len(limits):,} pods, whose request is larger or empty"
+        first = jobs.rows.place(int(jobs.row[is_invalid.argmax()]))
+        jobs.rows.warn(jobs.taken[name].column, "invalid-limit", f"{text}; first: {first}")
+    return np.where(is_valid, np.maximum(limits, requests), np.nan)
 
 
 def _placed(jobs: JobRows, nodes: pa.Table) -> pa.Array:

@@ -13,9 +13,12 @@ from ksched.errors import InputError
 from ksched.traces.jobs.vocabulary import (
     CAPACITY_TYPES,
     CURRENCY,
+    FOUND_BY_CONTEXT,
     NODE_COLUMNS,
+    SHARES,
     SPOT_FLAGS,
     UNITS,
+    USED,
     Kind,
     Meaning,
     words_of,
@@ -48,6 +51,9 @@ class Taken:
     """Whether a column of the node table sums over the nodes of its row."""
     has_options: bool = True
     """Whether ``--column`` and ``--unit`` apply to its table."""
+    is_guess: bool = False
+    """Whether only the words of its header suggested it, so that the import can do without it."""
+    is_in_usage_table: bool = False
 
     @property
     def per(self) -> str | None:
@@ -64,6 +70,8 @@ class Taken:
     @property
     def option(self) -> str:
         """The name of the meaning in ``--column`` and ``--unit``."""
+        if self.is_in_usage_table:
+            return f"usage.{self.meaning.name}"
         return f"nodes.{self.meaning.name}" if self.of_nodes else self.meaning.name
 
     def unit_hint(self, *units: str) -> str:
@@ -126,9 +134,12 @@ def assign(
             if column not in rows:
                 hint = did_you_mean(column, rows.names.values()) or f"columns there: {', '.join(rows.names.values())}"
                 raise InputError(f"there is no column {column!r}", where=rows.where, hint=hint)
-            free.pop(column_key(column), None)
+            if known[name] not in FOUND_BY_CONTEXT:  # a pod may be its own service, and a request its own limit
+                free.pop(column_key(column), None)
             taken[name] = Taken(known[name], column, _unit_of(column, known[name].kind)[1])
     for spelling, (name, meaning) in product(_SPELLINGS, known.items()):
+        if meaning in FOUND_BY_CONTEXT:
+            continue
         found = None if name in columns or name in taken else _find(rows, meaning, free, spelling)
         if name == "disk" and found:  # a flag such as `ssd` must not hide the column with the size
             named = [key for key in free if _find(rows, meaning, [key], spelling)]
@@ -267,7 +278,9 @@ def _period_of_price(key: str) -> tuple[str, str | None]:
 
 
 def _known_unit(meaning: Meaning, unit: str) -> str:
-    known = UNITS.get(meaning.kind, {})
+    known = list(UNITS.get(meaning.kind, ()))
+    if meaning.name in USED:
+        known += [share for share in SHARES if share != "%core" or meaning.kind == "cpu"]
     if unit.casefold() not in known:
         listed = f"known: {', '.join(known)}" if known else "it has none"
         hint = did_you_mean(unit.casefold(), known, quoted=False) or listed

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import enum
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
 from ksched.common.csv_files import column_key
@@ -18,7 +18,7 @@ Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration", "pr
 
 UNITS: dict[str, dict[str, float]] = {
     "cpu": {"cores": 1000, "core": 1000, "cpus": 1000, "vcpus": 1000, "millicores": 1, "milli": 1, "m": 1, "%": 10,
-            "percent": 10},
+            "percent": 10, "nanocores": 1e-6},
     "memory": {"b": 1, "bytes": 1, "kb": 2**10, "kib": 2**10, "ki": 2**10, "mb": 2**20, "mib": 2**20, "mi": 2**20,
                "gb": 2**30, "gib": 2**30, "gi": 2**30, "tb": 2**40, "tib": 2**40, "ti": 2**40,
                "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40},
@@ -32,6 +32,16 @@ UNITS: dict[str, dict[str, float]] = {
 """Each unit in millicores, bytes, GPUs, seconds or prices per hour. All memory units are powers of 1024."""
 UNITS["duration"] = dict(UNITS["time"])
 UNITS["time"]["excel"] = 86400
+
+USED = {"cpu_used": "cpu", "memory_used": "memory", "memory_peak": "memory"}
+LIMITS = {"cpu_limit": "cpu", "memory_limit": "memory"}
+"""The meanings of usage and of limits, with their resources."""
+SHARES = {"%request": 0.01, "%limit": 0.01, "%core": 0.01, "request": 1, "limit": 1}
+"""The further units of usage, as fractions of the amount that they name."""
+
+_EXPORTERS = r"kube-state-metrics|kubelet|cadvisor|^kubernetes-|^integrations/"
+SCRAPE_LABELS = {"job": _EXPORTERS, "task": r"^\S+:\d{4,5}$", "service": _EXPORTERS}
+"""Prometheus adds the labels ``job``, ``instance`` and ``service``, which name the exporter."""
 
 _CURRENCY_SPELLINGS = "usd us$ $ dollars dollar, eur € euros euro, gbp £, ¥ jpy cny rmb, inr ₹, chf, cad, aud"
 CURRENCIES = {word: words.split()[0] for words in _CURRENCY_SPELLINGS.split(",") for word in words.split()}
@@ -109,6 +119,8 @@ JOB_COLUMNS = (
              "exported_namespace kubernetes_namespace k8s.namespace.name properties.namespace"),
     _meaning("container", "text", "name of the container, if each has a row", "container_name exported_container "
              "k8s.container.name properties.container"),
+    _meaning("service", "text", "service of which the pod is a replica; read by default only beside usage",
+             "service_name service_id svc microservice deployment deployment_name statefulset k8s.deployment.name"),
     _meaning("role", "text", "what the row's pods do within the job: worker, ps ..."),
     _meaning("submit", "time", "when it was submitted", "submit_time submitted submitted_time submission_time "
              "submitted_at time_submit arrival arrival_time arrived creation_time created created_at create_time "
@@ -134,8 +146,11 @@ JOB_COLUMNS = (
              "cpu_core_request_average cpu_request_container_avg"),
     _meaning("memory", "memory", "memory request per pod", MEMORY + " resource_list.mem requests.memory "
              "resources.requests.memory ram_request ram_byte_request_average memory_request_container_avg"),
-    _meaning("cpu_used", "cpu", "CPU a pod used on average", "used_cpu"),
-    _meaning("memory_used", "memory", "memory a pod used on average", "used_memory mem_used used_mem"),
+    _meaning("cpu_used", "cpu", "CPU that a pod used, in the row's sample or on average", "used_cpu"),
+    _meaning("memory_used", "memory", "memory that a pod used, likewise", "used_memory mem_used used_mem"),
+    _meaning("memory_peak", "memory", "the most memory that it used in that time"),
+    _meaning("cpu_limit", "cpu", "CPU limit per pod; empty or 0: none"),
+    _meaning("memory_limit", "memory", "memory limit per pod; empty or 0: none"),
     _meaning("disk", "memory", "local disk request per pod", DISK),
     _meaning("gpu", "gpu", "GPUs per pod: whole ones, or a share of one", GPU + " num_gpus_alloc "
              "num_gpus_req gpus_req resource_list.ngpus gres"),
@@ -214,6 +229,23 @@ PRICE_COLUMNS = (
 
 NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
+FOUND_BY_CONTEXT = tuple(MEANINGS[name] for name in ("service", "memory_peak", *LIMITS))
+"""The meanings for which a header is not enough: see ``usage_headers.py`` and ``services.py``."""
+
+USAGE_COLUMNS = (
+    _meaning("pod", "text", "name of the pod", " ".join(MEANINGS["pod"].aliases) + " pod_id vm vm_id vm_name"),
+    Meaning("job", "text", "name of its job", MEANINGS["job"].aliases),
+    Meaning("task", "text", "number or name of the pod within its job", (*MEANINGS["task"].aliases, "replica")),
+    Meaning("service", "text", "name of its service", MEANINGS["service"].aliases),
+    MEANINGS["namespace"],
+    MEANINGS["container"],
+    _meaning("sampled", "time", "when the sample begins, on the clock of the job table", "time timestamp t "
+             + " ".join(MEANINGS["sampled"].aliases) + " start start_time interval_start window_start"),
+    _meaning("end", "time", "when the sample ends", "end_time interval_end window_end"),
+    _meaning("offset", "duration", "when the sample begins, counted from the pod's start", "since_start"),
+    *(replace(MEANINGS[name], doc=f"as `{name}` of a job table") for name in USED),
+)  # fmt: skip
+"""The columns of a table of usage beside the job table."""
 
 
 class Step(enum.IntEnum):

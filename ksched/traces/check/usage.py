@@ -1,0 +1,78 @@
+"""Check the table ``usage`` against the pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+
+from ksched.common import nouns
+from ksched.common.warning_record import Rank
+from ksched.traces.check.finding import Finding, pod_row
+from ksched.traces.trace import Array, Trace, column
+
+_OF_POD = 1
+_OF_REQUEST = 1
+_OF_NODE = 2
+_ROUNDING = 1 + 1e-6
+"""Usage is stored with fewer digits than limits are."""
+
+
+def _pod_rows(trace: Trace, usage: pa.Table) -> Array:
+    """Return the row of ``pods`` with each window's ID; -1 if there is none."""
+    return pd.Index(column(trace.pods, "pod_id")).get_indexer(pd.Index(column(usage, "subject_id")))
+
+
+def unmatched(trace: Trace) -> Iterator[Finding]:
+    """Name the series that match no pod, whether the import left them out or the trace has them."""
+    for record in trace.manifest.records:
+        if record.kind in ("unmatched-usage", "unread-usage"):
+            numbers = {} if record.count is None else {"series": record.count}
+            yield Finding(record.kind, "warning" if record.rank > Rank.NOTE else "info", record.text, numbers)
+    if (usage := trace.table("usage")) is None:
+        return
+    is_of_pod = column(usage, "subject") == _OF_POD
+    row = _pod_rows(trace, usage)
+    unknown = np.unique(column(usage, "subject_id")[is_of_pod & (row < 0)])
+    if len(unknown):
+        listed = nouns.first_of(list(map(str, unknown)), 5)
+        text = (
+            f"table usage has {len(unknown):,} series whose subject_id is no pod_id, which a replay ignores: {listed}"
+        )
+        yield Finding("unmatched-usage", "warning", text, {"series": len(unknown)})
+    lacks = np.bincount(row[is_of_pod & (row >= 0)], minlength=len(trace.pods)) == 0
+    if is_of_pod.any() and lacks.any():
+        text = f"{lacks.sum():,} of {len(lacks):,} pods have no recorded usage, so they use what they request"
+        text += f"; the first is {pod_row(trace, int(lacks.argmax()))}"
+        yield Finding("missing-usage", "warning" if lacks.mean() > 0.5 else "info", text, {"pods": int(lacks.sum())})
+
+
+def implausible(trace: Trace) -> Iterator[Finding]:
+    """Find usage that the source's cluster cannot have had, which suggests a wrong unit."""
+    if (usage := trace.table("usage")) is None or not len(trace.pods):
+        return
+    row = _pod_rows(trace, usage)
+    unit = column(usage, "unit")
+    is_read = (column(usage, "subject") == _OF_POD) & (row >= 0) & (unit != _OF_NODE)
+
+    def peaks(values: Array, request: str) -> Array:
+        amounts = np.where(unit == _OF_REQUEST, values * column(trace.pods, request)[row], values)
+        largest = np.zeros(len(trace.pods))
+        np.maximum.at(largest, row[is_read], amounts[is_read])
+        return largest / _ROUNDING
+
+    cpu = peaks(column(usage, "cpu_mean"), "cpu_milli")
+    memory = peaks(np.maximum(column(usage, "mem_mean"), column(usage, "mem_max")), "memory_b")
+    bounds = (
+        ("usage-above-nodes", "CPU than any node has", cpu, column(trace.nodes, "cpu_milli").max(initial=0)),
+        ("usage-above-nodes", "memory than any node has", memory, column(trace.nodes, "memory_b").max(initial=0)),
+        ("usage-above-limit", "memory than their limit, and are killed", memory, column(trace.pods, "memory_limit")),
+    )
+    for code, problem, used, bound in bounds:
+        exceeds = (bound > 0) & (used > bound)
+        if exceeds.any():
+            text = f"{exceeds.sum():,} of {len(used):,} pods at times use more {problem}"
+            text += f"; the first is {pod_row(trace, int(exceeds.argmax()))}"
+            yield Finding(code, "warning", text, {"pods": int(exceeds.sum())})

@@ -1,0 +1,222 @@
+"""Read usage and limits in millicores and bytes. A unit that the table does not state is checked against the requests.
+
+A column that only its header suggested never stops an import: if it is invalid or ambiguous, a warning says why it is
+not read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+import numpy as np
+import pyarrow.compute as pc
+
+from ksched.common.csv_files import column_key
+from ksched.common.warning_record import Rank
+from ksched.errors import InputError
+from ksched.traces.jobs.cells import amounts, has_units
+from ksched.traces.jobs.consistency import without_placeholders
+from ksched.traces.jobs.usage_headers import SOME_PERCENT, share_base
+from ksched.traces.jobs.usual_columns import Taken
+from ksched.traces.jobs.vocabulary import LIMITS, SHARES, UNITS, USED
+from ksched.traces.rows import Array, Rows, matches
+
+_OF_A_CORE = ("%", "percent")
+_PLAUSIBLE = {"cpu_used": (1 / 500, 3), "cpu_limit": (0.5, 200), "memory_limit": (0.5, 200)}
+_PLAUSIBLE |= dict.fromkeys(("memory_used", "memory_peak"), (1 / 200, 3))
+"""The range of a column's typical ratio to the requests."""
+_LARGEST_FRACTION = 2
+"""Shares that all stay below this may be fractions as well as percentages."""
+_MOST_CORES = 16
+"""Without requests, a typical usage above this is not believed to be in cores."""
+
+
+def read_measures(
+    rows: Rows, taken: dict[str, Taken], known: Mapping[str, Array], *, is_checked: bool = True
+) -> dict[str, Array]:
+    """Read the limits and usage among the columns ``taken``, which get the units that were applied.
+
+    Args:
+        rows: The table.
+        taken: Its columns, and those of the requests.
+        known: Each row's requests and, if another table has them, its limits.
+        is_checked: False if a reader of a published format has stated the units.
+
+    Raises:
+        InputError: A column that is more than a guess is invalid or ambiguous.
+    """
+    values: dict[str, Array] = {}
+    for name, resource in (LIMITS | USED).items():
+        if name not in taken:
+            continue
+        column = taken[name]
+        measure = _Measure(rows, column, taken.get(resource), {**known, **values}, is_checked)
+        try:
+            values[name], taken[name] = measure.read()
+        except InputError as error:
+            if not column.is_guess:
+                raise
+            problem = error.message.removeprefix(f"column {column.column}: ")
+            text = f"not read as {name}: {problem} ({error.where}); {error.hint or 'correct it'}"
+            rows.warn(column.column, "unread-usage", text, Rank.DECISIVE)
+            del taken[name]
+    return values
+
+
+class _Measure:
+    """One column of usage or limits."""
+
+    def __init__(
+        self, rows: Rows, column: Taken, request: Taken | None, known: Mapping[str, Array], is_checked: bool
+    ) -> None:
+        self._rows = without_placeholders(rows, {column.meaning.name: column}) if is_checked else rows
+        self._column = column
+        self._is_checked = is_checked
+        self._resource = column.meaning.kind
+        self._request_unit = request.unit if request and request.unit in UNITS[self._resource] else None
+        has_signs = column.meaning.name in USED and self._remove_percent_signs()
+        self._is_percent = has_signs or column.unit == SOME_PERCENT
+        unknown = np.broadcast_to(np.nan, len(rows))
+        self._bases = {
+            "request": known.get(self._resource, unknown),
+            "limit": known.get(f"{self._resource}_limit", unknown),
+            "core": np.broadcast_to(1000.0, len(rows)),
+        }
+
+    def read(self) -> tuple[Array, Taken]:
+        """Return the amounts, and the column with its unit."""
+        column = self._column
+        unit = self._unit()
+        if unit in SHARES:
+            values = self._shares(unit)
+            column = replace(column, unit=unit)
+        else:
+            values, column = amounts(self._rows, replace(column, unit=unit))
+        if column.is_guess:  # the caller refuses those of other columns, or drops their rows
+            self._rows.refuse(values < 0, column.column, "is negative")
+        return values, column
+
+    def _remove_percent_signs(self) -> bool:
+        """Turn cells such as ``45%`` into numbers, and return whether there were any."""
+        rows, name = self._rows, self._column.column
+        if not rows.is_text(name):
+            return False
+        cells = rows.columns[column_key(name)]
+        has_sign = np.asarray(pc.ends_with(cells, "%").fill_null(False))
+        if not has_sign.any():
+            return False
+        is_amount = ~has_sign & matches(cells, "[1-9]")
+        rows.refuse(is_amount, name, "is no percentage, unlike other cells", "write all cells in one way")
+        self._rows = rows.with_columns({rows.names[column_key(name)]: pc.utf8_rtrim(cells, "% \xa0\u202f")})
+        return True
+
+    def _unit(self) -> str | None:
+        column = self._column
+        if not self._is_checked:
+            return column.unit or self._request_unit
+        base = share_base(column.column) if column.meaning.name in USED else None
+        if column.unit in _OF_A_CORE and column.meaning.name in USED and self._request_unit not in _OF_A_CORE:
+            self._warn(f"read as percent of one core; to say which is meant, {column.unit_hint('%core', '%request')}")
+        if self._is_percent and column.unit in ("request", "limit"):
+            return f"%{column.unit}"
+        if self._is_percent and column.unit not in (*SHARES, *_OF_A_CORE) and not has_units(self._rows, column.column):
+            return self._share_unit(base)
+        if column.unit not in (None, SOME_PERCENT):
+            return column.unit
+        if has_units(self._rows, column.column):
+            return self._request_unit
+        if base is not None:
+            return self._share_unit(base)
+        return self._bare_unit()
+
+    def _share_unit(self, base: str | None) -> str | None:
+        """Choose the unit of percentages, or of a utilization. ``base`` is what the header says they are of."""
+        numbers = self._rows.numbers(self._column.column)
+        if not self._is_percent and np.nanmax(numbers, initial=0) < _LARGEST_FRACTION:
+            if base:  # as OpenTelemetry's `cpu_request_utilization` is
+                return base
+            return self._doubted(self._request_unit, "may be fractions, percentages or amounts")
+        if base:
+            return f"%{base}"
+        if self._request_unit in _OF_A_CORE:
+            return "%core"
+        fallback = self._request_unit
+        if self._is_percent and self._resource == "cpu":
+            fallback = "%core"
+        if not (self._bases["request"] > 0).any():
+            return self._doubted(fallback, "are shares, but the table has no requests")
+        if (numbers > 120).sum() > (numbers > 0).sum() / 4:
+            return self._doubted(fallback, "are often too large for percentages of the request")
+        others = ["%limit", *["%core"] * (self._resource == "cpu")]
+        self._warn(
+            f"read as percent of the request; to say which is meant, {self._column.unit_hint('%request', *others)}"
+        )
+        return "%request"
+
+    def _bare_unit(self) -> str | None:
+        """Choose the unit of plain numbers: that of the request, or else the one in which they are near it."""
+        column = self._column
+        numbers = self._rows.numbers(column.column)
+        request = self._bases["request"]
+        both = (numbers > 0) & (request > 0)
+        if not both.any():
+            is_large = self._resource == "cpu" and (numbers > _MOST_CORES).sum() > (numbers > 0).sum() / 2
+            if is_large and self._request_unit is None:
+                return self._doubted(None, "may be cores, millicores or percentages")
+            return self._request_unit
+        ratio = numbers[both].sum() / request[both].sum()
+        low, high = _PLAUSIBLE[column.meaning.name]
+        # Large numbers for CPU are percentages as often as millicores, so neither is inferred.
+        others = ("cores",) if self._resource == "cpu" else ("bytes", "kib", "mib", "gib")
+        for unit in filter(None, (self._request_unit, *others)):
+            is_idle = unit == "cores" and self._request_unit in (None, unit)  # no unit gives more
+            scaled = ratio * UNITS[self._resource][unit]
+            if scaled > high or (scaled < low and not is_idle):
+                continue
+            if self._request_unit is None or (unit == self._request_unit and column.is_guess):
+                self._rows.note(
+                    column.column,
+                    f"unit {unit} inferred from the requests; {column.unit_hint('UNIT')} if that is wrong",
+                )
+            elif unit != self._request_unit:
+                if not column.is_guess and not column.is_in_usage_table:  # documented to have the unit of the request
+                    break
+                self._warn(
+                    f"read in {unit}, unlike the request; to say which is meant, {column.unit_hint(unit, 'another')}"
+                )
+            return unit
+        return self._doubted(self._request_unit, "are far from the requests")
+
+    def _doubted(self, unit: str | None, problem: str) -> str | None:
+        """Refuse an ambiguous column. One of a job table that the user named keeps ``unit``, with a warning."""
+        column = self._column
+        units = ["cores", "millicores"] if self._resource == "cpu" else ["bytes", "KiB", "MiB", "GiB"]
+        if column.meaning.name in USED:
+            units += ["%core"] * (self._resource == "cpu") + ["%request", "request (for fractions of it)"]
+        largest = np.nanmax(self._rows.numbers(column.column), initial=0)
+        text = f"the unit is ambiguous, since values up to {largest:,.6g} {problem}"
+        is_unreadable = self._is_percent and self._resource == "memory"
+        if column.is_guess or column.is_in_usage_table or is_unreadable:
+            raise InputError(f"column {column.column}: {text}", where=self._rows.where, hint=column.unit_hint(*units))
+        self._warn(f"{text}; {column.unit_hint(*units)}")
+        return unit
+
+    def _shares(self, unit: str) -> Array:
+        name = self._column.column
+        base = unit.removeprefix("%")
+        numbers = self._rows.numbers(name)
+        values = numbers * SHARES[unit] * self._bases[base]
+        is_lost = (numbers > 0) & ~(self._bases[base] > 0)
+        if is_lost.any() and not (values > 0).any():
+            meaning = self._resource + "_limit" * (base == "limit")
+            self._rows.refuse(
+                is_lost, name, f"is a share of a {base} that no row has", f"give --column {meaning}=COLUMN"
+            )
+        if is_lost.any():
+            first = self._rows.place(int(is_lost.argmax()))
+            self._warn(f"not read in {is_lost.sum():,} of {len(is_lost):,} rows, which have no {base}; first: {first}")
+        return np.where(is_lost, np.nan, values)
+
+    def _warn(self, text: str) -> None:
+        self._rows.warn(self._column.column, "doubtful-unit", text)
