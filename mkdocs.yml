@@ -65,6 +65,7 @@ nav:
       - guides/reinforcement-learning.md
   - Workloads:
       - guides/importing-traces.md
+      - guides/importing-usage.md
       - guides/editing-traces.md
       - guides/capacity.md
       - guides/cluster-history.md

@@ -41,7 +41,8 @@ MACHINE_EVENTS = {
 }  # fmt: skip
 TASK_USAGE = (
     "sampled", "end", "job", "task", "machine", "cpu_used", "memory_used", "assigned_memory", "unmapped_cache", "cache",
-    "memory_peak", "disk_time", "disk", "max_cpu", "max_disk_time", "cpi", "mai", "portion", "aggregation", "random_cpu",
+    "memory_peak", "disk_time", "disk", "max_cpu", "max_disk_time", "cpi", "mai", "portion", "aggregation",
+    "random_cpu",
 )  # fmt: skip
 KINDS = {
     0: SUBMIT,

@@ -33,7 +33,7 @@ from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usage_files import NAMING, read_usage, usage_tables
 from ksched.traces.jobs.usage_headers import usage_offers
-from ksched.traces.jobs.usage_windows import joined_samples, usage_table
+from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
 from ksched.traces.jobs.usual_columns import Taken, assign, rival_columns, usual_names
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS, USED
 from ksched.traces.rows import Rows
@@ -165,8 +165,10 @@ def from_jobs(
         settle_queue(work, ignored_columns(table, taken))
     if work.one_per_node.any() and not slurm:
         rows.note(taken["pods"].column, "a job on several nodes is a gang of one pod per node")
+    further = () if usage is None else usage_tables(usage, usage_columns or {}, usage_units or {}, decimal)
+    measured = _samples(work, table, further, names)
     if listed is None:
-        machines = _propose_nodes(work, at_least=work.fewest_nodes())
+        machines = _propose_nodes(work, measured.samples, at_least=work.fewest_nodes())
         node_rows, notes = None, []
     else:
         node_rows = listed.rows
@@ -176,8 +178,6 @@ def from_jobs(
             reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
             work.changed(work.disk > 0, reason)
             work.disk = np.full(len(work.disk), np.nan)
-    further = () if usage is None else usage_tables(usage, usage_columns or {}, usage_units or {}, decimal)
-    measured = _samples(work, table, further, names)
     round_bytes(work, machines)
     if (scale := cpu_scale(work, machines)) > 1:
         machines = scale_cpu(work, machines, scale)
@@ -272,10 +272,13 @@ def _lists_tasks(rows: Rows) -> bool:
     return column_key(job.column) == "name" and len(rows) == len(ids.unique()) > len(names.unique()) > len(rows) / 2
 
 
-def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
+def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -> pa.Table:
     """Propose nodes, and drop the job constraints that identical nodes cannot satisfy."""
     models = work.texts("gpu_model")
     requests = {name: getattr(work, name)[work.row] for name in REQUESTS}
+    for name in ("cpu", "memory"):
+        if not (requests[name] > 0).any():  # then the nodes have to hold what is used
+            requests[name] = np.fmax(requests[name], peak_usage(work, samples, name))
     requests |= {name: work.rows.numbers(name)[work.row] for name in resource_columns(work.rows)}
     nodes, summary = proposed_nodes(work.submit[work.row], work.known_run()[work.row], requests, models, at_least)
     if nodes.column("gpu_model").null_count and models.null_count < len(models):

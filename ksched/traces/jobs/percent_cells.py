@@ -1,6 +1,7 @@
 """Find the columns that a workbook shows as percentages.
 
-A spreadsheet stores ``45%`` as 0.45 with a number format, which calamine does not report. As usage, that would be cores.
+A spreadsheet stores ``45%`` as 0.45 with a number format, which calamine does not report.
+As usage, that would be cores.
 """
 
 from __future__ import annotations

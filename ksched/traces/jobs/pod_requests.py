@@ -88,12 +88,13 @@ class PodRequests:
 
         A container counts with its largest request and its mean usage. ``read`` gets the other columns that were used.
         """
-        if self._has_containers:
-            self._refuse_totals(joined.job)
+        is_total = self._settle_totals(joined.job) if self._has_containers else False
         is_joined = joined.job >= 0
-        frame = self._values.assign(begin=begin, end=end, is_init=self._are_init(ignored, read))[is_joined]
+        frame = self._values.assign(begin=begin, end=end, is_total=is_total, is_init=self._are_init(ignored, read))[
+            is_joined
+        ]
         by_container = frame.groupby([joined.job[is_joined], self._series[is_joined]])
-        spans = by_container.agg({"begin": "min", "end": "max", "is_init": "max"})
+        spans = by_container.agg({"begin": "min", "end": "max", "is_init": "max", "is_total": "max"})
         runs_alone = spans["is_init"] | _overlap_none(spans)
         for name in map(str, self._values):
             values = by_container[name].mean() if name in ("cpu_used", "memory_used") else by_container[name].max()
@@ -104,7 +105,8 @@ class PodRequests:
                 joined.put_column(name, amount)
                 continue
             if name in LIMITS:  # one container without a limit may use any amount
-                amount[~((values > 0) | spans["is_init"]).groupby(level=0).all().to_numpy()] = np.nan
+                is_limited = (values > 0) | spans["is_init"] | spans["is_total"]
+                amount[~is_limited.groupby(level=0).all().to_numpy()] = np.nan
             kind = column.meaning.kind
             unit = column.unit if column.unit in UNITS[kind] else _PLAIN_UNITS[kind]
             joined.put(name, amount / UNITS[kind][unit], column.column, unit)
@@ -129,20 +131,27 @@ class PodRequests:
         text = f"changes over time in {has_changed.sum():,} of {len(has_changed):,} pods, which request their largest"
         is_mean = re.search("request.*(seconds|hours|av(era)?g)", column.column.casefold())  # lower in a partial window
         if has_changed.mean() > 0.5 and not is_mean:
-            self._rows.warn(column.column, "usage-as-request", f"{text}; it may be their usage")
+            self._rows.warn(
+                column.column,
+                "usage-as-request",
+                f"{text}; it may be their usage, which --usage with the same file would keep",
+            )
         else:
             self._rows.note(column.column, text)
 
-    def _refuse_totals(self, pod: Array) -> None:
+    def _settle_totals(self, pod: Array) -> Array:
+        """Mark the rows without a container beside those with one. Refuse their requests, and drop their sums."""
         column = self._taken["container"].column
         is_unnamed = np.asarray(self._rows.text(column).is_null())
-        is_total = is_unnamed & np.isin(pod, pod[~is_unnamed]) & (pod >= 0) & (self._requests() > 0).any(axis="columns")
+        is_total = is_unnamed & np.isin(pod, pod[~is_unnamed]) & (pod >= 0)
+        has_request = (self._requests() > 0).any(axis="columns").to_numpy()
         problem = "names no container, unlike other rows of its pod, and may be their sum"
-        self._rows.refuse(np.asarray(is_total), column, problem, "keep either the containers or the sums")
+        self._rows.refuse(is_total & has_request, column, problem, "keep either the containers or the sums")
         # cAdvisor has a series for the whole pod beside those of its containers.
-        for name in filter(self._values.__contains__, USED):
+        for name in filter(self._values.__contains__, (*USED, *LIMITS)):
             is_measured = ~is_unnamed & self._values[name].notna().to_numpy()
             self._values.loc[is_unnamed & np.isin(pod, pod[is_measured]), name] = np.nan
+        return np.asarray(is_total)
 
     def _are_init(self, ignored: Collection[str], read: set[str]) -> Array:
         """Mark the rows of init containers, other than sidecars, if a column tells them."""

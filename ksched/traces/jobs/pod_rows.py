@@ -24,6 +24,7 @@ from ksched.traces.jobs.job_rows import NEVER_STARTED, codes
 from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of, varies
 from ksched.traces.jobs.pod_requests import PodRequests
 from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, warn_of_repeats
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.jobs.vocabulary import MEANINGS, STATES, SUBJECT_HEADER, USED, has_word_for
 from ksched.traces.rows import Array, matches
@@ -37,6 +38,8 @@ _LONGEST_GAP = 2.5
 """In steps: a pod may miss one sample. After a longer absence, its name is that of another pod."""
 _REGULAR = 2 / 3
 """The share of a pod's successive rows that must be one step apart."""
+_MOST_DUPLICATES = 0.4
+"""The share of the rows that may repeat a sample. Two equal containers in each pod would give a half."""
 _REPLICA = re.compile(r"replica(_?(id|name|index|no|number))?")
 _UID = re.compile(r"(.*pod[_.]?)?uu?id")
 
@@ -128,10 +131,12 @@ class _PodRows:
         rows = self._rows
         order = np.lexsort((spans.begin, spans.pod))
         repeats = pd.DataFrame({"series": self._series, "begin": spans.begin}).duplicated().to_numpy()
-        if repeats.any() and not self._is_pod:
+        are_duplicates = sampled is not None and self._accepts_as_duplicates(repeats, spans.begin)
+        if repeats.any() and not self._is_pod and not are_duplicates:
             return False
         requests = PodRequests(rows, self._taken, self._series, spans.begin, self._has_containers)
-        requests.check_repeats(self._subject, self._each_a_job)
+        if not are_duplicates:
+            requests.check_repeats(self._subject, self._each_a_job)
 
         is_live = np.ones(len(rows), dtype=bool)
         left_out = {}
@@ -165,6 +170,17 @@ class _PodRows:
             pods = nouns.count(len(joined.first), "pod", ",")
             rows.note(self._subject, f"rows are the {' and '.join(kinds)} of {pods}; {self._each_a_job}")
         joined.finish(left_out | {"further rows of a pod, which were joined": np.ones(len(rows), dtype=bool)})
+        return True
+
+    def _accepts_as_duplicates(self, repeats: Array, begin: Array) -> bool:
+        """Accept, with a warning, samples that a monitor wrote twice. Unnamed containers would differ in usage."""
+        columns = [self._taken[name].column for name in USED if name in self._taken]
+        if not columns or self._has_containers or not 0 < repeats.mean() < _MOST_DUPLICATES:
+            return False
+        samples = pd.DataFrame({"usage": identity(self._rows, columns, self._series), "begin": begin})
+        if (repeats & ~samples.duplicated().to_numpy()).mean() > MOST_CONFLICTS:
+            return False
+        warn_of_repeats(self._rows, self._subject, repeats)
         return True
 
     def _has_state(self, *states: EndState) -> Array:

@@ -177,7 +177,7 @@ class _Measure:
             if self._request_unit is None or (unit == self._request_unit and column.is_guess):
                 self._rows.note(
                     column.column,
-                    f"unit {unit} inferred from the requests; {column.unit_hint('UNIT')} if that is wrong",
+                    f"unit {unit} inferred from the requests; --unit changes it if that is wrong",
                 )
             elif unit != self._request_unit:
                 if not column.is_guess and not column.is_in_usage_table:  # documented to have the unit of the request

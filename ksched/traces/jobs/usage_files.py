@@ -26,7 +26,7 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_headers import find_usage, parse_header
-from ksched.traces.jobs.usage_windows import first_pods, for_each_pod
+from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, first_pods, for_each_pod, warn_of_repeats
 from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
 from ksched.traces.jobs.vocabulary import LIMITS, SCRAPE_LABELS, USAGE_COLUMNS, USED
 from ksched.traces.rows import Array, Rows, matches, translated
@@ -244,7 +244,7 @@ def _ends(rows: Rows, taken: Mapping[str, Taken], jobs: JobRows, begin: Array, s
 
 
 def _refuse_repeats(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame, series: Array) -> None:
-    """Refuse two values of a series at one time, since they may have to be added up or not."""
+    """Refuse series that often have two values at one time, since they may have to be added up or not."""
     begin = samples["t0"].to_numpy()
     by_time = np.lexsort((begin, series))
     hint = "give --column usage.container=COLUMN if one tells them apart, and keep the seconds of the times"
@@ -257,7 +257,10 @@ def _refuse_repeats(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFram
         differs[order[1:]] = (
             (np.diff(series[order]) == 0) & (np.diff(begin[order]) == 0) & (np.diff(values[order]) != 0)
         )
-        rows.refuse(differs, taken[name].column, "differs from another row of the same pod and time", hint)
+        if differs.mean() > MOST_CONFLICTS:
+            rows.refuse(differs, taken[name].column, "differs from another row of the same pod and time", hint)
+        if differs.any():
+            warn_of_repeats(rows, taken[name].column, differs)
 
 
 # ---------------------------------------------------------------------------------------------------- matching

@@ -17,12 +17,20 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.build import table_of
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.vocabulary import USED
-from ksched.traces.rows import Array
+from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import USAGE
 
 _STORED = {"cpu_used": "cpu_mean", "memory_used": "mem_mean", "memory_peak": "mem_max"}
 _MOST_OUTSIDE = 0.25
 """If a larger share of the samples lies outside the lives of their pods, the clocks may differ."""
+MOST_CONFLICTS = 0.01
+"""The share of a table's rows that may give a pod a second value at one time, as a glitch of the monitor."""
+
+
+def warn_of_repeats(rows: Rows, column: str, repeats: Array) -> None:
+    """Warn of the rows that repeat the pod and time of another."""
+    text = f"{repeats.sum():,} of {len(rows):,} rows repeat the pod and time of another, and the largest value counts"
+    rows.warn(column, "repeated-samples", f"{text}; first: {rows.place(int(repeats.argmax()))}")
 
 
 def first_pods(jobs: JobRows) -> Array:
@@ -51,6 +59,18 @@ def joined_samples(jobs: JobRows, samples: pd.DataFrame) -> pd.DataFrame:
         if jobs.is_total(name):
             samples[name] /= jobs.pods[row]
     return for_each_pod(jobs, samples, row)
+
+
+def peak_usage(jobs: JobRows, samples: pd.DataFrame | None, resource: str) -> Array:
+    """Return the sum of the peaks of each pod's containers; NaN if the resource is not measured."""
+    peaks = np.full(len(jobs.row), np.nan)
+    for name in (name for name in USED if USED[name] == resource):
+        if name in jobs.measures:
+            peaks = np.fmax(peaks, jobs.measures[name][jobs.row])
+        if samples is not None and name in samples:
+            by_pod = samples.groupby(["pod", "part"])[name].max().groupby("pod").sum(min_count=1)
+            peaks = np.fmax(peaks, by_pod.reindex(range(len(peaks))).to_numpy())
+    return peaks
 
 
 def usage_table(

@@ -71,3 +71,14 @@ def workbook(path, *rows):
         )
         book.writestr("xl/worksheets/a.xml", f"<worksheet><sheetData>{body}</sheetData></worksheet>")
     return path
+
+
+def series(trace, name="cpu_mean", unit=1):
+    """Return the (second, value) of each window of usage, by pod."""
+    usage = trace.table("usage")
+    by_pod = {}
+    for pod, *window in zip(
+        column(usage, "subject_id"), column(usage, "t0", S), column(usage, name, unit), strict=True
+    ):
+        by_pod.setdefault(pod, []).append(tuple(window))
+    return by_pod

@@ -70,7 +70,7 @@ def test_a_cell_of_another_kind_is_refused(name, cell):
 
 
 def test_every_spelling_of_a_share_has_its_size():
-    assert [read("cpu", [3], cpu=unit)[0] for unit in UNITS["cpu"]] == [3000] * 4 + [3] * 3 + [30] * 2
+    assert [read("cpu", [3], cpu=unit)[0] for unit in UNITS["cpu"]] == [3000] * 4 + [3] * 3 + [30] * 2 + [3e-6]
     assert [read("gpu", [300], gpu=unit)[0] for unit in UNITS["gpu"]] == pytest.approx([300, 300, 0.3, 3, 3])
 
 
