@@ -32,6 +32,7 @@ def write(root, files):
 
 def test_the_projects_own_files_can_be_read():
     assert releases(ROOT)["0.8.0"] == "ac7f672c"
+    assert releases(ROOT)["0.10.1.dev0"] == "a05f424f"
     assert all(test.startswith("tests/") for test in accepted_failures(ROOT))
 
 

@@ -40,7 +40,7 @@ _SINGLE_TEST = re.compile(r"tests/[\w/]+\.py(::\w+)?::test_\w+(\[.*\])?")
 def releases(root):
     """Return the commit of each release, oldest first. A checkout may have no tags."""
     table = (root / "docs/releases.md").read_text("utf-8")
-    return dict(re.findall(r"^\| ([\d.]+) \| `([0-9a-f]+)` \|", table, re.MULTILINE))
+    return dict(re.findall(r"^\| (\d[\w.]+) \| `([0-9a-f]+)` \|", table, re.MULTILINE))
 
 
 def unpack(root, commit, folder):
