@@ -29,7 +29,7 @@ reference: $(DEV)
 docs: $(DEV)
 	$(BIN)/mkdocs serve
 
-$(DEV): pyproject.toml
+$(DEV): pyproject.toml constraints.txt
 	$(PYTHON) -m venv .venv
-	$(BIN)/pip install --quiet --editable ".[dev]"
+	$(BIN)/pip install --quiet -c constraints.txt --editable ".[dev]"
 	touch $@

@@ -1,4 +1,4 @@
-# The documentation site: pip install -e ".[docs]" && mkdocs serve
+# The documentation site: pip install -c constraints.txt -e ".[docs]" && mkdocs serve
 site_name: ksched
 site_description: Scheduler research for Kubernetes
 use_directory_urls: false  # so that the built pages open from disk

@@ -50,7 +50,7 @@ UV=$(PATH="$PWD/.cache/python/bin:$PATH" command -v uv)
 export UV UV_SYSTEM_CERTS=1
 bin=.cache/venv/bin
 step "$UV" venv --quiet --allow-existing --python "$python" .cache/venv
-step "$UV" pip install --quiet --python "$bin/python" -e ".[dev]"
+step "$UV" pip install --quiet --python "$bin/python" -c constraints.txt -e ".[dev]"
 
 # Debian's build, since conda-forge's lacks promtool. It is unpacked and not installed, which needs no root.
 provide_prometheus() {

@@ -48,6 +48,8 @@ ALSO_TESTED_IN = {
     "plugins/ksched_plugins/compat": ["tests/released"],
     "plugins/ksched_plugins/examples": ["tests/plugins/packing"],
     ".ci": ["tests/ci"],
+    "constraints.txt": ["tests/ci/test_lock.py"],
+    "pyproject.toml": ["tests/ci/test_lock.py"],
 }
 
 

@@ -10,6 +10,7 @@ import socket
 import sys
 import tempfile
 from collections import defaultdict
+from importlib.util import find_spec
 
 import pytest
 
@@ -84,6 +85,14 @@ def require(programs):
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
     require(program for mark in item.iter_markers("needs") for program in mark.args)
+
+
+@pytest.fixture(scope="session", autouse=sys.version_info >= (3, 15) and find_spec("cel") is None)
+def without_cel():
+    """Skip a test once it needs the CEL library, which the extra ``test`` leaves out on this Python."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("ksched.objects.apis.device_selectors._cel", lambda: pytest.skip("needs ksched[claims]"))
+        yield
 
 
 @pytest.fixture

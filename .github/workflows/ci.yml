@@ -48,6 +48,6 @@ jobs:
         with:
           python-version: "3.11"
           cache: pip
-      - run: python -m pip install -q -e ".[test]"
+      - run: python -m pip install -q -c constraints.txt -e ".[test]"
       - run: python -m pytest -q -n auto --dist loadfile
       - run: ksched compare experiments/quickstart/experiment.yaml

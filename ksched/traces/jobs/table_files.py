@@ -6,14 +6,16 @@ No column of a table in memory fails: one that Arrow cannot hold becomes text.
 from __future__ import annotations
 
 import csv
+import inspect
 import io
 import os
 import re
 import struct
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
@@ -96,7 +98,11 @@ def _workbook(path: Path, usual: Collection[str], decimal: str | None, *, is_mea
     try:
         with path.open("rb") as file:
             book = CalamineWorkbook.from_filelike(file)
-        sheets = {name: book.get_sheet_by_name(name).to_python(skip_empty_area=False) for name in book.sheet_names}
+        get_sheet: Callable[..., Any] = book.get_sheet_by_name
+        # python-calamine warns without this argument from 0.12 on, and does not know it before.
+        if "load_merged_cells" in inspect.signature(get_sheet).parameters:
+            get_sheet = partial(get_sheet, load_merged_cells=False)
+        sheets = {name: get_sheet(name).to_python(skip_empty_area=False) for name in book.sheet_names}
         best = max(sheets, key=lambda name: max([0, *(known_columns(r, usual) for r in sheets[name][:HEADER_WITHIN])]))
     except (CalamineError, ValueError) as error:
         raise InputError(f"is not a readable Excel workbook: {error}", where=str(path), hint="save it as CSV") from None
