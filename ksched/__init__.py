@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from ksched.inspection.manifests.explain import explain_objects as explain  # noqa: F401
     from ksched.inspection.session import RunSession as RunSession
     from ksched.inspection.session import open_run as open_run
-    from ksched.inspection.session import start_run as start_run
     from ksched.inspection.session import start_trace as start_trace
     from ksched.inspection.timing import timing as timing
     from ksched.objective import Objective as Objective
@@ -38,6 +37,7 @@ if TYPE_CHECKING:
     from ksched.report import open_results as open_results
     from ksched.report.data.runs import results as results
     from ksched.sizing import capacity as capacity
+    from ksched.study.loading import start_run as start_run
     from ksched.tables import NodeTable as NodeTable
     from ksched.traces import load_trace as load_trace
     from ksched.tuning import tune as tune
@@ -68,7 +68,7 @@ _PUBLIC = {
     "read_manifests": "ksched.objects:read_manifests",
     "results": "ksched.report.data.runs:results",
     "run_experiment": "ksched.experiments:run_experiment",
-    "start_run": "ksched.inspection.session:start_run",
+    "start_run": "ksched.study.loading:start_run",
     "start_trace": "ksched.inspection.session:start_trace",
     "timing": "ksched.inspection.timing:timing",
     "tune": "ksched.tuning:tune",

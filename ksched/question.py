@@ -63,6 +63,7 @@ TOPICS: Mapping[TopicName, Topic] = {
 
 _METRICS_OF_KEYS = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
 """An experiment with one of these keys is about its metrics."""
+_WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
 _OF_MONEY = ("cost", "cost_per_finished_pod", "cost_in_use", "cost_provisioned")
 _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
@@ -123,6 +124,7 @@ class Workload(NamedTuple):
         has_node_groups: Whether nodes are paid for while they exist.
         keys: The keys and axes that its experiment sets.
         has_waits: False if replays have shown that nearly no job waits under the baseline.
+        is_batch: Whether replays have shown that most jobs run after the last arrival.
     """
 
     traits: TraceTraits
@@ -132,6 +134,7 @@ class Workload(NamedTuple):
     has_node_groups: bool
     keys: frozenset[str]
     has_waits: bool
+    is_batch: bool = False
 
 
 def workload_of(
@@ -210,10 +213,14 @@ def choose_question(
     named: Sequence[str], workload: Workload, known: Mapping[str, Declared], stored: Sequence[str] = ()
 ) -> Question:
     """Return the question of the ``named`` metrics, or else the ``stored`` one, or else that of the workload."""
-    metrics = tuple(named or stored) or _metrics_of(workload)
+    metrics = tuple(named or stored) or usual_metrics(workload)
+    if workload.is_batch and not named and metrics[0] in _WHOLE_BILLS:
+        named = metrics = (_WHOLE_BILLS[metrics[0]],)
     question = Question(metrics, further=() if named else _further_metrics(workload))
     if first := known.get(question.metric):
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)
+    if workload.is_batch:  # periods divide only the time of the arrivals
+        question = question._replace(replicates="draws")
     question = question._replace(baseline=question.topic.baseline, rival=question.topic.rival)
     if workload.filled == "gpu":  # best fit is no match for the published scores that read each GPU
         return question._replace(rival="FGD")
@@ -224,7 +231,8 @@ def choose_question(
     return question
 
 
-def _metrics_of(workload: Workload) -> tuple[str, ...]:
+def usual_metrics(workload: Workload) -> tuple[str, ...]:
+    """Return the metrics that a workload asks about, if the user names none."""
     of_keys = [metric for key, metrics in _METRICS_OF_KEYS.items() if key in workload.keys for metric in metrics]
     return (*of_keys, *_own_metrics(workload))
 

@@ -104,10 +104,10 @@ def _of_manifests(
     manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
     from ksched.framework.kubernetes.version import version_of_nodes
+    from ksched.inspection.chosen_policy import choose_policy
     from ksched.inspection.manifests.explain import explain_objects
     from ksched.inspection.manifests.objects import Manifests
     from ksched.policies import ClusterTraits, complete
-    from ksched.study.chosen_policy import choose_policy
 
     gc.disable()
     by_file = {path: _read(path) for path in manifests}

@@ -369,7 +369,7 @@ def _run(
     target: PrecisionTarget | None = None,
 ) -> Sweep:
     """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
-    from ksched.experiments.sweep import run_plan
+    from ksched.study.running import run_plan
 
     makes_all_runs = not only and target is None
     outlook = planner.outlook if makes_all_runs else None
@@ -420,12 +420,12 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
     from ksched.result_directory.layout import ResultDirectory
 
     directory = ResultDirectory(output or default_output(plan.experiment.name))
-    states = [current_state(spec, directory) for spec in plan.selected]
-    axes = list(plan.experiment.axes)
+    states = [current_state(spec, directory) for spec in plan.due]
+    axes = list(dict.fromkeys([*plan.experiment.axes, *plan.due[-1].axes]))
     rows = [
         # A run has no value for an axis that does not affect it.
-        [spec.run_id, *(spec.axes.get(axis, "any") for axis in axes), state]
-        for spec, state in list(zip(plan.selected, states, strict=True))[:_SHOWN_RUNS]
+        [spec.run_id, *(spec.axes.get(axis, "any" if axis in plan.experiment.axes else "") for axis in axes), state]
+        for spec, state in list(zip(plan.due, states, strict=True))[:_SHOWN_RUNS]
     ]
     header = ["run", *axes, "state"]
     print_table(out, header, rows, dispensable=[name for name in same_in_all(header, rows) if name in axes])

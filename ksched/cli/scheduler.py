@@ -46,8 +46,8 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does.
     """
+    from ksched.inspection.chosen_policy import choose_policy
     from ksched.policies import ANY_CLUSTER, complete
-    from ksched.study.chosen_policy import choose_policy
 
     try:
         from ksched.live.scheduler import Lease, schedule
@@ -117,8 +117,8 @@ def extender(
     """
     import yaml
 
+    from ksched.inspection.chosen_policy import choose_policy
     from ksched.policies import ClusterTraits, complete
-    from ksched.study.chosen_policy import choose_policy
 
     try:
         from ksched.live.extender import caller, serve

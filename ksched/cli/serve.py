@@ -52,11 +52,11 @@ def serve(
         raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
     from ksched.cluster.missing_input import warning_after_decisions
+    from ksched.inspection.chosen_policy import choose_policy
     from ksched.policies import ANY_CLUSTER, complete
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
-    from ksched.study.chosen_policy import choose_policy
 
     if controllers not in ("all", "none"):
         raise InputError(f"{controllers!r} is neither all nor none", where="--controllers")

@@ -19,3 +19,8 @@ def did_you_mean(name: str, candidates: Iterable[str], *, quoted: bool = True) -
     """Suggest the candidate that is most like ``name``; None if none is close."""
     guess = nearest(name, candidates)
     return f"did you mean {repr(guess) if quoted else guess}?" if guess else None
+
+
+def rounded(number: float, digits: int = 3) -> float:
+    """Round to significant digits."""
+    return float(f"{number:.{digits}g}")

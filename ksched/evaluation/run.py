@@ -17,7 +17,7 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan
 from ksched.experiments.store import ResultStore
-from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
+from ksched.experiments.sweep import Sweep, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.policies import names_of
@@ -30,6 +30,7 @@ from ksched.result_directory.layout import SEPARATE_PERIOD
 from ksched.study.flags import label_of_names, unused_label
 from ksched.study.metrics import experiment_metrics, require_values
 from ksched.study.planner import Planner, run_in_scratch, to_stderr
+from ksched.study.running import run_plan
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates")

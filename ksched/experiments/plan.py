@@ -10,7 +10,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -38,7 +38,7 @@ from ksched.policies.named_profiles import Route
 from ksched.policies.names import DECIDING_WEIGHT
 from ksched.question import TraceTraits, shared_traits
 from ksched.result_directory.axes import axis_filter
-from ksched.result_directory.layout import SCHEMA_VERSION
+from ksched.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.estimates import Estimates
@@ -73,6 +73,10 @@ class PlannedRun:
     spec: RunSpec
     cells: tuple[dict[str, str], ...]
 
+    def to_json(self) -> dict[str, Any]:
+        """Return its entry in plan.json."""
+        return {"run_id": self.spec.run_id, "axes": self.spec.axes, "cells": list(self.cells)}
+
 
 @dataclass(frozen=True, repr=False)
 class Plan:
@@ -93,12 +97,26 @@ class Plan:
     """Those that all its traces share."""
     features: frozenset[str] = frozenset()
     """The features that take part in some run."""
-    placed_again: Plan | None = None
+    placed_again: tuple[PlannedRun, ...] = ()
     """The whole replays from an empty cluster, if the experiment asks for them."""
     cluster: ClusterTraits = field(default_factory=ClusterTraits)
     """What the policy of its first run was completed for."""
     choices: tuple[Choice, ...] = ()
     """What the completion of its policies chose, besides the choices of the experiment."""
+    places_again: bool = True
+    """False to leave the replays from an empty cluster to a later sweep."""
+
+    @cached_property
+    def due(self) -> tuple[RunSpec, ...]:
+        """The runs that a sweep makes: the selected ones, and their replays from an empty cluster."""
+        if not (self.places_again and self.placed_again):
+            return self.selected
+        specs = {spec.run_id: spec for spec in self.selected}
+        cells = {tuple(cell.values()) for run in self.runs if run.spec.run_id in specs for cell in run.cells}
+        for run in self.placed_again:
+            if any(tuple(cell.values()) in cells for cell in run.cells):
+                specs.setdefault(run.spec.run_id, run.spec)
+        return tuple(specs.values())
 
     def __repr__(self) -> str:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
@@ -117,11 +135,11 @@ class Plan:
             "unresolved": self.unresolved,
             **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),
             **({"tuned_runs": list(self.tuned_runs)} if self.tuned_runs else {}),
-            **({"placed_again": True} if self.placed_again else {}),
+            **({PLACED_AGAIN: [run.to_json() for run in self.placed_again]} if self.placed_again else {}),
             **({"asks": list(experiment.asks)} if experiment.asks else {}),
             **({"choices": choices} if choices else {}),
             "traits": self.traits._asdict(),
-            "runs": [{"run_id": run.spec.run_id, "axes": run.spec.axes, "cells": list(run.cells)} for run in self.runs],
+            "runs": [run.to_json() for run in self.runs],
         }
 
 
@@ -162,7 +180,7 @@ def make_plan(
             continue
         specs.setdefault(spec.run_id, spec)
         cells.setdefault(spec.run_id, []).append(cell.axes)
-    placed_again = _plan_placed_again(experiment, resolver, specs) if experiment.placed_again else None
+    placed_again = _plan_placed_again(experiment, resolver, specs) if experiment.placed_again else ()
     if workloads is None:
         resolver.workloads.release()
     runs = [PlannedRun(replace(spec, axes=_shared(cells[key])), tuple(cells[key])) for key, spec in specs.items()]
@@ -193,7 +211,9 @@ def check_size(experiment: Experiment, many: bool) -> None:
         )
 
 
-def _plan_placed_again(experiment: Experiment, resolver: _Resolver, specs: Mapping[str, RunSpec]) -> Plan | None:
+def _plan_placed_again(
+    experiment: Experiment, resolver: _Resolver, specs: Mapping[str, RunSpec]
+) -> tuple[PlannedRun, ...]:
     """Plan from an empty cluster the runs that give the value of the policies under study, or else of the others."""
     if not any("start" in spec.config["replay"] for spec in specs.values()):
         where = experiment.document.where(("placed_again",))
@@ -208,17 +228,14 @@ def _plan_placed_again(experiment: Experiment, resolver: _Resolver, specs: Mappi
         if cell.axes["policy"] in experiment.focus or not (experiment.focus or is_baseline):
             spec = resolver.resolve(replace(cell, trace=cell.trace.with_keys({"replay": {"start": "empty"}})))
             earlier = runs[spec.run_id].cells if spec.run_id in runs else ()
-            runs[spec.run_id] = PlannedRun(spec, (*earlier, cell.axes))
-    if not runs:  # the baseline is alone
-        return None
-    return Plan(again, tuple(runs.values()), tuple(run.spec for run in runs.values()), 0)
+            runs[spec.run_id] = PlannedRun(replace(spec, axes=cell.axes | {"start": "empty"}), (*earlier, cell.axes))
+    return tuple(runs.values())
 
 
 def _with_recorded_seed(experiment: Experiment, workloads: Workloads) -> Experiment:
     """Add the seed that selects a trace itself, if one is resampled or has separate periods."""
     seeds = experiment.axes[SEED]
-    may_need_it = any(key in experiment.document.text for key in ("draws", "separate_periods"))
-    if any(one.value == RECORDED_SEED for one in seeds.values) or not may_need_it:
+    if any(one.value == RECORDED_SEED for one in seeds.values):
         return experiment
     traces = {canonical_json(cell.trace.data): cell.trace for cell in expand_first_seed(experiment)}
     if not any(map(workloads.is_replayed_whole, traces.values())):

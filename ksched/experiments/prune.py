@@ -11,6 +11,7 @@ from typing import Literal
 
 from ksched.errors import InputError
 from ksched.experiments.store import Claimed, ResultStore, update_dataset
+from ksched.result_directory.layout import planned_ids
 
 Kind = Literal["stale", "failed", "partial"]
 KINDS: tuple[Kind, ...] = ("stale", "failed", "partial")
@@ -44,7 +45,7 @@ def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[P
     plan = store.plan()
     if not plan:
         raise InputError("this is not a result directory: it has no plan.json", where=str(store.root))
-    planned = {run["run_id"] for run in plan["runs"]}
+    planned = planned_ids(plan)
     if "stale" in kinds and plan.get("unresolved"):
         raise InputError(
             f"{plan['unresolved']} cells could not be planned, so their finished runs would be removed as stale",

@@ -7,9 +7,8 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import ksched
 from ksched.common.encoding import printable
@@ -18,11 +17,10 @@ from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.plan import Plan, describe_run
-from ksched.experiments.progress import ConsoleWatcher, Outlook, show_import_notes
+from ksched.experiments.progress import ConsoleWatcher
 from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore, cache_run, link_run, pretty_json, update_dataset
 from ksched.framework.configure.private_copy import PRIVATE_CHANGE
-from ksched.result_directory.layout import PLACED_AGAIN
 from ksched.runs.simulation import simulate
 
 if TYPE_CHECKING:
@@ -80,9 +78,9 @@ class Sweep:
         if not failed:
             return
         run_id, message = next(iter(failed.items()))
-        label = describe_run(next(spec.axes for spec in self.plan.selected if spec.run_id == run_id))
+        label = describe_run(next(spec.axes for spec in self.plan.due if spec.run_id == run_id))
         raise InputError(
-            f"{len(failed)} of {len(self.plan.selected)} runs failed; the first ({label}): {message}",
+            f"{len(failed)} of {len(self.plan.due)} runs failed; the first ({label}): {message}",
             hint=f"its traceback: {short_path(self.directory)}/runs/{run_id}.failed/traceback.txt; repeat the command "
             "to retry failed runs",
         )
@@ -102,56 +100,6 @@ def warn_of_private_changes(sweep: Sweep) -> None:
         sys.stderr.write(f"warning: {note}\n")
 
 
-def run_plan(
-    plan: Plan,
-    output: Path | str | None = None,
-    *,
-    jobs: int | None = None,
-    executor: str = PROCESSES,
-    progress: bool = True,
-    profile_plugins: bool = False,
-    events: Path | None = None,
-    cache: Path | None = None,
-    with_notes: bool = True,
-    find_divergences: bool = True,
-    outlook: Outlook | None = None,
-) -> Sweep:
-    """Run what a plan selects; see :func:`run_experiment`.
-
-    ``events`` is a file for the log of the run's events (:mod:`ksched.sim.event_log`); with several runs it becomes a
-    folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
-    Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation. Without
-    ``with_notes``, it prints the notes of the traces and the warnings of the runs itself. With an ``outlook``, the
-    progress is that of the comparison to which the plan belongs.
-    """
-    from ksched.inspection.policy_ideas import write_policy_ideas
-
-    root = Path(output) if output is not None else default_output(plan.experiment.name)
-    jobs = jobs or min(default_jobs(), len(plan.selected))
-    workers = make_executor(executor, jobs)
-    if progress and with_notes:
-        show_import_notes(plan)
-    work = partial(simulate, profile_plugins=profile_plugins, events=events)
-    with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress, with_notes) as watcher:
-        if outlook is not None and isinstance(watcher, ConsoleWatcher):
-            watcher.follow(outlook, plan, store.root)
-        if events is not None and len(plan.selected) > 1:
-            _make_folder(events)
-        result = run_all(plan.selected, store, work, workers, watcher)
-    if plan.placed_again is not None and len(plan.selected) == len(plan.runs) and not result.failed:
-        options: dict[str, Any] = {"executor": executor, "progress": progress, "cache": cache}
-        again = run_plan(
-            plan.placed_again, root / PLACED_AGAIN, jobs=jobs, with_notes=False, find_divergences=False, **options
-        )
-        again.raise_failures()
-    if find_divergences:
-        from ksched.inspection.divergence import divergences
-
-        divergences(store, jobs=jobs)
-    write_policy_ideas(store, plan.selected)
-    return Sweep(store.root, plan, result)
-
-
 def run_plans(
     plans: Mapping[Path, Plan],
     *,
@@ -163,7 +111,7 @@ def run_plans(
     """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
     total = sum(len(plan.selected) for plan in plans.values())
     jobs = jobs or default_jobs()
-    with make_executor(PROCESSES, jobs, time_limit_s) as workers, _watcher(total, progress) as watcher:
+    with make_executor(PROCESSES, jobs, time_limit_s) as workers, sweep_watcher(total, progress) as watcher:
         return [run_on(workers, plan, root, watcher, cache) for root, plan in plans.items()]
 
 
@@ -175,7 +123,7 @@ def run_on(
     cache: Path | None = None,
 ) -> Sweep:
     """Run a plan on workers that are open already. Raise InputError if a run fails."""
-    with _opened_store(plan, root, cache) as store:
+    with opened_store(plan, root, cache) as store:
         result = run_all(plan.selected, store, simulate, workers, watcher, is_open=True)
     sweep = Sweep(store.root, plan, result)
     sweep.raise_failures()
@@ -198,10 +146,10 @@ def create_store(plan: Plan, root: Path) -> ResultStore:
 
 
 @contextmanager
-def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultStore]:
+def opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultStore]:
     """Prepare a result directory; afterwards index and cache its finished runs, even after an interruption."""
     store = create_store(plan, root)
-    cached = {store.run_folder(spec.run_id): cache / spec.run_id for spec in plan.selected} if cache else {}
+    cached = {store.run_folder(spec.run_id): cache / spec.run_id for spec in plan.due} if cache else {}
     for own, shared in cached.items():
         link_run(shared, own)
     try:
@@ -212,19 +160,9 @@ def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[Result
             cache_run(own, shared)
 
 
-def _watcher(total: int, progress: bool, with_warnings: bool = True) -> AbstractContextManager[Watcher]:
+def sweep_watcher(total: int, progress: bool, with_warnings: bool = True) -> AbstractContextManager[Watcher]:
+    """Return what shows the progress of some runs, or stays silent."""
     return ConsoleWatcher(total, with_warnings=with_warnings) if progress else nullcontext(Watcher())
-
-
-def _make_folder(events: Path) -> None:
-    try:
-        events.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise InputError(
-            f"cannot create the folder for the event logs: {error.strerror}",
-            where=str(events),
-            hint="name a new one, or select one run with --only",
-        ) from error
 
 
 def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[Path, Sequence[str]], bool]) -> Sweep:

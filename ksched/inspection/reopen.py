@@ -20,7 +20,7 @@ from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import describe_run
 from ksched.result_directory.axes import axis_values, check_axis, check_value
-from ksched.result_directory.layout import ResultDirectory
+from ksched.result_directory.layout import ResultDirectory, planned_ids
 from ksched.traces.specs import object_name
 
 RowFilter = Callable[[pa.RecordBatch], pa.BooleanArray]
@@ -117,7 +117,7 @@ def cells_of(directory: ResultDirectory, *, planned_only: bool = False) -> list[
     ]
     if planned_only:
         return planned
-    known = {cell.run_id for cell in planned}
+    known = planned_ids(directory.plan())
     older = [
         RecordedRun(directory, run_id, {str(k): str(v) for k, v in directory.facts(run_id).get("axes", {}).items()})
         for run_id in directory.run_ids()

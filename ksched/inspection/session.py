@@ -20,7 +20,6 @@ from ksched.common.times import parse_duration
 from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.experiments.inline import Inputs
-from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
 from ksched.framework.configure.global_generators import kept_generators
 from ksched.framework.configure.profile import Profile
@@ -28,13 +27,13 @@ from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin, with_args, with_plugin, with_weights
 from ksched.framework.protocols import is_shipped
+from ksched.inspection.chosen_policy import choose_policy
 from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.inspection.reopen import RecordedRun, find_run
-from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
+from ksched.inspection.specs import change_notes, spec_of, spec_of_fragments
 from ksched.policies import ClusterTraits, complete
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
-from ksched.study.chosen_policy import choose_policy
 from ksched.tables import PodView
 from ksched.units import SECOND
 
@@ -394,36 +393,6 @@ def open_run(
     if found.omits_decisions:
         return RunSession(spec, None, change_notes(found, spec), schedule_of=found)
     return RunSession(spec, RecordedChoices.read(found.folder), change_notes(found, spec))
-
-
-def start_run(
-    experiment: Path | str, *, only: Iterable[str] = (), data: Path | str | None = None, **axes: Any
-) -> RunSession:
-    """Start one run of an experiment file without storing it.
-
-    Args:
-        experiment: The experiment file.
-        only: Run selectors of the form ``axis=value``.
-        data: The folder of public traces (default: $KSCHED_DATA).
-        **axes: Run selectors by axis. Other axes have their first value.
-
-    Returns:
-        The session, paused before its first decision.
-
-    Raises:
-        InputError: The experiment is invalid, or an axis or value is unknown.
-
-    Examples:
-        >>> ksched.start_run("results/example/experiment.yaml", policy="pack").step().node
-        't4-0'
-    """
-    from ksched.study.loading import load_experiment  # imports pandas
-
-    loaded = load_experiment(experiment, data=None if data is None else Path(data))
-    chosen = {axis: str(value) for axis, value in axes.items()}
-    chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
-    plan = make_plan(one_cell(loaded, chosen), data=None if data is None else Path(data), only_draws=True)
-    return RunSession(plan.selected[0])
 
 
 def start_trace(

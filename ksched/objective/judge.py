@@ -23,11 +23,11 @@ from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
-from ksched.question import FEW_WAITING, choose_question, workload_of
+from ksched.question import FEW_WAITING
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, resolve_metrics
+from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, question_of, resolve_metrics
 from ksched.report.analysis.rules import (
     DIFFERENT_MOVES,
     Violation,
@@ -44,9 +44,8 @@ from ksched.report.metrics.registry import all_metrics
 from ksched.report.page.validity import disclosures
 from ksched.runs.simulation import simulate
 from ksched.runs.source import keep_trace
-from ksched.study.fixed_defaults import default_scores, fixed_defaults_warning, traits_in, warning_of
+from ksched.study.fixed_defaults import default_scores, fixed_defaults_warning, traits_in, unscored_policies, warning_of
 from ksched.study.metrics import require_values
-from ksched.study.policy_traits import with_scores
 
 _CANDIDATE = "candidate"
 _MOST_PODS_TO_WARM = 5000
@@ -101,7 +100,7 @@ class Judge:
         require_values(plan, NamedMetrics({self._metric.name: self._metric}, (goal,)), CALLER)
         grid = self._measured(plan, BASELINE)
         if self._problem.has_default_metric:
-            self._warn_without_waits(plan, grid)
+            self._warn_without_waits(grid)
         self._values.add(grid)
         self._check_metric()
         require_measured(self._values, BASELINE, self._limits, CALLER)
@@ -141,16 +140,16 @@ class Judge:
             self._warnings[warning] = None
         return Grid(results, {"policy": label})
 
-    def _measured_candidate(self, policy: Any, baseline_scores: dict[str, Any]) -> Grid:
-        experiment = self._inputs.experiment(self._keys_with(_CANDIDATE, policy), _CANDIDATE)
-        fragment = expand_first_seed(experiment)[0].policy
-        may_lack_scores = bool(baseline_scores) and "score" not in fragment.data
-        lacks_scores = may_lack_scores and traits_in(self._default_plan, fragment).lacks_scores
-        if lacks_scores and self._problem.shares_scores:
-            scored = with_scores(experiment.axes["policy"].values[0].value, baseline_scores)
-            experiment = self._inputs.experiment(self._keys_with(_CANDIDATE, scored), _CANDIDATE)
-        grid = self._measured(self._plan(experiment), _CANDIDATE)
-        if lacks_scores and experiment.defaults is None:
+    def _measured_candidate(self, policy: Any, has_baseline_scores: bool) -> Grid:
+        keys = self._keys_with(_CANDIDATE, policy)
+        if (baseline := self._problem.baseline) is not None:
+            given = self._inputs.experiment(keys | {"defaults": "auto"}, _CANDIDATE)
+            traits = traits_in(self._default_plan, expand_first_seed(given)[0].policy)
+            fragment, _ = baseline.complete(given.axes["policy"].values[0].value, traits.keys, traits.lacks_scores)
+            keys = self._keys_with(_CANDIDATE, fragment)
+        plan = self._plan(self._inputs.experiment(keys, _CANDIDATE))
+        grid = self._measured(plan, _CANDIDATE)
+        if has_baseline_scores and plan.experiment.defaults is None and unscored_policies(plan):
             self._warnings[warning_of([default_scores(["a candidate without a score"])])] = None
         return grid
 
@@ -166,20 +165,19 @@ class Judge:
                 output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
                 self._warnings |= dict.fromkeys(filter(is_about_plugin, output.warnings))
                 runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
-        studies = {"studies": self._problem.keys.get("studies")}
-        runs = [replace(run, experiment=studies) for run in runs]
-        results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
+        keys = plan.experiment.document.data
+        runs = [replace(run, experiment=keys) for run in runs]
+        results = Results(Path(), plan=plan.to_json(), experiment=keys, finished=runs, failed=(), planned=0, stale=0)
         self._warnings |= dict.fromkeys(disclosures(results))
         return results
 
-    def _warn_without_waits(self, plan: Plan, grid: Grid) -> None:
+    def _warn_without_waits(self, grid: Grid) -> None:
         """Warn if the default metric is a time that no node score can change."""
         groups = (group for name in grid.workloads for group in grid.replays(name, windows=False))
         runs = [by_policy[BASELINE] for group in groups for by_policy in group.values()]
         if self._metric.topic != "waits" or any(waiting_share(RunTables(run).replay) >= FEW_WAITING for run in runs):
             return
-        workload = workload_of(plan.traits, [run.config for run in runs], {}, waiting_share=0.0)
-        metric = choose_question((), workload, self._installed_metrics()).metrics[0]
+        metric = question_of(grid.results, NamedMetrics(self._installed_metrics(), ()), waiting_share=0.0).metrics[0]
         problem = f"nearly no job waits under the baseline, so node scores will not differ in {self._metric.noun()}"
         self._warnings[f"{problem}: to compare them, pass metric={metric!r}"] = None
 
@@ -188,7 +186,7 @@ class Judge:
         seed_generators(0)  # for what a candidate draws when it is loaded
         self._load_metrics()
         stored, self._rules, has_rules, scores = pickle.loads(baseline)
-        grid = self._measured_candidate(_unpack(candidate, folder), scores)
+        grid = self._measured_candidate(_unpack(candidate, folder), bool(scores))
         needs_work = has_rules or any(has_rule_tables(run) or not did_all_work(run) for run in _runs_of(grid))
         measured: Values = stored.with_metrics(self._metrics)
         measured.add(grid, per_window=[self._metric], work=needs_work)

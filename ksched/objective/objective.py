@@ -31,12 +31,13 @@ from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
-from ksched.question import MEAN_WAIT, TraceTraits, choose_question, workload_of
+from ksched.question import MEAN_WAIT, TraceTraits, usual_metrics, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.study.facts import Purpose
 from ksched.study.metrics import experiment_metrics, goal_of
 from ksched.study.planner import Planner, run_in_scratch, to_stderr
+from ksched.study.policy_traits import Baseline
 from ksched.traces import load_trace
 from ksched.traces.edit import edit_trace
 from ksched.traces.replicates import RECORDED_SEED
@@ -116,9 +117,10 @@ class Objective:
         limits = _checked_limits(limits)
         keys = {"name": "objective", **keys}
         is_auto = keys.get("defaults") == "auto"
+        completer = None
         if is_auto:
             keys |= {} if metric is None else {"primary": texts[:1]}
-            experiment = _resolved(baseline, workload, nodes, keys, functions, data, holds_out=bool(holdout))
+            experiment, completer = _resolved(baseline, workload, nodes, keys, functions, data, holds_out=bool(holdout))
         else:
             experiment = inline_experiment({BASELINE: baseline}, workload, nodes, (), Inputs(), keys, CALLER)
         written = experiment.document.data
@@ -155,7 +157,7 @@ class Objective:
                 isolate=isolate,
                 has_default_metric=metric is None and not written.get("primary"),
                 limits=limits,
-                shares_scores=is_auto,
+                baseline=completer,
             )
         )
         self.notes = self._workers.notes
@@ -280,7 +282,7 @@ def _resolved(
     data: Path | str | None,
     *,
     holds_out: bool,
-) -> Experiment:
+) -> tuple[Experiment, Baseline]:
     """Choose the defaults as for a comparison. The experiment's only policy is the baseline."""
     if "rivals" in keys:
         raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
@@ -296,7 +298,8 @@ def _resolved(
     axes["policy"] = {BASELINE: axes["policy"][resolved.pop("baseline")["policy"]]}
     if holds_out and axes.get(SEED) == [RECORDED_SEED]:  # only replicates can be held out
         del axes[SEED]
-    return Inputs().experiment(resolved | {"axes": axes}, CALLER)
+    assert planner.study is not None
+    return Inputs().experiment(resolved | {"axes": axes}, CALLER), planner.study.baseline
 
 
 def _checked_limits(limits: object) -> Limits:
@@ -350,7 +353,7 @@ def _default_metric(keys: dict[str, Any], data: Path | str | None) -> str:
     if replay["mode"] == "snapshot":
         replay["mode"] = "timestamp"
     named = keys.get("primary", ())
-    metric = choose_question(named, workload_of(traits, [{"replay": replay}], {}), {}).metrics[0]
+    metric: str = (named or usual_metrics(workload_of(traits, [{"replay": replay}], {})))[0]
     if metric == MEAN_WAIT and not named:
         return _MEAN_JCT
     if metric != _MEAN_JCT and replay["mode"] == "timestamp":

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
+
+if TYPE_CHECKING:
+    from ksched.study.policy_traits import Baseline
 
 CALLER = "ksched.Objective"
 BASELINE = "baseline"
@@ -49,8 +52,8 @@ class Problem:
     isolate: bool
     has_default_metric: bool = False
     limits: Mapping[str, float | Literal["baseline"]] = field(default_factory=dict)
-    shares_scores: bool = False
-    """Whether a candidate without a score gets the baseline's."""
+    baseline: Baseline | None = None
+    """Completes each candidate, under automatic defaults."""
 
 
 @dataclass(frozen=True)

@@ -61,10 +61,10 @@ RUN_COLUMNS = (
 )
 """Columns beside the axes wherever runs are listed: no axis may be called so, but for ``kubernetes``, which says the
 same as the column."""
-PLACED_AGAIN = "placed-again"
-"""The result directory, within another, of the same whole replays from an empty cluster."""
 WARMED_UP = "seed"
 """The kind of ``config["replicate"]`` that varies no workload, and only leaves a warm-up unmeasured."""
+PLACED_AGAIN = "runs_placed_again"
+"""The key of plan.json that lists, like ``runs``, the replays of some cells from an empty cluster."""
 CELL = "cell"
 SEPARATE_PERIOD = "separate period"
 """The ``kind`` of a run's ``replicate`` under ``separate_periods``. The whole trace has the ``index`` 0."""
@@ -162,3 +162,8 @@ def _size(path: Path) -> int:
         return path.stat().st_size
     except OSError:
         return -1
+
+
+def planned_ids(plan: Mapping[str, Any]) -> set[str]:
+    """Return the IDs of all runs that a plan needs. Any other run of its directory is stale."""
+    return {str(run["run_id"]) for key in ("runs", PLACED_AGAIN) for run in plan.get(key, ())}

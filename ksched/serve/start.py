@@ -17,6 +17,7 @@ from ksched.common.times import format_timestamp
 from ksched.errors import InputError
 from ksched.experiments.file import DEFAULT_SEED
 from ksched.framework import SchedulerConfiguration
+from ksched.inspection.chosen_policy import choose_policy
 from ksched.inspection.specs import spec_of_fragments
 from ksched.objects import Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
@@ -25,7 +26,6 @@ from ksched.objects.unsimulated import UNSIMULATED
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.simulation import Simulation
-from ksched.study.chosen_policy import choose_policy
 from ksched.tables.factories import make_node
 
 # Machines that a client switches off and on: ``kubectl annotate node n1 ksched.dev/machine=off``.

@@ -2,7 +2,7 @@
 
 1. The user's keys come from an experiment file, from the arguments of a function, or from ``flags.py``.
 2. ``request.py`` reads the traces and policies that these keys name.
-3. ``defaults.py`` fills in the other keys, each with its reason. **Every default of a study is in that file.**
+3. ``defaults`` fills in the other keys, each with its reason. **Every default of a study is in that package.**
 4. Some choices depend on a fact, such as whether jobs wait. ``first_replays.py`` measures it, and ``planner.py``
    resolves the study again until no fact is open.
 

@@ -3,16 +3,41 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
 from ksched.documents import Document, KeyPath, merge
 from ksched.documents.yaml_dialect import dump
 from ksched.experiments.file import Choice, Experiment, read_experiment
+from ksched.study.facts import Message
+
+
+class Setting(NamedTuple):
+    """A key such as ``primary`` or ``trace.replay.start``, for all values of its axis or for the one ``of``.
+
+    Without a reason it is no choice, but spells out the user's own value of a fragment's key, which it replaces.
+    """
+
+    key: str
+    value: Any
+    reason: str | None
+    of: str | None = None
+
+
+class Explained(NamedTuple):
+    """A choice that is only listed, with the key that changes it."""
+
+    key: str
+    value: Any
+    reason: str
+
+
+Step = Setting | Explained | Message
+"""What a step of the resolution returns."""
 
 
 class Draft:
@@ -21,6 +46,7 @@ class Draft:
     Attributes:
         keys: The top-level keys.
         policies: The fragments of the policies by label. They are an axis, however they were given.
+        messages: What the steps have to tell the user.
     """
 
     def __init__(self, given: Experiment) -> None:
@@ -29,6 +55,7 @@ class Draft:
         self._origins: dict[KeyPath, KeyPath] = {}
         """Where the user wrote each value that is now somewhere else."""
         self._fragments: dict[str, dict[str, dict[str, Any]]] = {}
+        self.messages: list[Message] = []
         self.keys: dict[str, Any] = deepcopy(given.document.data)
         self.keys["defaults"] = "fixed"
         self.keys.pop("rivals", None)
@@ -50,10 +77,20 @@ class Draft:
         self._fragments[axis] = fragments
         return fragments
 
-    def choose(self, key: str, value: Any, reason: str, *, of: str | None = None) -> None:
-        """Set a key such as ``primary`` or ``trace.replay.start``, in all values of its axis or in the one ``of``."""
-        first, *path = key.split(".")
-        self.explain(key, value, reason)
+    def apply(self, steps: Iterable[Step]) -> None:
+        """Set the chosen keys, and keep their reasons and the messages."""
+        for step in steps:
+            if not isinstance(step, Setting | Explained):
+                self.messages.append(step)
+                continue
+            if step.reason is not None:
+                self._choices[Choice(step.key, _one_line(step.value), step.reason)] = None
+            if isinstance(step, Setting):
+                self._set(step)
+
+    def _set(self, setting: Setting) -> None:
+        first, *path = setting.key.split(".")
+        value = setting.value
         for step in reversed(path):
             value = {step: value}
         if not path:
@@ -62,12 +99,8 @@ class Draft:
             self.keys[first] |= value
         else:
             for name, fragment in self.fragments(first).items():
-                if of in (None, name):
-                    fragment.update(merge(deepcopy(value), fragment))
-
-    def explain(self, key: str, value: Any, reason: str) -> None:
-        """List a choice with the key that changes it."""
-        self._choices[Choice(key, _one_line(value), reason)] = None
+                if setting.of in (None, name):
+                    fragment.update(value if setting.reason is None else merge(deepcopy(value), fragment))
 
     def experiment(self, title: str, asks: tuple[str, ...]) -> Experiment:
         """Read the keys as an experiment. Its text begins with the comment ``title``, and with the choices."""

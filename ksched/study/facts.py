@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum, auto
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar, cast
+
+from ksched.common.warning_record import WarningRecord
+
+T = TypeVar("T")
 
 
 class Purpose(Enum):
@@ -62,15 +66,29 @@ class Moves(NamedTuple):
     interval_s: float
 
 
-Facts = Mapping[Fact, Any]
-"""Those that have been measured: one of the records above, a bool, or for PERIODS the obstacle or ""."""
+class Facts:
+    """The facts that have been measured, and those that a choice had to assume.
+
+    Attributes:
+        measured: For each fact one of the records above, a bool, or for PERIODS the obstacle or "".
+        open: The assumed ones, in the order in which they were needed.
+    """
+
+    def __init__(self, measured: Mapping[Fact, Any], purpose: Purpose) -> None:
+        self.measured = measured
+        self.open: tuple[Fact, ...] = ()
+        self._can_measure = purpose is not Purpose.TABLES
+
+    def get(self, fact: Fact, assumed: T) -> T:
+        """Return a fact, or else the assumed value."""
+        if self._can_measure and fact not in (*self.measured, *self.open):
+            self.open += (fact,)
+        return cast(T, self.measured.get(fact, assumed))
+
+    def waits(self) -> Waits:
+        """Return the waits under the baseline, or else assume that all jobs wait."""
+        return self.get(Fact.WAITS, Waits(1.0, 0.0))
 
 
-class Message(NamedTuple):
-    """A choice that a user would not expect, or a warning."""
-
-    text: str
-    is_warning: bool = False
-
-    def __str__(self) -> str:
-        return f"warning: {self.text}" if self.is_warning else self.text
+Message = str | WarningRecord
+"""A choice that a user would not expect, or a warning."""

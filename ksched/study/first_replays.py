@@ -23,7 +23,8 @@ from ksched.report.metrics.interruptions import moved_pods
 from ksched.report.metrics.outcomes import waiting_share
 from ksched.report.metrics.registry import Metric, part_of
 from ksched.report.page.numbers import shared_scale
-from ksched.study.defaults import PACKING, Study
+from ksched.study.defaults import Study
+from ksched.study.defaults.policies import PACKING
 from ksched.study.facts import Fact, Moves, RecordMatch, Stops, Waits
 
 Runner = Callable[[Plan], Results]
@@ -118,7 +119,7 @@ def first_replays(plan: Plan, run: Runner, wanted: Mapping[str, Collection[str]]
         return all(cell[axis] in values for axis, values in wanted.items())
 
     selected = tuple(planned.spec for planned in plan.runs if any(map(is_wanted, planned.cells)))
-    results = run(replace(plan, selected=selected, placed_again=None))
+    results = run(replace(plan, selected=selected, places_again=False))
     runs = [one for one in results.finished if is_wanted(one.axes)]
     return list(map(whole_tables, runs))
 

@@ -75,14 +75,20 @@ def _free_suspensions(ran: _Ran) -> str:
 
 
 def _default_scores(ran: _Ran) -> str:
+    label = ran.plan.experiment.baseline.get("policy")
     fragments = {cell.axes["policy"]: cell.policy for cell in ran.cells}
-    baseline = fragments.pop(ran.plan.experiment.baseline.get("policy", ""), None)
-    if baseline is None or not baseline.data or ran.plan.unresolved:
+    if label is None or len(fragments) < 2 or not fragments[label].data or ran.plan.unresolved:
         return ""
-    unscored = [label for label, fragment in fragments.items() if fragment.data and "score" not in fragment.data]
-    if not unscored or not traits_in(ran.plan, baseline).scores:
+    if not traits_in(ran.plan, fragments[label]).scores:
         return ""
-    return default_scores([label for label in unscored if traits_in(ran.plan, fragments[label]).lacks_scores])
+    return default_scores([other for other in unscored_policies(ran.plan) if other != label])
+
+
+def unscored_policies(plan: Plan) -> list[str]:
+    """List the policies that have the default scores without having asked for them."""
+    fragments = {cell.axes["policy"]: cell.policy for cell in expand_first_seed(plan.experiment)}
+    labels = [label for label, fragment in fragments.items() if fragment.data and "score" not in fragment.data]
+    return [label for label in labels if traits_in(plan, fragments[label]).lacks_scores]
 
 
 def default_scores(labels: Sequence[str]) -> str:

@@ -5,21 +5,27 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES
 from ksched.experiments.file import FILE, Experiment, read_experiment_file
 from ksched.experiments.inline import Inputs
+from ksched.experiments.plan import make_plan
 from ksched.experiments.store import ResultStore
-from ksched.experiments.sweep import Sweep, default_output, run_plan, warn_of_private_changes
+from ksched.experiments.sweep import Sweep, default_output, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.inspection.specs import one_cell
 from ksched.result_directory.layout import ResultDirectory
 from ksched.study.facts import Purpose
 from ksched.study.flags import FIRST_LINE, TraceStudy, experiment_of_trace
 from ksched.study.planner import Planner, run_in_scratch, to_stderr
+from ksched.study.running import run_plan
 from ksched.traces.known_files import is_cluster_dump, refuse_known_file
 from ksched.traces.sources import is_known_trace
+
+if TYPE_CHECKING:
+    from ksched.inspection.session import RunSession
 
 _TABLE_SUFFIXES = (".csv", ".tsv", ".parquet", ".xlsx")
 
@@ -140,3 +146,33 @@ def run_experiment(
     sweep = planner.finish(run(planner.plan(only)))
     warn_of_private_changes(sweep)
     return sweep
+
+
+def start_run(
+    experiment: Path | str, *, only: Iterable[str] = (), data: Path | str | None = None, **axes: Any
+) -> RunSession:
+    """Start one run of an experiment file without storing it.
+
+    Args:
+        experiment: The experiment file.
+        only: Run selectors of the form ``axis=value``.
+        data: The folder of public traces (default: $KSCHED_DATA).
+        **axes: Run selectors by axis. Other axes have their first value.
+
+    Returns:
+        The session, paused before its first decision.
+
+    Raises:
+        InputError: The experiment is invalid, or an axis or value is unknown.
+
+    Examples:
+        >>> ksched.start_run("results/example/experiment.yaml", policy="pack").step().node
+        't4-0'
+    """
+    from ksched.inspection.session import RunSession  # a sweep does without
+
+    loaded = load_experiment(experiment, data=None if data is None else Path(data))
+    chosen = {axis: str(value) for axis, value in axes.items()}
+    chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
+    plan = make_plan(one_cell(loaded, chosen), data=None if data is None else Path(data), only_draws=True)
+    return RunSession(plan.selected[0])

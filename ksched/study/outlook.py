@@ -48,12 +48,10 @@ class StudyOutlook:
         """Note that a sweep starts. Return the size of its runs and of the study's later ones, by their IDs."""
         whole = self._whole()
         stored = ResultDirectory(root)
-        work = {spec.run_id: _size(spec, plan) for spec in plan.selected}
-        for spec in whole.selected:
+        work = {spec.run_id: _size(spec, plan) for spec in plan.due}
+        for spec in whole.due:
             if spec.run_id not in self._finished and not stored.run_folder(spec.run_id).is_dir():
                 work[spec.run_id] = _size(spec, whole)
-        if whole.placed_again is not None:
-            work |= {spec.run_id: 1.0 for spec in whole.placed_again.selected}
         self._root = root
         self._first_runs = _first_runs(whole)
         self._unfinished = set(work)

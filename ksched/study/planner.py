@@ -13,18 +13,20 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.common.files import scratch_folder
 from ksched.common.nouns import count
+from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.plan import Plan, check_size, make_plan
 from ksched.experiments.reuse import current_state, is_outdated
 from ksched.experiments.store import ResultStore
-from ksched.experiments.sweep import Sweep, run_plan, with_earlier_runs
+from ksched.experiments.sweep import Sweep, with_earlier_runs
 from ksched.experiments.workloads import Workloads
 from ksched.question import WAITS
 from ksched.result_directory.layout import ResultDirectory
 from ksched.study.facts import Fact, Message, Purpose
 from ksched.study.fixed_defaults import fixed_defaults_warning
 from ksched.study.outlook import StudyOutlook
+from ksched.study.running import run_plan
 from ksched.traces.replicates import RECORDED_SEED
 
 if TYPE_CHECKING:
@@ -34,7 +36,7 @@ if TYPE_CHECKING:
     from ksched.study.defaults import Study
 
 
-def to_stderr(text: Message | str) -> None:
+def to_stderr(text: Message) -> None:
     """Print a line of a study's messages."""
     sys.stderr.write(f"{text}\n")
 
@@ -101,7 +103,7 @@ class Planner:
     def plan(self, only: Iterable[str] = ()) -> Plan:
         """Plan the experiment, and select some runs as :func:`make_plan` does."""
         plan = self._plan(self.experiment, tuple(only))
-        self._send(Message(choice.reason) for choice in plan.choices)
+        self._send(choice.reason for choice in plan.choices)
         return plan
 
     def settle(self, run: Callable[[Plan], Sweep]) -> None:
@@ -145,13 +147,13 @@ class Planner:
         if values := describe_values(replays, metric, part):
             self.outlook.shows_values = False
             kind = plan.selected[0].config.get("replicate", {}).get("kind", "seed")
-            self._send([Message(f"{values}; testing that over {count(len(other_seeds), kind)}")])
+            self._send([f"{values}; testing that over {count(len(other_seeds), kind)}"])
 
     def finish(self, sweep: Sweep) -> Sweep:
         """Count the first replays among the runs of the last sweep, and warn if fixed defaults changed its answer."""
         if self._notify is not None and not sweep.result.failed:
             warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, self._named_metrics)
-            self._send([Message(warning, is_warning=True)] if warning else [])
+            self._send([WarningRecord("fixed-defaults", warning)] if warning else [])
         return with_earlier_runs(sweep, self.run_ids)
 
     def _named_metrics(self) -> NamedMetrics:

@@ -1,4 +1,4 @@
-"""What a policy decides, and how one policy gets the scores of another."""
+"""What a policy decides, and what it gets from the baseline."""
 
 from __future__ import annotations
 
@@ -59,7 +59,12 @@ class PolicyTraits(NamedTuple):
     @property
     def chooses_machines(self) -> bool:
         """Whether it has an autoscaler's plugin, or NodePools."""
-        return not self.points.isdisjoint(SCALING_POINTS) or "pools" in (self.keys.get("autoscaler") or {})
+        return not self.points.isdisjoint(SCALING_POINTS) or "pools" in self.autoscaler
+
+    @property
+    def autoscaler(self) -> dict[str, Any]:
+        """Its settings for the autoscaler."""
+        return self.keys.get(_SETTINGS) or {}
 
     @property
     def chooses_nodes(self) -> bool:
@@ -131,9 +136,39 @@ def _score_keys(completed: CompletedPolicy) -> dict[str, Any]:
     return keys
 
 
-def with_scores(fragment: dict[str, Any], scores: dict[str, Any]) -> dict[str, Any]:
-    """Give a fragment the :attr:`PolicyTraits.scores` of another policy."""
-    return fragment | dict(merge(scores, fragment))
+class Baseline(NamedTuple):
+    """A study's baseline: its label, and its ``keys``, ``scores`` and ``autoscaler`` as in :class:`PolicyTraits`."""
+
+    label: str
+    keys: dict[str, Any]
+    scores: dict[str, Any]
+    autoscaler: dict[str, Any]
+
+    def complete(
+        self, fragment: dict[str, Any], keys: Collection[str], lacks_scores: bool
+    ) -> tuple[dict[str, Any], dict[str, str]]:
+        """Give a policy what it leaves open, so that it differs from the baseline only in what it sets itself.
+
+        Every policy of a study, rival and candidate of a search passes through here.
+
+        Args:
+            fragment: The policy as it was written.
+            keys: Its keys, with names expanded.
+            lacks_scores: As in :class:`PolicyTraits`.
+
+        Returns:
+            The completed fragment, and the reason for each key that it got.
+        """
+        reasons = {}
+        # With the default scores, a policy would lose to a baseline that packs, whatever else it does.
+        if self.scores and lacks_scores:
+            fragment = fragment | dict(merge(self.scores, fragment))
+            reasons["score"] = "it has no score, so it gets the baseline's"
+        # These settings describe today's cluster, and a score must not be credited with changing them.
+        if self.autoscaler and {_SETTINGS, "command"}.isdisjoint(keys):
+            fragment = fragment | {_SETTINGS: self.autoscaler}
+            reasons[_SETTINGS] = "it has no settings for the autoscaler, so it gets the baseline's"
+        return fragment, reasons
 
 
 def absolute_reference(name: str, folder: Path | None = None) -> str:

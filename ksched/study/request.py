@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from functools import cache
+from copy import copy
+from functools import cache, cached_property
 from typing import Any
 
 from ksched.documents import validated
@@ -12,7 +13,8 @@ from ksched.experiments.expand import Cell, Fragment, expand_first_seed
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.workloads import TraceFragment, Workloads, study_traits
 from ksched.policies import ClusterTraits
-from ksched.question import shared_traits
+from ksched.policies.recorded_queues import KUEUE
+from ksched.question import Workload, shared_traits, workload_of
 from ksched.report.metrics.registry import Function, Metric
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.study.facts import Purpose
@@ -20,8 +22,9 @@ from ksched.study.metrics import experiment_metrics
 from ksched.study.policy_traits import PolicyTraits, policy_traits
 from ksched.traces.edit.prices import priced
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.load import capacities, requests
 from ksched.traces.replicates import own_cells, suggest_replicates
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Trace, valid
 
 ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
@@ -68,6 +71,26 @@ class GivenTrace:
         """Whether it is replayed by its own clock."""
         return self.mode == "timestamp"
 
+    @property
+    def is_recorded_batch(self) -> bool:
+        """Whether it is a log of jobs that run to completion."""
+        if self.is_generated or is_cluster(self.trace) or not self.is_timed:
+            return False
+        return bool(valid(self.trace.pods, "run_us").mean() > 0.9)
+
+    @cached_property
+    def filled_resource(self) -> str | None:
+        """The resource to fill: GPUs if pods request any, otherwise the one with the highest relative demand."""
+        if self.mode != "inflate":
+            return None
+        if self.keys.replay.resource:
+            return self.keys.replay.resource
+        capacity = capacities(self.trace)
+        demand = {name: asked.sum() / capacity[name] for name, asked in requests(self.trace).items() if capacity[name]}
+        if demand.get("gpu"):
+            return "gpu"
+        return max(demand, key=demand.__getitem__, default="cpu")
+
     def values(self, key: str) -> list[Any]:
         """List the distinct values that the user gave to a dotted key."""
         return _values(self._fragments, key)
@@ -90,6 +113,7 @@ class Request:
         traits: Those that all traces share.
         policies: The policies that the user listed, by label.
         cells: The cells of the first seed.
+        baseline: The label of the baseline among them; "" if it is still to be chosen.
     """
 
     def __init__(
@@ -113,6 +137,54 @@ class Request:
         self._kubernetes = versions[0] if self.cluster_values("kubernetes") else self.traits.kubernetes or None
         listed = [value.name for value in given.axes["policy"].values if value.at]
         self.policies = {label: self._traits_of(label) for label in listed}
+        self.is_search = purpose is Purpose.SEARCH
+        self.is_timed = all(one.is_timed for one in self.traces)
+        self.has_quotas = any(one.cluster.enforces_quotas for one in self.traces)
+        self.studies_quotas = "quotas" in self.keys.get("studies", ())
+        self.compares_policies = given.baseline.keys() == {"policy"}
+        self.baseline = ""
+        self._subjects = listed
+        if self.compares_policies:
+            labels = [label for label in listed if label not in (given.rivals or ())]
+            self._subjects = list(given.focus or labels)
+            if self.keys.get("baseline"):
+                self.baseline = given.baseline["policy"]
+            elif len(labels) > 1 and labels[0] not in given.focus:
+                self.baseline = labels[0]
+
+    def with_baseline(self, label: str) -> Request:
+        """Return a copy in which the baseline has been chosen."""
+        chosen = copy(self)
+        chosen.baseline = label
+        return chosen
+
+    @property
+    def studied(self) -> dict[str, PolicyTraits]:
+        """The policies under study. The other listed ones are the baseline and rivals."""
+        return {label: self.policies[label] for label in self._subjects if label != self.baseline}
+
+    @property
+    def schedulers(self) -> list[PolicyTraits]:
+        """The policies under study, without those that only change quotas."""
+        studied = self.studied.values()
+        return [policy for policy in studied if not (self.studies_quotas and policy.keys.get("plugins") == [KUEUE])]
+
+    @property
+    def is_survey(self) -> bool:
+        """Whether no policy is under study, so that shipped ones are compared."""
+        return not (self.is_search or self.given.focus or self.studied)
+
+    @cached_property
+    def workload(self) -> Workload:
+        """What its traces can be asked, before any replay."""
+        replays = {one.name: {"mode": one.mode, "resource": one.filled_resource} for one in self.traces}
+        configs = [{"replay": replays[cell.axes["trace"]], "cluster": cell.cluster.data} for cell in self.cells]
+        return workload_of(self.traits, configs, self.keys)
+
+    def feature_key(self, name: str) -> str:
+        """Return the dotted key of a feature's options, which may be at the top level or in the cluster."""
+        axis = self.given.axes.get(name)
+        return name if axis and axis.target == name else f"cluster.{name}"
 
     @property
     def keys(self) -> Mapping[str, Any]:

@@ -19,6 +19,7 @@ from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.twin import with_plugin
 from ksched.framework.plugin_watch import PluginWatch
+from ksched.inspection.chosen_policy import choose_policy
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered
@@ -28,7 +29,6 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
-from ksched.study.chosen_policy import choose_policy
 from ksched.tables.factories import make_node
 
 Manifests = str | os.PathLike[str] | KubeObject | Iterable[KubeObject]

@@ -17,7 +17,7 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.plan import Plan, PlannedRun, make_plan
 from ksched.experiments.runner import run_all
 from ksched.experiments.store import update_dataset
-from ksched.experiments.sweep import Sweep, create_store, default_output, run_plan
+from ksched.experiments.sweep import Sweep, create_store, default_output
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.report.analysis.comparison import compare
@@ -39,6 +39,7 @@ from ksched.study.facts import Message, Purpose
 from ksched.study.loading import given_experiment
 from ksched.study.metrics import experiment_metrics, goal_of, require_values
 from ksched.study.planner import Planner, run_in_scratch
+from ksched.study.running import run_plan
 from ksched.traces.replicates import build_trace
 from ksched.tuning.candidates import check_train, searched_policy, with_candidates
 from ksched.tuning.overlap import arriving_jobs, share_jobs
@@ -274,7 +275,7 @@ class _Tuning:
         plan = replace(plan, tuned_runs=tuple(tuned_runs))
         sweep = run_plan(plan, self.output, jobs=self.jobs, executor=self.executor, progress=False)
         self._planner.finish(sweep)
-        self.remarks += tuple(message.text for message in self._messages)
+        self.remarks += tuple(message if isinstance(message, str) else message.text for message in self._messages)
         policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)
 

@@ -174,7 +174,7 @@ def test_a_long_trace_is_replayed_once_for_each_policy(cli):
 @pytest.mark.slow
 @pytest.mark.parametrize(("gap", "count", "reason"), [(70, 50, "too short"), (90, 200, "too congested")])
 def test_draws_follow_where_periods_cannot_give_a_verdict(cli, monkeypatch, gap, count, reason):
-    monkeypatch.setattr("ksched.study.defaults.DRAWS", 2)
+    monkeypatch.setattr("ksched.study.defaults.replicates.DRAWS", 2)
     write_jobs("other", gap, count=count)
     finding, progress = compare(cli, "other", "--policy", "mine.py", "--rival", "default")
     assert f"{reason} for periods" in progress and "2 bootstrap draws" in finding

@@ -97,7 +97,7 @@ def values(metric):
 @pytest.mark.parametrize("write", [job_table, named_workload, history])
 def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_prices, autoscales):
     monkeypatch.setenv("KSCHED_DATA", str(Path.cwd()))
-    monkeypatch.setattr("ksched.study.defaults._SEEDS", 1)
+    monkeypatch.setattr("ksched.study.defaults.replicates._SEEDS", 1)
     trace = write()
     keys = {}
     options = ["--policy", "keep.py", "--arg", "spare=4000"]
@@ -139,6 +139,45 @@ def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_p
     assert training["cluster"]["kubernetes"] == held_out["cluster"]["kubernetes"]
 
 
+@pytest.mark.parametrize(
+    ("metric", "keys"), [("cost_provisioned", {}), ("energy", {"energy": {"machines": {"*": [100, 300]}}})]
+)
+def test_every_entry_point_gives_a_policy_the_baselines_autoscaler_and_scores(metric, keys):
+    today = {"profile": "MostAllocated", "autoscaler": {"scale_down_unneeded_time": "1h"}}
+    own_settings = {"autoscaler": {"scale_down_unneeded_time": "1m"}}
+    candidates = {"plain": {}, "filter": "keep.py", "spread": "default+keep.py", "eager": own_settings}
+    trace = job_table(16)
+    keys = keys | {"autoscaling": {"recorded": True}, "prices": {"general": 1}, "seed": 1, "primary": [metric]}
+    policies = {"today": today, **candidates}
+    result = ksched.evaluate(policies, trace, baseline="today", rivals=[], **keys, **AUTO)
+    expected = result.summary([metric])[metric]
+    assert expected["eager"] < expected["today"] == expected["filter"] < expected["plain"] == expected["spread"]
+
+    study = {"name": trace, "defaults": "auto", "axes": {"policy": policies}, "trace": trace, "rivals": [], **keys}
+    Path("study.yaml").write_text(yaml.safe_dump(study, sort_keys=False))
+    planned = {spec.run_id for spec in make_plan(load_experiment("study.yaml")).selected}
+    assert planned == set(replays(result.sweep.directory).values())
+    with ksched.Objective(trace, baseline=today, defaults="auto", isolate=False, **keys) as objective:
+        for label, candidate in candidates.items():
+            outcome = objective(candidate)
+            assert outcome.value == pytest.approx(expected[label], rel=1e-12), (label, outcome.error)
+
+
+def test_placed_again_follows_an_edited_policy_also_if_only_that_is_run(cli):
+    score = (
+        "class Mine:\n    name = 'Mine'\n    def score(self, cycle, pod, nodes):\n        return nodes.{}('cpu') // 160"
+    )
+    study = {"name": "s", "defaults": "auto", "axes": {"policy": {"default": {}, "mine": "mine.py"}}, "rivals": []}
+    Path("study.yaml").write_text(yaml.safe_dump(study | {"trace": history(), "seed": 1, "prices": {"general": 1}}))
+    for column, only, nodes in (("requested", (), 1), ("free", ("--only", "policy=mine"), 4)):
+        Path("mine.py").write_text(score.format(column))
+        done = cli("run", "study.yaml", "-o", "out", "-j", "1", *only)
+        assert done.code == 0, done.err
+        assert ksched.compare(ksched.open_results("out")).answer.findings[0].placed_again == pytest.approx(nodes)
+    assert ksched.results("out")["status"].tolist() == ["done", "done", "stale", "stale"]
+    assert len(pd.read_parquet("out/tables/runs.parquet")) == 2
+
+
 def test_a_search_gets_the_value_of_the_whole_trace_and_can_hold_out_periods():
     trace = job_table(60)
     result = ksched.evaluate("BestFit", trace, rivals=[], **AUTO)
@@ -168,7 +207,7 @@ def test_the_dry_run_and_the_report_list_the_choices(cli):
     compare(cli, *words)
     after = compare(cli, *words, "--dry-run")
     assert "primary: [nodes_in_use_mean] (no job waits under default)" in after
-    assert "trace.replay.start: recorded" in after and "3 of them finished" in after
+    assert "trace.replay.start: recorded" in after and "4 of them finished" in after
     assert "trace.replay.start" in Path("out/report/index.html").read_text("utf-8")
 
 

@@ -17,13 +17,12 @@ from ksched.report.analysis.variants import corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
 from ksched.report.data.measurements import kept
-from ksched.report.data.opening import open_results
+from ksched.report.data.opening import runs_placed_again
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import pool_windows
 from ksched.report.metrics.registry import part_of, unaltered_names
 from ksched.report.page.numbers import Change, has_typical, shown_change
 from ksched.report.statistics import trace_bootstrap
-from ksched.result_directory.layout import PLACED_AGAIN
 
 Row = Mapping[str, Any]
 VERDICTS = ("better", "worse", "higher", "lower")
@@ -206,11 +205,8 @@ def recorded_value(comparison: Comparison, workload: str, column: MetricColumn) 
 
 def value_placed_again(comparison: Comparison, result: Difference) -> float:
     """Return a policy's value from an empty cluster, if the experiment has replayed that too; otherwise NaN."""
-    directory = comparison.results.plan.get("placed_again") and comparison.results.directory / PLACED_AGAIN
-    if not directory or not any(directory.glob("runs/*/run.json")):
-        return math.nan
     axes = comparison.cells[result.policy, result.workload].items()
-    runs = [run for run in open_results(directory).finished if axes <= run.axes.items()]
+    runs = [run for run in runs_placed_again(comparison.results) if axes <= run.axes.items()]
     if not runs:
         return math.nan
     if runs[0].is_window_of_replay:

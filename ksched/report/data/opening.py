@@ -11,7 +11,7 @@ from ksched.documents import read_document
 from ksched.errors import InputError
 from ksched.report.data.results import FailedRun, Results, Run
 from ksched.report.data.windows import select_window
-from ksched.result_directory.layout import SCHEMA_VERSION
+from ksched.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, planned_ids
 
 _RERUN = "run the experiment again with this version of ksched into a new directory (ksched run ... -o DIR)"
 _GIVE = "give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'"
@@ -54,16 +54,31 @@ def open_results(directory: Path | str) -> Results:
     if not finished:
         raise _nothing_finished(directory, plan, facts, failed)
     _check_distinct(finished)
-    planned_ids = {run_id for run_id, _ in cells}
     return Results(
         directory,
         plan=plan,
         experiment=experiment,
         finished=tuple(finished),
         failed=tuple(failed),
-        planned=len(planned_ids) or len(finished) + len(failed),
-        stale=len(set(facts) - planned_ids) if cells else 0,
+        planned=len({run_id for run_id, _ in cells}) or len(finished) + len(failed),
+        stale=len(set(facts) - planned_ids(plan)) if cells else 0,
     )
+
+
+def runs_placed_again(results: Results) -> list[Run]:
+    """Open the finished replays from an empty cluster, each as the cell that it belongs to."""
+    # Releases up to 0.10 kept them in a directory of their own, which could outlast an edit of the policy.
+    earlier = results.directory / "placed-again"
+    if results.plan.get("placed_again") and any(earlier.glob("runs/*/run.json")):
+        current = [(run.axes, run.config["policy"], run.facts["plugins"]) for run in results.finished]
+        stored = open_results(earlier).finished
+        return [run for run in stored if (run.axes, run.config["policy"], run.facts["plugins"]) in current]
+    runs = []
+    for run_id, axes in _cells(results.plan, PLACED_AGAIN):
+        folder = results.directory / "runs" / run_id
+        if folder.is_dir():
+            runs.append(select_window(_run(folder, _read_facts(folder), axes, results.experiment)))
+    return runs
 
 
 def _check_directory(directory: Path) -> None:
@@ -154,12 +169,12 @@ def _check_schema(facts: Mapping[str, Any], path: Path) -> None:
     )
 
 
-def _cells(plan: Mapping[str, Any]) -> list[tuple[str, dict[str, str]]]:
+def _cells(plan: Mapping[str, Any], key: str = "runs") -> list[tuple[str, dict[str, str]]]:
     """Return (run id, axes) of every cell of the plan; several cells share a run when an axis makes no difference to
     it."""
     return [
         (str(run["run_id"]), {str(k): str(v) for k, v in cell.items()})
-        for run in plan.get("runs", ())
+        for run in plan.get(key, ())
         for cell in run.get("cells") or [run["axes"]]
     ]
 

@@ -30,6 +30,7 @@ from ksched.result_directory.layout import (
     SCHEMA_VERSION,
     ResultDirectory,
     kubernetes_of,
+    planned_ids,
     read_json,
 )
 
@@ -99,8 +100,9 @@ def _runs(directory: ResultDirectory, plan: Mapping[str, Any]) -> Iterator[Liste
         state, facts, timing = directory.state(run_id), directory.facts(run_id), directory.timing(run_id)
         for seed, cells in by_seed.items():
             yield ListedRun(run_id, state, run["axes"] | ({SEED_AXIS: seed} if seed else {}), cells, facts, timing)
+    needed = planned_ids(plan)
     for run_id in directory.run_ids():
-        if run_id not in planned:
+        if run_id not in needed:
             facts = directory.facts(run_id)
             axes = facts.get("axes", {})
             yield ListedRun(run_id, "stale", axes, [axes], facts, directory.timing(run_id))

@@ -12,8 +12,9 @@ from ksched.errors import InputError
 from ksched.experiments import run_experiment
 from ksched.inspection.explain import explain_run
 from ksched.inspection.reopen import find_run
-from ksched.inspection.session import RunSession, open_run, start_run, start_trace
+from ksched.inspection.session import RunSession, open_run, start_trace
 from ksched.runs.recording.columns import write_table
+from ksched.study.loading import start_run
 from tests.unit.experiments.recorded import MOODY, PARTING, POLICIES, record
 from tests.unit.experiments.small import experiment_file, make_trace
 from tests.unit.messages import Mentions

@@ -17,8 +17,8 @@ from ksched.experiments import load_experiment
 from ksched.experiments.expand import expand
 from ksched.experiments.file import plain_keys, rewritten
 from ksched.experiments.tune_keys import TuneKeys
+from ksched.inspection.chosen_policy import choose_policy
 from ksched.report import all_metrics
-from ksched.study.chosen_policy import choose_policy
 from ksched.traces import write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.tuning.candidates import with_candidates

@@ -1,0 +1,156 @@
+"""The defaults of a study's cluster and replay, which are the same for all its policies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from ksched.common.warning_record import WarningRecord
+from ksched.policies.names import QUEUE_POLICIES, implied_estimates
+from ksched.report.analysis.primary import own_metrics
+from ksched.study.defaults.question import Asked, has_queue_policies, stops
+from ksched.study.draft import Setting, Step
+from ksched.study.facts import Facts
+from ksched.study.request import GivenTrace, Request
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.named_workloads import is_named_workload
+from ksched.traces.price_table import price_table
+from ksched.traces.recorded_placement import start_nodes
+from ksched.traces.scaled_pools import recorded_autoscaler
+from ksched.traces.trace import valid
+from ksched.traces.traits import has_virtual_machines
+
+JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
+"""As in benchmark suite 3."""
+
+
+def choose_kubernetes(request: Request) -> Iterator[Step]:
+    """Model the version that the cluster had."""
+    if request.traits.kubernetes and not request.cluster_values("kubernetes"):
+        yield Setting("kubernetes", request.traits.kubernetes, "the recorded nodes have this version")
+
+
+def choose_scaler(request: Request) -> tuple[str, list[Step]]:
+    """Find the autoscaler. Plugins and NodePools get a choice of machines, unless the trace had its own."""
+    baseline = request.policies.get(request.baseline)
+    given = [baseline and baseline.autoscaler, *request.cluster_values("autoscaling.scaler")]
+    kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in given]
+    is_derived = any(request.cluster_values("autoscaling.recorded"))
+    if is_derived:
+        kinds += [recorded_autoscaler(one.trace) for one in request.traces]
+    known = next(filter(None, kinds), None)
+    scaler = "karpenter" if known == "karpenter" else "cluster-autoscaler"
+    if known or not is_derived or not all(price_table(one.trace) for one in request.traces):
+        return scaler, []
+    if request.is_search and request.given.tune is None:  # the candidates are not known yet
+        text = (
+            "all candidates run under the cluster-autoscaler, which keeps to the trace's machines, whereas a "
+            "comparison gives NodePools and an autoscaler's plugins Karpenter; set `autoscaling.scaler`"
+        )
+        return scaler, [WarningRecord("assumed-autoscaler", text)]
+    if any(policy.chooses_machines for policy in request.schedulers):
+        reason = "the trace shows no autoscaler, and this one buys from the whole price table"
+        return "karpenter", [Setting(f"{request.feature_key('autoscaling')}.scaler", "karpenter", reason)]
+    return scaler, []
+
+
+def choose_interruption_rules(request: Request, facts: Facts) -> Iterator[Step]:
+    """Give a job that is stopped the same cost, whether a policy, an autoscaler or the descheduler stops it."""
+    if not request.is_timed:
+        return
+    values = request.cluster_values
+    evicts = any(any(values(f"autoscaling.{key}")) for key in ("recorded", "scaler", "descheduler"))
+    rule, reason = _interruption_rule(request, facts, evicts)
+    if rule and not values("on_preemption"):
+        yield Setting("cluster.on_preemption", rule, reason)
+    if rule and evicts and not values("autoscaling.on_eviction"):
+        yield Setting(f"{request.feature_key('autoscaling')}.on_eviction", rule, reason)
+    # Without a rule, the overheads act only on the candidates of a search that suspend jobs.
+    may_resume = rule == "resume" or (request.is_search and not (rule or request.has_quotas))
+    if may_resume and not values("job_overheads"):
+        yield Setting("cluster.job_overheads", JOB_OVERHEADS, "resuming a job is not free")
+
+
+def _interruption_rule(request: Request, facts: Facts, evicts: bool) -> tuple[str, str]:
+    """Return "resume" or "restart" with its reason, or "" if no rule is needed."""
+    given = {*request.cluster_values("on_preemption"), *request.cluster_values("autoscaling.on_eviction")}
+    if len(given) > 1:  # the user compares rules
+        return "", ""
+    if given:
+        return given.pop(), "an eviction and a preemption cost the same"
+    # An autoscaler acts under the baseline too, so its rule must not depend on the policy under study.
+    if evicts and all(has_virtual_machines(one.trace) for one in request.traces):
+        return "resume", "a virtual machine keeps its work when it moves"
+    if evicts:
+        return "restart", "an evicted pod loses its work, whoever evicts it"
+
+    planners = {label for label, policy in request.policies.items() if "jobs" in policy.points}
+    if not planners:
+        return "", ""
+    if not request.has_quotas:
+        return "resume", "a policy may suspend jobs, and all policies get the same rule"
+    if stops(request, facts).suspensions or planners - {request.baseline, *request.studied}:
+        return "restart", "Kueue restarts a preempted job, and all policies get the same rule"
+    return "", ""
+
+
+def choose_replay(request: Request, asked: Asked, given: GivenTrace) -> Iterator[Step]:
+    """Choose the keys of one trace's replay."""
+    for key, value, reason in _replay_keys(request, asked, given):
+        if not given.values(f"replay.{key}"):
+            yield Setting(f"trace.replay.{key}", value, reason, of=given.name)
+
+
+def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[tuple[str, Any, str]]:
+    has_policies = request.is_search or bool(request.schedulers)
+    if given.is_timed and (has_policies or has_queue_policies(request, asked.question)):
+        yield "estimates", *choose_estimates(request)
+    if _starts_as_recorded(given, asked):
+        yield "start", "recorded", "a new scheduler finds the running pods on their nodes"
+    if given.is_timed and is_named_workload(given.trace) and not request.cluster_values("autoscaling.descheduler"):
+        yield "expand", "pods", "Job objects only cost time on a named workload"
+    if given.filled_resource not in (None, "gpu"):
+        yield "resource", given.filled_resource, "it is the scarcest resource"
+    # No shipped metric reads the decisions, but a user's may.
+    if has_policies and given.mode != "snapshot" and not own_metrics(request.metrics.known):
+        yield "decisions", "none", "the results are equal, and `explain` simulates a run again"
+
+
+def choose_estimates(request: Request) -> tuple[str, str]:
+    """Return the source of the run time estimates, and its reason."""
+    if (own := request.traces[0].keys.replay.estimates) is not None:
+        return own.source, "the first trace has them"
+    names = [name for policy in request.policies.values() for name in policy.names if name in QUEUE_POLICIES]
+    if implied := implied_estimates(names, request.given.document.where(("axes", "policy"))):
+        return implied, "a policy's name asks for them"
+    if any(policy.keys.get("oracle") for policy in request.policies.values()):
+        return "run-time", "a policy is an oracle"
+    if all(valid(given.trace.workloads, "requested_runtime_us").all() for given in request.traces):
+        return "requested", "every job has a time limit"
+    return "run-time", "some jobs have no time limit; the answer names a policy that reads the true times"
+
+
+def _starts_as_recorded(given: GivenTrace, asked: Asked) -> bool:
+    if own := given.values("replay.start"):
+        return own == ["recorded"]
+    if not (given.is_timed and is_cluster(given.trace)):
+        return False
+    if given.values("replicates.cells"):  # a cell lacks most of the recorded nodes
+        return False
+    # A cluster that a policy has filled itself may leave it nothing to move.
+    if asked.question.topic.is_about_times and not asked.probes_moves:
+        return False
+    return bool(start_nodes(given.trace))
+
+
+def measures_a_saving(request: Request, asked: Asked) -> bool:
+    """Return whether the nodes of a recorded cluster are in question, from the placement that it had."""
+    if asked.question.topic.is_about_times:
+        return False
+    return all(_starts_as_recorded(given, asked) for given in request.traces)
+
+
+def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:
+    """Add the replays from an empty cluster to a saving."""
+    if measures_a_saving(request, asked) and not request.is_search and "placed_again" not in request.keys:
+        yield Setting("placed_again", True, "a saving grows as running pods are replaced")
