@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import replace
-from functools import cache
 from itertools import count
-from typing import Any, cast
+from typing import cast
 
-from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.controllers.nodes.taints import NOT_READY, has_taint
 from ksched.documents import validated
@@ -18,8 +16,8 @@ from ksched.features.faults.feature import FaultsFeature
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.plugin_watch import unknown_names_of
 from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node, Pod
-from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
+from ksched.play.applying import apply_step
 from ksched.play.file import Play, Step
 from ksched.play.record import HistoryRecorder, Record, Request
 from ksched.play.remarks import (
@@ -34,7 +32,7 @@ from ksched.play.remarks import (
     without_effect,
 )
 from ksched.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
-from ksched.runs.builder import AssembledCluster, build_cluster
+from ksched.runs.builder import AssembledCluster, ObjectKey, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.run_spec import SchedulerSource
 from ksched.tables.known_names import KnownNames
@@ -124,13 +122,13 @@ def _play(file: Play, cell: Cell) -> Record:
     created: list[Pod] = []
     cast("Informer[Pod]", cluster.scheduler.pods).add_handler(on_add=created.append)
     _await_registration(cluster)
-    last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {(type(node), node.key): node for node in nodes}
+    last_applied: dict[ObjectKey, KubeObject] = {(type(node), node.key): node for node in nodes}
     overloads: list[str] = []
     with unknown_names_of(profiles) as unknown:
         for step in others:
             cluster.run(step.at_ns)
             overloads += excess_loads(cluster, MEMORY)
-            _apply_step(cluster, step, last_applied)
+            apply_step(cluster, step, last_applied)
             overloads += excess_loads(cluster, MEMORY)
             if step.at_ns:
                 record.marks.append((step.at_ns, step.title()))
@@ -171,29 +169,3 @@ def _await_registration(cluster: AssembledCluster) -> None:
 
     while not is_done() and (upcoming := kernel.next_time()) is not None and upcoming <= deadline:
         cluster.run(upcoming)
-
-
-def _apply_step(
-    cluster: AssembledCluster, step: Step, last_applied: dict[tuple[type[KubeObject], str], KubeObject]
-) -> None:
-    """Apply a step, retrying while the api-server is unavailable."""
-    client = PersistentClient(cluster.client)
-    for cls, key in step.delete:
-        namespace, _, name = key.rpartition("/")
-        client.delete(cls, namespace or None, name)
-        last_applied.pop((cls, key), None)
-    merged, stored = [], cache(cluster.objects)
-    for obj in step.apply:
-        cls, key = type(obj), obj.key
-        last = last_applied.get((cls, key))
-        merged.append(obj if last is None else _merged(obj, last, stored(cls).get(key)))
-        last_applied[cls, key] = obj
-    cluster.submit_all(merged)
-
-
-def _merged(new: Any, last: Any, live: Any) -> Any:
-    """Keep the live value of each spec field that neither manifest sets, as ``kubectl apply`` does."""
-    if not isinstance(getattr(live, "spec", None), KubeModel) or new.spec is None or last.spec is None:
-        return new
-    kept = live.spec.model_fields_set - new.spec.model_fields_set - last.spec.model_fields_set
-    return new.replaced(spec=new.spec.replaced(**{name: getattr(live.spec, name) for name in kept}))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from ksched.runs.recording.recorder import Recorder
 
 FeatureT = TypeVar("FeatureT", bound=Feature[Any])
+ObjectKey = tuple[type[KubeObject], str]
+Patch = Callable[[KubeObject], KubeObject]
 ObjectT = TypeVar("ObjectT", bound=KubeObject)
 
 
@@ -143,29 +145,41 @@ class AssembledCluster(Cluster):
         objects: Iterable[KubeObject],
         done: Callable[[KubeObject], object] = lambda obj: None,
         client: Client | None = None,
+        patches: Mapping[ObjectKey, Patch] = {},
     ) -> None:
-        """Submit objects in order. Those after a ResourceQuota wait until it is enforced."""
+        """Submit objects in order, each with its patch if it has one.
+
+        Those after a ResourceQuota wait until it is enforced.
+        """
         remaining = iter(objects)
         enforces_quotas = self.config.apiserver.admission == "strict" and self.config.controllers.enabled
 
         def resume(quota: KubeObject) -> None:
             done(quota)
-            self.submit_all(remaining, done, client)
+            self.submit_all(remaining, done, client, patches)
 
         for obj in remaining:
+            patch = patches.get((type(obj), obj.key))
             if enforces_quotas and isinstance(obj, ResourceQuota):
-                self.submit(obj, partial(self._quota_waiter.wait, then=resume), client)
+                self.submit(obj, partial(self._quota_waiter.wait, then=resume), client, patch)
                 return
-            self.submit(obj, done, client)
+            self.submit(obj, done, client, patch)
 
     @cached_property
     def _quota_waiter(self) -> _QuotaWaiter:
         return _QuotaWaiter(self)
 
     def submit(
-        self, obj: KubeObject, done: Callable[[KubeObject], object] = lambda obj: None, client: Client | None = None
+        self,
+        obj: KubeObject,
+        done: Callable[[KubeObject], object] = lambda obj: None,
+        client: Client | None = None,
+        patch: Patch | None = None,
     ) -> None:
-        """Create or replace an object without waiting; ``done`` receives it once the api-server has answered."""
+        """Create or replace an object without waiting; ``done`` receives it once the api-server has answered.
+
+        With a ``patch``, an object that exists is patched instead of replaced.
+        """
         writer, existing = client or self.client, obj
         if obj.metadata.resource_version:  # it was read from a cluster
             obj = obj.replaced(metadata=obj.metadata.replaced(resource_version=None, uid=None))
@@ -179,7 +193,16 @@ class AssembledCluster(Cluster):
             if error is not None:
                 raise InputError(f"the api-server refused {obj.KIND} {obj.key}: {error}")
 
-        PersistentClient(writer).create(obj, answered)
+        def patched(result: object, error: ApiError | None) -> None:
+            if error is not None and error.is_not_found:
+                self.submit(obj, done, client)
+            else:
+                answered(result, error)
+
+        if patch is None:
+            PersistentClient(writer).create(obj, answered)
+        else:
+            PersistentClient(writer).patch(type(obj), obj.metadata.namespace, obj.name, patch, then=patched)
 
     def objects(self, cls: type[ObjectT]) -> dict[str, ObjectT]:
         """List the stored objects of a kind, by "namespace/name"."""

@@ -314,8 +314,16 @@ class PersistentClient:
     def create(self, obj: KubeObject, then: Then | None = None) -> None:
         self._insist(partial(self._client.create, obj), then)
 
-    def patch(self, cls: type[K], namespace: str | None, name: str, change: Callable[[K], K], **options: Any) -> None:
-        self._insist(partial(self._client.patch, cls, namespace, name, change, **options))
+    def patch(
+        self,
+        cls: type[K],
+        namespace: str | None,
+        name: str,
+        change: Callable[[K], K],
+        then: Then | None = None,
+        **options: Any,
+    ) -> None:
+        self._insist(partial(self._client.patch, cls, namespace, name, change, **options), then)
 
     def delete(self, cls: type[KubeObject], namespace: str | None, name: str, **options: Any) -> None:
         self._insist(partial(self._client.delete, cls, namespace, name, **options))
