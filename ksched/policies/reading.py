@@ -86,7 +86,7 @@ def _with_settings(policy: Policy) -> Policy:
     fragment = policy.fragment
     if isinstance(fragment.autoscaler, str):
         path = policy.folder / fragment.autoscaler
-        if (settings := read_settings(path)) is None:
+        if (settings := read_settings(path, may_be_profile=False)) is None:
             raise InputError("has neither a NodePool nor flags of the cluster-autoscaler", where=str(path))
         fragment = fragment.model_copy(update={"autoscaler": settings})
     path = policy.folder / (fragment.profile or "")

@@ -35,6 +35,7 @@ OTHER_FLAGS = frozenset(
         *("cordon_node_before_terminating", "enforce_node_group_min_size", "ignore_mirror_pods_utilization"),
         *("daemonset_eviction_for_empty_nodes", "daemonset_eviction_for_occupied_nodes", "estimator", "gpu_total"),
         *("ignore_taint", "startup_taint", "status_taint", "scale_down_non_empty_candidates_count"),
+        *("max_bulk_soft_taint_time", "max_nodegroup_binpacking_duration", "scale_down_unready_enabled"),
     }
 )
 """Usual flags that are not modelled."""

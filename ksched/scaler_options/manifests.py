@@ -28,6 +28,11 @@ _UNMODELLED = ("annotations", "kubelet", "nodeClassRef", "replicas", "resources"
 _TYPO_SIMILARITY = 0.8
 
 
+def misspelt(name: str, known: Iterable[str]) -> str | None:
+    """Return the known name that is so similar that it was probably meant."""
+    return next(iter(difflib.get_close_matches(name, known, n=1, cutoff=_TYPO_SIMILARITY)), None)
+
+
 class _PoolKeys(Document):
     """The keys of a pool. A message names the field of the manifest that each one came from."""
 
@@ -55,9 +60,9 @@ class _PoolKeys(Document):
     def _refuse_mistake(self, path: tuple[str, ...]) -> None:
         """Refuse a field that is misspelt or misplaced. Any other may be one of a later release."""
         known = {field.rpartition(".")[2]: field for field in (*_FIELDS, *_PARENTS)}
-        similar = difflib.get_close_matches(path[-1], known, n=1, cutoff=_TYPO_SIMILARITY)
+        similar = misspelt(path[-1], known)
         if similar and path[-1] not in _UNMODELLED:
-            hint = f"did you mean {known[similar[0]]}?"
+            hint = f"did you mean {known[similar]}?"
             raise InputError("a NodePool has no such field", where=self._manifest.where(path), hint=hint)
 
     def _origin(self, path: Sequence[str | int]) -> KeyPath:
@@ -84,13 +89,20 @@ def pools_of(documents: Iterable[Document]) -> dict[str, dict[str, Any]]:
     return pools
 
 
+def _is_karpenters(document: Document) -> bool:
+    return str(document.data.get("apiVersion", "karpenter.sh/")).startswith("karpenter.")
+
+
 def _node_pools(documents: Iterable[Document]) -> Iterator[Document]:
     for document in documents:
         match document.data:
             case {"items": list(items)}:
                 yield from _node_pools(document.part(item, ("items", number), "") for number, item in enumerate(items))
-            case {"kind": "NodePool"} if str(document.data.get("apiVersion", "karpenter.sh/")).startswith("karpenter."):
+            case {"kind": "NodePool"} if _is_karpenters(document):
                 yield document
+            case {"kind": str(kind)} if _is_karpenters(document) and misspelt(kind.lower(), ["nodepool"]):
+                hint = "write kind: NodePool; Kubernetes also needs this exact spelling"
+                raise InputError(f"there is no kind {kind!r}", where=document.where(("kind",)), hint=hint)
             case {"kind": "Provisioner"}:
                 hint = "convert it to a NodePool, as Karpenter has required since 0.33"
                 raise InputError("a Provisioner cannot be read", where=document.where(("kind",)), hint=hint)

@@ -11,10 +11,12 @@ from typing import Any
 from ksched.common.nouns import did_you_mean
 from ksched.documents import Document, load_documents, read_text, validated
 from ksched.errors import InputError
+from ksched.framework.configure.configuration import has_configuration
 from ksched.objects.manifests import ManifestWarning
 from ksched.scaler_options.cluster_autoscaler import OTHER_FLAGS, ClusterAutoscalerOptions
+from ksched.scaler_options.installations import installed_flags
 from ksched.scaler_options.karpenter import KarpenterOptions
-from ksched.scaler_options.manifests import pools_of
+from ksched.scaler_options.manifests import misspelt, pools_of
 
 ScalerOptions = ClusterAutoscalerOptions | KarpenterOptions
 MODELS: dict[str, type[ScalerOptions]] = {"cluster-autoscaler": ClusterAutoscalerOptions, "karpenter": KarpenterOptions}
@@ -38,23 +40,29 @@ def _key(flag: Any) -> str:
 class _Settings(Document):
     """Settings, with the place of each key as the file spells it."""
 
-    def __init__(self, keys: Mapping[str, Any], places: Mapping[str, str | None], path: Path) -> None:
+    def __init__(
+        self, keys: Mapping[str, Any], places: Mapping[str, str | None], path: Path, *, is_installed: bool = False
+    ) -> None:
         super().__init__(as_settings(keys), str(path))
+        self.is_installed = is_installed
         self._key_places = {_key(key): place for key, place in places.items()}
 
     def place(self, path: Sequence[str | int] = ()) -> str | None:
         return self._key_places.get(str(path[0]), self.file) if path else self.file
 
 
-def read_settings(path: Path) -> dict[str, Any] | None:
-    """Return the settings in a file; None if it holds something else. Raise InputError if they are invalid."""
+def read_settings(path: Path, *, may_be_profile: bool = True) -> dict[str, Any] | None:
+    """Return the settings in a file; None if it holds something else. Raise InputError if they are invalid.
+
+    A file that installs both a scheduler and the cluster-autoscaler stands for the scheduler if it ``may_be_profile``.
+    """
     text = read_text(path, "policy")
     settings = _flags(text, path)
     if settings is None:
         documents = load_documents(text, str(path))
         if pools := pools_of(documents):
             return {"kind": "karpenter", "pools": pools}
-        settings = _keys(documents, path)
+        settings = _keys(documents, path) or _installed(documents, path, may_be_profile)
     if settings is None:
         return None
     if settings.data["kind"] == "cluster-autoscaler":
@@ -84,11 +92,23 @@ def _keys(documents: Sequence[Document], path: Path) -> _Settings | None:
     return _Settings(keys, {key: documents[0].place((key,)) for key in keys}, path) if is_meant else None
 
 
+def _installed(documents: Sequence[Document], path: Path, may_be_profile: bool) -> _Settings | None:
+    if may_be_profile and any(map(has_configuration, documents)):
+        return None
+    flags = installed_flags(documents)
+    if flags is None:
+        return None
+    values = {"kind": "cluster-autoscaler"} | {flag.name: flag.value for flag in flags}
+    return _Settings(values, {flag.name: flag.place for flag in flags}, path, is_installed=True)
+
+
 def _drop_other_flags(settings: _Settings) -> None:
     """Leave out, with a warning, the flags that a real deployment has beside the modelled ones."""
     others = [key for key in settings.data if key not in ClusterAutoscalerOptions.model_fields]
     for key in others:
-        if key not in OTHER_FLAGS:
+        # An installation may have any flag of its cloud or release, but a misspelt one would change the answer.
+        is_suspect = not settings.is_installed or misspelt(key, ClusterAutoscalerOptions.model_fields)
+        if is_suspect and key not in OTHER_FLAGS:
             hint = did_you_mean(key, ClusterAutoscalerOptions.model_fields) or "remove it"
             raise InputError("this flag is unknown, or not modelled", where=settings.where((key,)), hint=hint)
         del settings.data[key]

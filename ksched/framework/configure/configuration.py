@@ -7,6 +7,8 @@ in (leader election, profiling) are accepted and have no effect here.
 import math
 import re
 from collections.abc import Iterator
+from functools import reduce
+from operator import getitem
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 from urllib.parse import urlsplit
@@ -14,12 +16,12 @@ from urllib.parse import urlsplit
 from pydantic import Field, ValidationInfo, field_validator, model_validator
 from pydantic.alias_generators import to_snake
 
-from ksched.common.nouns import did_you_mean
+from ksched.common.nouns import count, did_you_mean
 from ksched.common.options import CamelOptions
 from ksched.common.times import parse_go_duration
 from ksched.documents import Document, KeyPath, described, read_documents, validated
 from ksched.errors import InputError
-from ksched.framework.configure.other_tools import refuse_foreign_file
+from ksched.framework.configure.other_tools import POLICY_FILES, refuse_foreign_file
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
@@ -29,7 +31,8 @@ _REFERENCE_KEYS = {"kind", "group", "version", "name", "namespace"}
 """The keys of a mapping that only refers to a configuration, such as the target of a patch."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 """An annotation with an earlier copy of its own object."""
-_DECLARES_KIND = re.compile(rf"""^[^#\n]*\bkind["']?\s*:\s*["']?{KIND}""", re.MULTILINE)
+_MENTION = re.compile(r"""^[^#\n]*\bkind["']?\s*:\s*["']?KubeSchedulerConfig|^cluster:\s*$""", re.MULTILINE)
+"""Marks a text that may have a configuration, or Talos's document or patch with one."""
 
 
 class PluginEntry(CamelOptions):
@@ -299,13 +302,28 @@ def read(path: Path) -> Document:
         raise malformed[0]
     for document in documents:
         refuse_foreign_file(document)
-    if len(documents) > 1:
-        raise InputError(
-            f"expected one scheduler configuration, found {len(documents)} documents and none of kind {KIND}",
-            where=documents[1].place(),
-            hint="pass the file that has the configuration, or the ConfigMap with it",
-        )
+    kinds = [str(each.data["kind"]) for each in documents if isinstance(each.data, dict) and "kind" in each.data]
+    if kinds or len(documents) > 1:
+        raise _no_configuration(documents, kinds)
     return documents[0] if documents else Document(None, str(path))
+
+
+def _no_configuration(documents: list[Document], kinds: list[str]) -> InputError:
+    """Say what a file has in place of a configuration."""
+    for document in documents:
+        match document.data:
+            case {"kind": "KubeSchedulerConfig", "apiVersion": "v1alpha1"}:
+                hint = "it leaves the scheduler as it is, which is the policy default"
+                return InputError("Talos's KubeSchedulerConfig has no 'config'", where=document.place(), hint=hint)
+            case {"kind": kind} if "profiles" in document.data or str(kind).lower() == KIND.lower():
+                return InputError(f"expected {KIND}, found {kind!r}", where=document.where(("kind",)))
+    listed = f" ({', '.join(dict.fromkeys(kinds))})" if kinds else ""
+    return InputError(
+        f"has no settings of a scheduler or autoscaler: found {count(len(documents), 'document')} "
+        f"and none of kind {KIND}{listed}",
+        where=documents[0].file,
+        hint=POLICY_FILES,
+    )
 
 
 def _configurations(
@@ -317,11 +335,13 @@ def _configurations(
             yield document.where(), document
         case {"kind": kind} if kind == KIND and not data.keys() <= _REFERENCE_KEYS:
             yield document.where(at), document.part(data, at, "")
+        case dict() if _is_talos_configuration(document, data, at):
+            yield document.where(at), document.part(data, at, "")
         case dict() | list():
             for step, value in data.items() if isinstance(data, dict) else enumerate(data):
                 if step != _LAST_APPLIED:
                     yield from _configurations(document, value, (*at, step), malformed)
-        case str() if at and _DECLARES_KIND.search(data):
+        case str() if at and _MENTION.search(data):
             try:
                 embedded = document.embedded(at)
             except InputError as error:  # the text may be a script that only mentions a configuration
@@ -330,6 +350,16 @@ def _configurations(
             for inner in embedded:
                 for _, configuration in _configurations(inner, inner.data, (), malformed):
                     yield f"{document.place(at)}: {at[-1]}", configuration
+
+
+def _is_talos_configuration(document: Document, data: dict[Any, Any], at: KeyPath) -> bool:
+    """Test for the places in which Talos keeps a configuration. It fills in the ``kind`` itself."""
+    if not data or not at:
+        return False
+    match reduce(getitem, at[:-1], document.data), at[-1]:
+        case ({"kind": "KubeSchedulerConfig"}, "config") | ({"path": "/cluster/scheduler/config"}, "value"):
+            return True
+    return at[-3:] == ("cluster", "scheduler", "config")
 
 
 def _summary(where: str, document: Document) -> str:

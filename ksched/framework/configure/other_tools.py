@@ -17,6 +17,11 @@ class Foreign(NamedTuple):
     advice: str
 
 
+POLICY_FILES = (
+    "pass the file or ConfigMap with the scheduler's configuration, a NodePool of karpenter.sh, "
+    "or the cluster-autoscaler's Deployment, Helm values or flags"
+)
+_CHART_KEYS = {"extraArgs", "fullnameOverride", "image", "nameOverride", "replicaCount", "serviceAccount", "settings"}
 _OWN_PLUGIN = "remove it, or write it as a Python plugin and name it as path/to/file.py:Class"
 _QUOTAS = "write the quotas as ClusterQueues, for the plugin Kueue"
 _SCHEDULER_PLUGINS = {
@@ -98,4 +103,6 @@ def _foreign_file(data: Any) -> Foreign | None:
         case {"kind": "ConfigMap", "data": dict(entries)}:
             text = "\n".join(map(str, entries.values()))
             return next((foreign for mark, foreign in _EMBEDDED.items() if re.search(mark, text, re.MULTILINE)), None)
+        case dict() if data.keys() & _CHART_KEYS and not data.keys() & {"kind", "profiles"}:
+            return Foreign("Helm values without a scheduler configuration or cluster-autoscaler flags", POLICY_FILES)
     return None

@@ -251,7 +251,7 @@ FILES = [
         "profiles:\n- pluginConfig:\n  - name: NodeResourcesFit\n    args:\n      scoringStrateg: {}\n",
         "sched.yaml:5: pluginConfig args of NodeResourcesFit: unknown key 'scoringStrateg'",
     ),
-    ("two documents", "a: 1\n---\nb: 2\n", "expected one scheduler configuration, found 2 documents"),
+    ("two documents", "a: 1\n---\nb: 2\n", "found 2 documents"),
     ("a key twice", "parallelism: 1\nparallelism: 2\n", "parallelism"),
 ]
 
