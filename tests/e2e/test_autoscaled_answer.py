@@ -170,7 +170,8 @@ def test_no_metric_replaces_one_without_a_value(horizon, tmp_path):
 def test_the_summary_keeps_a_replay_apart_from_its_periods():
     comparison = ksched.compare(ksched.open_results(unpacked("0.8.0") / "placement/results"))
     row = comparison.summary().query("metric == 'submitted_jobs'").iloc[0]
-    assert row[["n", "min", "mean", "max"]].tolist() == [1, 120, 120, 120]
+    assert row[["n", "min", "mean", "max"]].tolist() == [2, 120, 120, 120]
+    assert row["sd"] == row["replicate_sd"] >= 0
     assert row[["replicate_n", "replicate_mean"]].tolist() == [2, 60]
 
 

@@ -349,12 +349,13 @@ class Comparison:
     def summary(self) -> pd.DataFrame:
         """Compute the mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part).
 
-        A trace that is also measured as a whole has that one value. The columns that begin with ``replicate_`` describe
-        its windows, periods or draws, and otherwise repeat the others.
+        For a trace that is also measured as a whole, ``mean``, ``min`` and ``max`` are that one value. ``n``, ``sd``
+        and the columns that begin with ``replicate_`` describe its windows, periods or draws.
         """
         replicates = _spread(self.per_run).add_prefix("replicate_")
         table = replicates.join(_spread(self.per_replay))
-        table["n"] = table["n"].fillna(0).astype("int64")
+        table["n"] = table["replicate_n"]
+        table["sd"] = table["replicate_sd"]
         return table[["n", "mean", "sd", "min", "max", *replicates.columns]].reset_index()
 
 
