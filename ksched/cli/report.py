@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -15,7 +17,7 @@ from ksched.errors import InputError, PluginError
 
 if TYPE_CHECKING:
     from ksched.experiments.sweep import Sweep
-    from ksched.report import Comparison
+    from ksched.report import Comparison, Results
     from ksched.report.cache import Printed
 
 _LEAST_WIDTH = 60
@@ -41,6 +43,13 @@ def report(
         float | None, typer.Option(metavar="INCHES", help="Width of the figure files.", show_default="3.33, one column")
     ] = None,
     verbose: Verbose = False,
+    run_code: Annotated[
+        bool | None,
+        typer.Option(
+            help="Run the custom metrics that DIR names, and its policies for --baseline.",
+            show_default="yes; if DIR has moved, list them first and ask on a terminal",
+        ),
+    ] = None,
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.report import compare, find_metric, open_results, write_report
@@ -49,18 +58,21 @@ def report(
     from ksched.report.data.measurements import Measurements
     from ksched.report.export.published import compare_with
     from ksched.report.page.terminal import divergence_lines
+    from ksched.result_directory.named_code import may_run
 
     inches = COLUMN_WIDTH if figure_width is None else figure_width
     check_width(inches)
     own = [find_metric(reference, where="--metric") for reference in metric or ()]
+    results = open_results(directory)
+    run_code = may_run(directory, _named_code(results, simulates=baseline is not None), run_code)
     with Console(stderr=True).status("reading results"):
-        measurements = Measurements(open_results(directory))
+        measurements = Measurements(replace(results, _run_code=run_code))
         comparison = compare(measurements.results, baseline=baseline, metrics=own)
         _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
     printed = _print_table(comparison, verbose, None if baseline is None else [])
     # Another baseline needs new simulations, which must not delay the verdict.
-    divergence = _divergence(directory, comparison.compared[0], baseline) if baseline is not None else None
+    divergence = _divergence(directory, comparison.compared[0], baseline, run_code) if baseline is not None else None
     for line in divergence_lines(comparison, divergence or []) if verbose else ():
         Console().print(line, width=printed.width)
     with Console(stderr=True).status("drawing the report"):
@@ -128,6 +140,18 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         store_summary(directory, printed)
 
 
+def _named_code(results: Results, *, simulates: bool) -> Iterator[str]:
+    """Name the code that the report loads, so that one question covers all of it."""
+    from ksched.report.analysis.primary import code_of
+    from ksched.result_directory.named_code import simulation_code
+
+    yield from code_of(results)
+    if simulates:
+        from ksched.inspection.specs import experiment_files
+
+        yield from simulation_code(results.directory, [file.parent for file in experiment_files(results.directory)])
+
+
 def _describe_policies(comparison: Comparison) -> None:
     """Write missing policy descriptions. That imports the simulator, so skip it if the sweep has written them."""
     from ksched.report.page.overview import policy_descriptions
@@ -161,10 +185,13 @@ def _print_page(page: Path) -> None:
     Console().print(f"\nreport: {page}", highlight=False, soft_wrap=True)
 
 
-def _divergence(directory: Path, axis: str, baseline: str) -> list[dict[str, Any]]:
+def _divergence(directory: Path, axis: str, baseline: str, run_code: bool) -> list[dict[str, Any]]:
     """Find the first divergences from another baseline; none if the traces are gone."""
     from ksched.inspection.divergence import divergences
 
+    if not run_code:
+        Console(stderr=True).print(f"divergence from {baseline} omitted: finding it would run the policies")
+        return []
     try:
         return divergences(directory, {axis: baseline})
     except InputError as error:

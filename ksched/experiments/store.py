@@ -22,7 +22,8 @@ from ksched.common.files import file_sha256, replacing
 from ksched.errors import InputError
 from ksched.experiments.reuse import USED
 from ksched.result_directory.axes import axis_columns, result_columns
-from ksched.result_directory.layout import POLICIES_FILE, SCHEMA_VERSION, TABLES, ResultDirectory, read_json
+from ksched.result_directory.layout import ORIGIN, POLICIES_FILE, SCHEMA_VERSION, TABLES, ResultDirectory, read_json
+from ksched.result_directory.named_code import place_of
 from ksched.runs.recording.columns import TableFile, write_table
 
 try:
@@ -32,8 +33,6 @@ except ImportError:  # Windows has no flock; the atomic rename alone keeps resul
 
 
 INPUTS = "inputs"
-ORIGIN = "origin.json"
-"""Records the experiment's folder, to which the paths of its policies and traces are relative."""
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _DERIVED = ("divergence.json", "until.json", POLICIES_FILE)
 _PART = "part-0.parquet"
@@ -185,8 +184,9 @@ class ResultStore(ResultDirectory):
             self.write(path, pretty_json({**facts, "axes": dict(axes)}))
 
     def write_origin(self, experiment: Path, data: Path | None) -> None:
-        """Record the locations of the experiment file and of the data folder."""
+        """Record the locations of the experiment file, of the data folder and of this directory."""
         places = {"experiment": str(experiment.resolve()), "data": None if data is None else str(data.resolve())}
+        places["place"] = place_of(self.root)
         self.write(self.root / ORIGIN, pretty_json(places))
 
     def write(self, path: Path, data: bytes) -> None:

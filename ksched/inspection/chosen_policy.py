@@ -12,11 +12,10 @@ from ksched.documents import Document, read_documents, validated
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import expand
 from ksched.experiments.file import FILE, read_experiment
-from ksched.experiments.store import ORIGIN
 from ksched.policies import Policy, PolicyFragment, policy_of
 from ksched.policies.names import is_profile_file
 from ksched.policies.reading import is_name, read_policy, rereadable, sole_mapping
-from ksched.result_directory.layout import read_json
+from ksched.result_directory.layout import ORIGIN, read_json
 
 _EXPERIMENT_KEYS = {"axes", "trace", "policy"}
 

@@ -166,6 +166,8 @@ def _with_idea(name: str, classes: Mapping[str, type]) -> str:
     """Format the plugin and the first sentence of its docstring."""
     cls = classes.get(name)
     if cls is None:
+        if not name.isidentifier():  # a description is no reason to run a file that a stored run names
+            return f"{name}."
         try:
             cls = find(name).cls
         except InputError:  # the user's file may no longer exist

@@ -22,10 +22,9 @@ from ksched.experiments.expand import Cell, Fragment, expand
 from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, read_experiment_file
 from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated
-from ksched.experiments.store import ORIGIN
 from ksched.framework.configure.private_copy import own_copy
 from ksched.inspection.reopen import RecordedRun
-from ksched.result_directory.layout import kubernetes_of, read_json
+from ksched.result_directory.layout import ORIGIN, kubernetes_of, read_json
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.runs.run_spec import RunSpec, SchedulerSource
@@ -120,7 +119,7 @@ def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Pat
     if data is None and origin.get("data") and Path(origin["data"]).is_dir():
         data = origin["data"]
     errors = []
-    for file in _experiment_files(root, Path(origin.get("experiment") or root / FILE), experiment):
+    for file in experiment_files(root, experiment):
         try:
             return _with_recorded_settings(run, _locate_inputs(run, file, data))
         except InputError as error:
@@ -132,10 +131,11 @@ def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Pat
     ) from errors[0]
 
 
-def _experiment_files(root: Path, original: Path, given: Path | str | None) -> list[Path]:
+def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
     """List where the experiment file may be: where it was, or above the results if both were moved together."""
     if given is not None:
         return [Path(given) / FILE if Path(given).is_dir() else Path(given)]
+    original = Path(read_json(root / ORIGIN).get("experiment") or root / FILE)
     candidates = dict.fromkeys([original, *(folder / original.name for folder in root.resolve().parents[:2])])
     return sorted((file for file in candidates if file == original or file.is_file()), key=lambda f: not f.is_file())
 

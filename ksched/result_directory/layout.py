@@ -43,6 +43,8 @@ TABLES = (
     *(table for feature in features.modules() for table in feature.TABLES),
 )
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""
+ORIGIN = "origin.json"
+"""Where the experiment file, its data and the directory itself were."""
 POLICIES_FILE = "policies.json"
 """One-line policy descriptions (ksched.inspection.policy_ideas)."""
 EXPORTS = ("load-curves",)

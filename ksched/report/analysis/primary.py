@@ -18,6 +18,7 @@ from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
 from ksched.report.data.results import Results, Run
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
+from ksched.result_directory.named_code import may_run, metric_code
 
 Key = tuple[str, str]
 """(metric, part)"""
@@ -83,10 +84,12 @@ def metrics_of(
     results: Results, more: Iterable[Metric | Function] = (), primary: Iterable[str] | None = None, *, where: str = ""
 ) -> NamedMetrics:
     """Resolve the metrics of some results, with ``more``. The ``primary`` ones default to the experiment's."""
-    written = {key: results.experiment.get(key) or [] for key in ("metrics", "primary")}
-    for key, texts in written.items():
-        if not isinstance(texts, list):
-            raise InputError("expected a list of metrics", where=results.where(key))
+    written = _written(results)
+    if skipped_code(results):
+        more = list(more)
+        available = spellings(all_metrics(more))
+        names = [str(text) for text in written["primary"] if not is_reference(text)]
+        written = {"metrics": [], "primary": [name for name in names if plain_name(name.split(".")[0]) in available]}
     known, declared = resolve_metrics(
         written["metrics"],
         written["primary"] if primary is None else filter(is_reference, written["primary"]),
@@ -97,6 +100,30 @@ def metrics_of(
     if primary is None:
         return NamedMetrics(known, declared)
     return resolve_metrics((), primary, own_metrics(known), where=lambda key: where or results.where(key))
+
+
+def _written(results: Results) -> dict[str, list[object]]:
+    written = {key: results.experiment.get(key) or [] for key in ("metrics", "primary")}
+    for key, texts in written.items():
+        if not isinstance(texts, list):
+            raise InputError("expected a list of metrics", where=results.where(key))
+    return written
+
+
+def code_of(results: Results) -> list[str]:
+    """Name the files and modules of the custom metrics that some results declare."""
+    written = _written(results)
+    matches = filter(None, [_REFERENCE.fullmatch(str(text)) for text in written["primary"]])
+    references = [*written["metrics"], *(match["reference"] for match in matches)]
+    return list(dict.fromkeys(metric_code(references, results.origin)))
+
+
+def skipped_code(results: Results) -> list[str]:
+    """Return :func:`code_of` if the user does not want it to run, and otherwise nothing."""
+    code = code_of(results)
+    if not code or may_run(results.directory, code, results._run_code):
+        return []
+    return code
 
 
 def own_metrics(known: Mapping[str, Metric]) -> list[Metric]:

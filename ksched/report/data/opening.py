@@ -17,11 +17,13 @@ _RERUN = "run the experiment again with this version of ksched into a new direct
 _GIVE = "give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'"
 
 
-def open_results(directory: Path | str) -> Results:
+def open_results(directory: Path | str, *, run_code: bool | None = None) -> Results:
     """Open a result directory. Tables are read on demand.
 
     Args:
         directory: The result directory of an experiment.
+        run_code: Whether a comparison loads the custom metrics that the directory names. By default it does; if the
+            directory has moved, it first lists their files, and asks on a terminal.
 
     Returns:
         Its finished and failed runs.
@@ -62,6 +64,7 @@ def open_results(directory: Path | str) -> Results:
         failed=tuple(failed),
         planned=len({run_id for run_id, _ in cells}) or len(finished) + len(failed),
         stale=len(set(facts) - planned_ids(plan)) if cells else 0,
+        _run_code=run_code,
     )
 
 

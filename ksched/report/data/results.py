@@ -507,6 +507,7 @@ class Results:
     failed: Sequence[FailedRun]
     planned: int
     stale: int
+    _run_code: bool | None = None
 
     @property
     def name(self) -> str:
