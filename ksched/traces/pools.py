@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -197,7 +196,7 @@ def _size_classes(keys: Sequence[Hashable], sizes: Sequence[int]) -> list[int]:
 def _names(pools: Sequence[Sequence[Row]]) -> list[str]:
     """Name pools by their label, or else by their nodes. Equal names are disambiguated by size or by number."""
     labels = [dict(rows[0]["labels"] or ()) for rows in pools]
-    stems = [os.path.commonprefix([row["name"] for row in rows]).rstrip("0123456789-.") for rows in pools]  # noqa: RUF071
+    stems = [_common_prefix([row["name"] for row in rows]).rstrip("0123456789-.") for rows in pools]
     names = [
         pool_label(own) or own.get(INSTANCE_TYPE_LABEL) or stem or "nodes"
         for own, stem in zip(labels, stems, strict=True)
@@ -211,3 +210,11 @@ def _names(pools: Sequence[Sequence[Row]]) -> list[str]:
         seen[name] += 1
         names[number] = f"{name} #{seen[name]}" if counts[name] > 1 else name
     return names
+
+
+def _common_prefix(names: list[str]) -> str:
+    prefix = names[0]
+    for name in names:
+        while not name.startswith(prefix):
+            prefix = prefix[:-1]
+    return prefix
