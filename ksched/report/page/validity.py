@@ -15,6 +15,7 @@ from ksched.report.analysis.advantages import foresight, preference_warnings, un
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
 from ksched.report.analysis.plugin_effects import effect_warnings
+from ksched.report.analysis.primary import skipped_code
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
 from ksched.report.answer.building import cannot_separate
@@ -74,6 +75,8 @@ def _incomplete(comparison: Comparison) -> list[str]:
         names = listed(list(comparison.failed_metrics))
         found.append(f"Metrics omitted because they failed on a run: {names}.")
     results = comparison.results
+    if skipped := skipped_code(results):
+        found.append(f"The metrics of {listed(skipped)} were not run, so the verdict leaves them out.")
     done = len({run.run_id for run in results.finished})
     if results.failed:
         found.append(
