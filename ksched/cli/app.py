@@ -30,6 +30,7 @@ from ksched.cli import (
     traces,
 )
 from ksched.common.plugin_warnings import printing_once
+from ksched.common.warning_record import warning_line
 from ksched.errors import PluginWarning
 
 COMMANDS_BY_TASK = {
@@ -107,7 +108,7 @@ def _one_line_warning(
 
     if issubclass(category, ManifestWarning | PluginWarning):
         if str(message) not in printed:
-            typer.echo(f"warning: {message}", err=True)
+            typer.echo(warning_line(message), err=True)
         printed.add(str(message))
     else:
         typer.echo(f"{filename}:{lineno}: {category.__name__}: {message}", err=True)

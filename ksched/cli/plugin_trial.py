@@ -74,7 +74,7 @@ def print_trial(spec: RunSpec, name: str, trace: Path) -> None:
         best = [candidate.node for candidate in trial.example.decision.top][:_SHOWN_NODES]
         print_explanation(trial.example, frozenset(best), limit=_SHOWN_NODES, seed=None)
     for warning in warnings_of(shares, trial.own_points, trial.warned).values():
-        sys.stderr.write(f"warning: {warning}\n")
+        sys.stderr.write(f"{warning}\n")
     out.print("\nThe first pods cannot show whether a policy is better; `ksched compare` tests that.", soft_wrap=True)
 
 

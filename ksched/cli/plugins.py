@@ -11,8 +11,9 @@ import typer
 
 from ksched.cli.options import DataFolder, output_option
 from ksched.cli.prices import Prices, parse_prices
-from ksched.common.plugin_warnings import about_plugin, mark_printed, not_printed
+from ksched.common.plugin_warnings import PLUGIN_MISTAKE, about_plugin, mark_printed, not_printed
 from ksched.common.terminal import Console, indented
+from ksched.common.warning_record import Rank, WarningRecord, warning_line
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
@@ -70,7 +71,7 @@ def check(
         warnings = plugin_warnings(checks, names=trace is None)  # the trace has the names that matter
     for warning in (*warnings, printed.warning()):
         if warning is not None:
-            typer.echo(f"warning: {warning}", err=True)
+            typer.echo(warning_line(warning), err=True)
     typer.echo(f"{found.name} passes all {len(checks)} checks")
     for note in cost_notes(read_plugin(found.make(arguments, where="--args"))):
         typer.echo(f"speed: {note}")
@@ -89,7 +90,7 @@ def _installed() -> list[dict[str, Any]]:
         try:
             cls = registry.find(name, family=family).cls
         except InputError as error:  # a package whose plugin is broken must not hide the others
-            typer.echo(f"warning: {error}", err=True)
+            typer.echo(warning_line(error), err=True)
             continue
         model = registry.args_model(cls)
         description = about(cls)
@@ -145,7 +146,7 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
     try:
         checks = plugin_checks(plugin.cls, args)
     except InputError as error:
-        console.print(f"warning: {error}", highlight=False, soft_wrap=True)
+        console.print(warning_line(error), highlight=False, soft_wrap=True)
         return
     subject = f"{plugin.name} {json.dumps(args, default=str)}" if args else plugin.name
     console.print(f"checking {subject} on synthetic pods", highlight=False, markup=False, soft_wrap=True)
@@ -153,17 +154,19 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
     with printing(lines=0) as printed:
         try:
             raise_violations(checks)
-            found = plugin_warnings(checks, names=False)
+            warnings = [about_plugin(plugin.name, text) for text in plugin_warnings(checks, names=False)]
         except PluginContractError as error:
             if checks[0].subject.endless:
                 raise
-            found = [str(error)]
+            warnings = [WarningRecord(PLUGIN_MISTAKE, str(error), plugin.name, Rank.DECISIVE)]
             violations = error.violations
-    warnings = [about_plugin(plugin.name, text) for text in (*found, printed.warning()) if text is not None]
+    if text := printed.warning():
+        warnings.append(about_plugin(plugin.name, text))
     for warning in not_printed(warnings):
-        console.print(f"warning: {warning}", highlight=False, markup=False, soft_wrap=True)
+        console.print(str(warning), highlight=False, markup=False, soft_wrap=True)
         mark_printed(warning)
-    for violation in violations:  # a run may report one of them by itself
+    for violation in violations:  # a run may report one of them by itself, with or without the plugin's name
+        mark_printed(WarningRecord(PLUGIN_MISTAKE, violation))
         mark_printed(about_plugin(plugin.name, violation))
 
 

@@ -18,6 +18,7 @@ from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.cli.prices import Prices, parse_prices
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
+from ksched.common.warning_record import warning_line
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
@@ -396,7 +397,7 @@ def _run(
 
 
 def _warn(text: str) -> None:
-    console.print(f"warning: {text}", highlight=False, markup=False, soft_wrap=True)
+    console.print(warning_line(text), highlight=False, markup=False, soft_wrap=True)
 
 
 def _inform(message: object) -> None:
@@ -503,6 +504,6 @@ def tune(
             progress=lambda progress: console.print(str(progress), highlight=False),
         )
     for warning in tuned.remarks:
-        console.print(f"warning: {warning}", highlight=False)
+        console.print(warning_line(warning), highlight=False)
     report(tuned.sweep.directory)
     typer.echo(f"all trials: {short_path(tuned.search)}/trials.csv\n\n{dump([tuned.policies])}", nl=False)

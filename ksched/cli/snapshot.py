@@ -14,6 +14,7 @@ from typing import Annotated, Any
 
 import typer
 
+from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
 
 _ABSENT = re.compile(r"the server doesn't have a resource type \"([^\"]+)\"")
@@ -127,7 +128,7 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
             return
         refusals = list(filter(kubectl.UNREADABLE.match, error_lines))
         for line in refusals:
-            typer.echo(f"warning: left out: {line}", err=True)
+            typer.echo(warning_line(f"left out: {line}"), err=True)
         error_lines = [line for line in error_lines if line not in refusals]
         if refusals and not error_lines and not done.stdout:  # every resource was refused
             return

@@ -20,8 +20,8 @@ def warning_after_decisions(scheduler: Scheduler, warn: Callable[[str], object])
     unknown = unknown_names_of(framework.profile for framework in scheduler.frameworks.values())
 
     def report(decision: Decision) -> None:
-        for text in unknown.warnings(lambda: KnownNames(scheduler.cache.table, pods.list())):
-            warn(text)
+        for warning in unknown.warnings(lambda: KnownNames(scheduler.cache.table, pods.list())):
+            warn(warning.text)
 
     scheduler.on_decision.append(report)
     return unknown

@@ -10,22 +10,22 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-ABOVE_RATE_LIMIT = "pods were scheduled faster than kube-scheduler's rate limit allows"
-"""The start of a run's warning that matters only for waits."""
-_PREFIX = "plugin "
+from ksched.common.warning_record import Rank, WarningRecord
+
+PLUGIN_MISTAKE = "plugin-mistake"
 _printed: set[str] | None = None
 """None outside a command: a script or notebook is warned at every call."""
 _is_silenced: ContextVar[bool] = ContextVar("is_silenced", default=False)
 
 
-def about_plugin(name: str, text: str) -> str:
-    """Prefix a warning with its plugin's name, unless it begins with one."""
-    return text if is_about_plugin(text) else f"{_PREFIX}{name}: {text}"
+def about_plugin(name: str, text: str) -> WarningRecord:
+    """Return a warning of a mistake in a plugin, which can void any answer."""
+    return WarningRecord(PLUGIN_MISTAKE, f"plugin {name}: {text}", name, Rank.DECISIVE)
 
 
-def is_about_plugin(warning: str) -> bool:
+def is_about_plugin(warning: WarningRecord) -> bool:
     """Return whether a run's warning is about a plugin, rather than about the workload or the cluster."""
-    return warning.startswith(_PREFIX)
+    return warning.kind == PLUGIN_MISTAKE
 
 
 @contextmanager
@@ -40,10 +40,10 @@ def printing_once() -> Iterator[None]:
         _printed = outer
 
 
-def mark_printed(warning: str) -> None:
+def mark_printed(warning: WarningRecord) -> None:
     """Record that a warning was printed, if it is about a plugin."""
     if _printed is not None and is_about_plugin(warning):
-        _printed.add(warning.casefold())
+        _printed.add(warning.text)
 
 
 @contextmanager
@@ -56,12 +56,12 @@ def silenced() -> Iterator[None]:
         _is_silenced.reset(token)
 
 
-def print_new(warnings: Iterable[str], printed: set[str]) -> None:
+def print_new(warnings: Iterable[WarningRecord], printed: set[str]) -> None:
     """Print the warnings of a run that has no report, except those already ``printed``, and add them to these."""
-    for text in warnings:
-        if text not in printed and not _is_silenced.get():
-            printed.add(text)
-            sys.stderr.write(f"warning: {text}\n")
+    for warning in warnings:
+        if warning.text not in printed and not _is_silenced.get():
+            printed.add(warning.text)
+            sys.stderr.write(f"{warning}\n")
 
 
 def any_printed() -> bool:
@@ -69,6 +69,6 @@ def any_printed() -> bool:
     return bool(_printed)
 
 
-def not_printed(messages: Iterable[str]) -> list[str]:
-    """Drop the messages that quote a printed warning. A report adds the policies and workloads to its text."""
-    return [text for text in messages if not any(warning in text.casefold() for warning in _printed or ())]
+def not_printed(warnings: Iterable[WarningRecord]) -> list[WarningRecord]:
+    """Drop the warnings that the command has printed."""
+    return [warning for warning in warnings if warning.text not in (_printed or ())]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import sys
+import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Literal
@@ -34,7 +35,7 @@ class WarningRecord:
         subject: The name of what it is about, such as a plugin or a column; "" for the whole input.
         rank: How much it matters: -1 a note, 0 minor, 1 normal, 2 decisive.
         about: In a Kubernetes import, whether it concerns the cluster or fields of pods. Every run repeats these.
-        hint: How to export the objects that are missing.
+        hint: A remedy that a summary may leave out, such as how to export missing objects.
         count: How many objects it concerns, where they are counted.
         names: These objects or their kinds; in a Kubernetes import, the first ten.
     """
@@ -57,7 +58,12 @@ class WarningRecord:
     @property
     def note(self) -> str:
         """The line that is printed, or stored among a trace's notes."""
-        return self.message if self.rank is Rank.NOTE else PREFIX + self.message
+        return self.message if self.rank is Rank.NOTE else warning_line(self.message)
+
+    @property
+    def gist(self) -> tuple[str, str, str]:
+        """What stays the same when replicates repeat it with their own numbers."""
+        return self.kind, self.subject, re.sub(r"\d[\d,.]*", "#", self.text)
 
     def __str__(self) -> str:
         return self.note
@@ -68,6 +74,11 @@ def inference(text: str) -> WarningRecord:
     return WarningRecord("inference", text, rank=Rank.NOTE)
 
 
-def print_warning(kind: str, text: str) -> None:
-    """Print a warning that no result keeps."""
-    sys.stderr.write(f"{WarningRecord(kind, text)}\n")
+def of_kind(kind: str, texts: Iterable[str], rank: Rank = Rank.NORMAL) -> list[WarningRecord]:
+    """Return a record for each finding of one check."""
+    return [WarningRecord(kind, text, rank=rank) for text in texts]
+
+
+def warning_line(text: object) -> str:
+    """Return the line that shows a text as a warning."""
+    return f"{PREFIX}{text}"

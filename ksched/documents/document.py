@@ -213,7 +213,8 @@ def _malformed_yaml(error: yaml.YAMLError, text: str, file: str | None) -> Input
     if mark is None:
         return InputError(f"malformed YAML: {problem}", where=file)
     lines = text.splitlines()
-    hints = (_shown(lines, mark.line, mark.column), _remedy(problem, lines, mark.line))
+    remedy = None if isinstance(error, yaml_dialect.DialectError) else _remedy(problem, lines, mark.line)
+    hints = (_shown(lines, mark.line, mark.column), remedy)
     return InputError(
         f"malformed YAML: {problem}", where=_place(file, mark.line), hint="\n  ".join(hint for hint in hints if hint)
     )
@@ -236,8 +237,6 @@ _NEEDS_QUOTES: Final = re.compile(r"[^\[{|>].*:(\s|\Z)|[@`%*&!]|\"[^\"]*\".|'[^'
 
 def _remedy(problem: str, lines: Sequence[str], line: int) -> str | None:
     """Suggest a fix for mistakes that the YAML parser explains poorly."""
-    if problem.startswith(("the ", "this ", "<<")):  # ksched's own words, which say it
-        return None
     for number in range(min(line, len(lines) - 1), max(line - 2, -1), -1):  # libyaml may notice a line later
         written = lines[number]
         indentation = written[: len(written) - len(written.lstrip())]

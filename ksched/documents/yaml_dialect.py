@@ -259,6 +259,10 @@ def _integer(text: str) -> int:
     return sign * int(digits, 8 if len(digits) > 1 and digits[0] == "0" else 10)
 
 
+class DialectError(yaml.MarkedYAMLError):
+    """Text that the parser accepts and ksched does not. Its problem needs no further advice."""
+
+
 def _error(at: Any, problem: str) -> yaml.MarkedYAMLError:
     """Build the error for a node or an event."""
-    return yaml.MarkedYAMLError(problem=problem, problem_mark=at.start_mark)
+    return DialectError(problem=problem, problem_mark=at.start_mark)

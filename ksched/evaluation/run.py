@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from ksched.common.warning_record import warning_line
 from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.evaluation.result import Evaluation
@@ -111,12 +112,12 @@ def evaluate(
         planner.settle(partial(run, find_divergences=False))
         primary = experiment_metrics(planner.experiment, functions)
         if progress and (obstacle := why_no_verdict(planner.plan(), primary)):
-            to_stderr(f"warning: {obstacle}")
+            to_stderr(warning_line(obstacle))
         sweep = planner.finish(run(planner.plan(), find_divergences=is_isolating()))
     warn_of_private_changes(sweep)
     sweep.raise_failures()
     if progress:
-        sys.stderr.writelines(f"warning: {text}\n" for text in disclosures(sweep.results))
+        sys.stderr.writelines(f"{warning_line(text)}\n" for text in disclosures(sweep.results))
     if experiment.exports:
         from ksched.report.export.load_curves import write_exports
 

@@ -55,15 +55,20 @@ class ImportNotes(NamedTuple):
     """The source column of each field of a trace, and what its import inferred, changed or left out."""
 
     columns: dict[str, str]
-    notes: tuple[str, ...]
-    warnings: tuple[WarningRecord, ...] = ()
+    records: tuple[WarningRecord, ...]
     is_dump: bool = False
     origin: str = ""
     """Where the jobs of a named workload come from, and what is invented about them."""
 
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """The records as a line each."""
+        return tuple(record.note for record in self.records)
+
     def to_json(self) -> dict[str, Any]:
-        """Return the entry in plan.json. Each warning has its note, by which a report finds it in a run."""
-        return self._asdict() | {"warnings": [vars(one) | {"note": one.note} for one in self.warnings]}
+        """Return the entry in plan.json."""
+        warnings = [vars(record) | {"note": record.note} for record in self.records if record.about]
+        return self._asdict() | {"records": list(map(vars, self.records)), "notes": self.notes, "warnings": warnings}
 
 
 @dataclass(frozen=True)
@@ -300,11 +305,10 @@ class _Resolver:
             self.choices[Choice("schedulerName", route.profile, str(route))] = None
         if policy.is_oracle and replay["mode"] == "timestamp":
             replay = _with_true_run_times(replay, cell)
-        if trace.notes or trace.columns:
+        if trace.records or trace.columns:
             earlier = self.imports.get(trace.name, ImportNotes({}, ()))
-            notes = tuple(dict.fromkeys([*earlier.notes, *trace.notes]))
-            records = tuple(dict.fromkeys([*earlier.warnings, *trace.warnings]))
-            self.imports[trace.name] = ImportNotes(trace.columns, notes, records, trace.is_dump, trace.origin)
+            records = tuple(dict.fromkeys([*earlier.records, *trace.records]))
+            self.imports[trace.name] = ImportNotes(trace.columns, records, trace.is_dump, trace.origin)
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
         key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 import time
 from collections import deque
@@ -21,13 +20,13 @@ from ksched.runs.run_spec import RunOutcome
 
 _LOG_EVERY_S = 10.0
 _RATE_OVER_S = 5.0
-_LEADING_COUNTS = re.compile(r"^[\d,]+ of [\d,]+")
 _shown: set[tuple[str, tuple[str, ...]]] = set()
 
 
 def show_import_notes(plan: Plan) -> None:
     """Print the notes of a plan's traces to standard error, once per process."""
-    for name, (_, notes, *_) in plan.imports.items():
+    for name, imported in plan.imports.items():
+        notes = imported.notes
         if (name, notes) not in _shown:
             _shown.add((name, notes))
             sys.stderr.writelines(f"trace {name}: {note}\n" for note in notes)
@@ -65,7 +64,7 @@ class ConsoleWatcher(Watcher):
         self._last_log = self._started
         self._fractions: dict[str, tuple[int, int]] = {}
         self._pods_finished = 0
-        self._warned: set[str] = set()
+        self._warned: set[object] = set()
         self._history: deque[tuple[float, int]] = deque()
         self._bar = Progress(
             TextColumn("runs"),
@@ -109,11 +108,11 @@ class ConsoleWatcher(Watcher):
             for line in self._outlook.first_values(outcome):
                 self.console.print(line, markup=False, highlight=False, soft_wrap=True)
         for warning in not_printed(outcome.warnings) if self._with_warnings else ():
-            kind = _LEADING_COUNTS.sub("", warning)  # replicates repeat a warning with other counts
-            if kind not in self._warned:
-                self._warned.add(kind)
+            key = warning if warning.count is None else warning.gist
+            if key not in self._warned:
+                self._warned.add(key)
                 mark_printed(warning)
-                self.console.print(f"warning: {warning}", style="yellow", markup=False, highlight=False, soft_wrap=True)
+                self.console.print(str(warning), style="yellow", markup=False, highlight=False, soft_wrap=True)
         if outcome.status == "failed":
             self.console.print(f"run {outcome.run_id} failed: {outcome.message}", style="red", markup=False)
         self.tick()

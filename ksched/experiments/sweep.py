@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import ksched
 from ksched.common.encoding import printable
+from ksched.common.warning_record import warning_line
 from ksched.errors import InputError, short_path
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED
@@ -20,7 +21,6 @@ from ksched.experiments.plan import Plan, describe_run
 from ksched.experiments.progress import ConsoleWatcher
 from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore, cache_run, link_run, pretty_json, update_dataset
-from ksched.framework.configure.private_copy import PRIVATE_CHANGE
 from ksched.runs.simulation import simulate
 
 if TYPE_CHECKING:
@@ -95,9 +95,9 @@ def warn_of_private_changes(sweep: Sweep) -> None:
     """Tell a script that the variables of a plugin's module lack what the runs have collected in them."""
     store = ResultStore(sweep.directory)
     finished = [spec.run_id for spec in sweep.plan.selected if spec.run_id not in sweep.result.failed]
-    notes = (note for run_id in finished for note in store.facts(run_id).get("notes", ()))
-    for note in sorted({note for note in notes if note.startswith(PRIVATE_CHANGE)}):
-        sys.stderr.write(f"warning: {note}\n")
+    records = (record for run_id in finished for record in store.facts(run_id).get("records", ()))
+    for text in sorted({record["text"] for record in records if record["kind"] == "private-change"}):
+        sys.stderr.write(f"{warning_line(text)}\n")
 
 
 def run_plans(

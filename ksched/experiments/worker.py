@@ -6,11 +6,13 @@ import sys
 import time
 import traceback
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import Any
 
-from ksched.common.plugin_warnings import is_about_plugin
+from ksched.common.plugin_warnings import PLUGIN_MISTAKE, is_about_plugin
+from ksched.common.stored_notes import run_warnings
+from ksched.common.warning_record import Rank, of_kind
 from ksched.errors import InputError, KschedError
 from ksched.experiments.identity import installed_ksched
 from ksched.experiments.reuse import current_state, outdated_file_warnings, used_facts
@@ -57,7 +59,7 @@ class Task:
 
 def kept_outcome(spec: RunSpec, store: ResultStore) -> RunOutcome:
     """Return the outcome of a run that is reused, with its warnings about plugins: the mistakes are still there."""
-    warnings = store.facts(spec.run_id).get("warnings", ())
+    warnings = run_warnings(store.facts(spec.run_id))
     return RunOutcome(spec.run_id, "kept", warnings=tuple(filter(is_about_plugin, warnings)))
 
 
@@ -94,11 +96,13 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
         return RunOutcome(spec.run_id, "failed", message, time.perf_counter() - wall)
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
     release_memory()  # before Parquet is written, which takes memory too
-    output = replace(output, warnings=(*output.warnings, *outdated_file_warnings(used)))
+    outdated = of_kind(PLUGIN_MISTAKE, outdated_file_warnings(used), Rank.DECISIVE)
+    output = replace(output, records=(*output.records, *outdated))
     store.commit(spec.run_id, _finished_facts(spec, output) | used_facts(spec, used), output.tables)
     store.write(store.timing_file(spec.run_id), pretty_json(_timing(output, wall, cpu)))
     release_memory()
-    return RunOutcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
+    warnings = tuple(record for record in output.records if record.rank > Rank.NOTE)
+    return RunOutcome(spec.run_id, "done", seconds=wall, warnings=warnings)
 
 
 def _pickle_hint(error: BaseException) -> str:
@@ -162,6 +166,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         **output.disclosures,
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),
+        **({"records": [asdict(record) for record in output.records]} if output.records else {}),
         "counts": {name: table.num_rows for name, table in sorted(output.tables.items())},
     }
 

@@ -72,11 +72,10 @@ class TraceSummary:
     """Whether any workload has a requested run time."""
     synthetic: bool
     columns: dict[str, str] = field(compare=False)
-    notes: tuple[str, ...]
+    records: tuple[WarningRecord, ...]
     """What its import inferred, changed or left out."""
     window: TraceWindow | None = None
     pods: int = 0
-    warnings: tuple[WarningRecord, ...] = ()
     is_dump: bool = False
     """Whether it is a Kubernetes cluster at one moment."""
     default_estimates: Estimates | None = None
@@ -247,9 +246,8 @@ class Workloads:
             trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
             trace.manifest.importer == "ksched.traces.generate",  # unlike its settings, this survives edits
             trace.manifest.columns,
-            trace.notes,
+            trace.manifest.import_records(),
             pods=trace.pods.num_rows,
-            warnings=trace.manifest.warnings,
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),
             question_traits=study_traits(trace),

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
+from ksched.common.warning_record import WarningRecord
 from ksched.framework.mistakes import line_of, misspelt
 from ksched.framework.plugin_record import PluginRecord, changes_since
 from ksched.framework.protocols import SCALING_POINTS
@@ -97,7 +98,7 @@ class PluginWatch:
                 points[name] = own
         return points
 
-    def warnings(self, nodes: int) -> Iterator[str]:
+    def warnings(self, nodes: int) -> Iterator[WarningRecord]:
         """Yield the warnings of a run on this number of ``nodes``."""
         for name, plugin in self._plugins.items():
             for text in (*misspelt(plugin.cls), *plugin.ignored, *_late_changes(plugin)):

@@ -310,8 +310,8 @@ class Extender:
                 choices = None
             answer = evaluate(_Call(framework, framework.evaluation(view, cycle), args.names, rows, choices))
         running = (placed.pod.pod for _, placed in framework.table.pods())
-        for text in self._unknown.warnings(lambda: KnownNames(framework.table, [pod, *running])):
-            self._warn(text)
+        for warning in self._unknown.warnings(lambda: KnownNames(framework.table, [pod, *running])):
+            self._warn(warning.text)
         return answer
 
     def _rejected(self, call: _Call) -> dict[str, Status]:

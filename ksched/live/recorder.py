@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlencode
 
+from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
 from ksched.live.kubectl import UNREADABLE, answers, error_lines, other_kinds, remedy
 from ksched.live.recording_file import Key, RecordingFile, key_of, name_of
@@ -76,7 +77,7 @@ def recorded_kinds() -> list[ServedKind]:
 
 
 def _left_out(kind: ServedKind, message: str) -> str:
-    warning = f"warning: {kind.plural} are left out: {message}"
+    warning = warning_line(f"{kind.plural} are left out: {message}")
     if "(Forbidden)" not in message:
         return warning
     rule = f'{{apiGroups: ["{kind.group_kind.group}"], resources: [{kind.plural}], verbs: [get, list, watch]}}'
@@ -164,16 +165,18 @@ def _optional_kinds(requests: _Requests, report: Callable[[str], None]) -> list[
     except _Failure as failure:
         if not UNREADABLE.match(failure.message):
             raise
-        report(
-            f"warning: NodePools, Kueue's objects and PodGroups are left out: {failure.message}\n"
+        text = (
+            f"NodePools, Kueue's objects and PodGroups are left out: {failure.message}\n"
             '  finding them needs this rule in your ClusterRole: {nonResourceURLs: [/apis, "/apis/*"], verbs: [get]}'
         )
+        report(warning_line(text))
         return []
     group = KUEUE_WORKLOAD.group
     names = {kind.kind for kind in served if kind.group == group}
     missing = [name for name in _IN_EVERY_KUEUE if name not in names]
     if names and missing:
-        report(f"warning: the cluster serves {group} without {', '.join(missing)}: check that Kueue is fully installed")
+        text = f"the cluster serves {group} without {', '.join(missing)}: check that Kueue is fully installed"
+        report(warning_line(text))
     return list(served.values())
 
 
@@ -217,7 +220,7 @@ class _Watcher:
                     self.has_tried = True
                     return
                 if not failures and self.kind == _PODS:
-                    self._report(f"warning: disconnected, trying again: {failure.message}")
+                    self._report(warning_line(f"disconnected, trying again: {failure.message}"))
                 if "(NotFound)" in failure.message:
                     self._follow_upgrade()
                 self.problem = failure.message
@@ -364,7 +367,7 @@ class Recorder:
         for watcher in self._watchers:
             if (problem := watcher.problem) and watcher.kind.name not in self._failing:
                 self._failing.add(watcher.kind.name)
-                self._report(f"warning: {watcher.kind.plural} cannot be read, trying again: {problem}")
+                self._report(warning_line(f"{watcher.kind.plural} cannot be read, trying again: {problem}"))
 
     def _follow(self, watcher: _Watcher) -> None:
         try:

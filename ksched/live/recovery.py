@@ -251,7 +251,7 @@ class JobRecovery:
         """Return the policies' plan, or one without changes if a policy raises."""
         warnings = self._jobs.planner.warnings
         while warnings:  # there is no report that would show them
-            self._warn(warnings.popitem()[0])
+            self._warn(warnings.popitem()[0].text)
         store = self._store
         shown = self._show(self._suspects.popleft()) if self._suspects else []
         changed = store.changed | store.dirty

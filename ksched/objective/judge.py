@@ -163,7 +163,7 @@ class Judge:
                     raise InputError("an external scheduler cannot be a candidate", hint="use ksched.evaluate")
                 # The plugins have just been hashed, so they need not be checked for changes.
                 output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
-                self._warnings |= dict.fromkeys(filter(is_about_plugin, output.warnings))
+                self._warnings |= dict.fromkeys(record.message for record in output.records if is_about_plugin(record))
                 runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
         keys = plan.experiment.document.data
         runs = [replace(run, experiment=keys) for run in runs]

@@ -107,8 +107,8 @@ def addon_warnings(cluster: AssembledCluster, applied: list[KubeObject]) -> Iter
     scheduler = cluster.scheduler
     pods = list(cluster.pods().values())
     if scheduler.jobs is not None:
-        yield from scheduler.jobs.planner.warnings
-        yield from scheduler.jobs.planner.confirmed.warnings()
+        planner = scheduler.jobs.planner
+        yield from (warning.text for warning in (*planner.warnings, *planner.confirmed.warnings()))
     if not any(KUEUE in framework.plugins for framework in scheduler.frameworks.values()):
         queued = next((obj for obj in (*applied, *pods) if QUEUE_NAME in obj.metadata.labels), None)
         if queued is not None:

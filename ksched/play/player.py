@@ -135,11 +135,11 @@ def _play(file: Play, cell: Cell) -> Record:
         cluster.run(file.span_ns)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         record.faults = faults.injector.records
-    of_features = (text for feature in cluster.features for text in feature.scenario_warnings())
+    records = unknown.warnings(lambda: KnownNames(cluster.scheduler.cache.table, created))
+    records += [warning for feature in cluster.features for warning in feature.scenario_warnings()]
     for warning in (
         *without_effect(options, record),
-        *unknown.warnings(lambda: KnownNames(cluster.scheduler.cache.table, created)),
-        *of_features,
+        *(warning.message for warning in records),
         *dict.fromkeys([*cluster.kubelets.warnings, *unbound_pods(cluster)]),
         *missing_configuration(applied),
         *addon_warnings(cluster, applied),

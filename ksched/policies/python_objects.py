@@ -14,6 +14,7 @@ import numpy as np
 from pydantic import BaseModel
 
 from ksched.common.files import replacing, scratch_folder
+from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_sources import imported_files
@@ -120,7 +121,8 @@ class PolicyInputs:
         """Return ``jobs``, or 1 with a warning if a policy holds something that no other process can get."""
         local_types = [name for snapshot in self.snapshots for name in snapshot.local_types]
         if local_types and jobs != 1:
-            sys.stderr.write(f"warning: a policy holds a {local_types[0]}, so all runs are made in this process\n")
+            text = f"a policy holds a {local_types[0]}, so all runs are made in this process"
+            sys.stderr.write(f"{warning_line(text)}\n")
             return 1
         return jobs
 

@@ -17,6 +17,7 @@ from ksched.accounting import derive_accounts
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod, PodDisruptionBudget
@@ -109,9 +110,11 @@ class Driver:
         """Return notes for run.json."""
         return ()
 
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> list[WarningRecord]:
         """Return warnings about results that may mislead."""
-        return () if self._unfit_daemon is None else (f"{self._unfit_daemon}, and is left out there",)
+        if self._unfit_daemon is None:
+            return []
+        return [WarningRecord("unfit-daemon", f"{self._unfit_daemon}, and is left out there")]
 
     def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
         """Build the tables ``pods``, ``replicas`` and ``jobs`` from the recorded pods."""
@@ -295,16 +298,17 @@ class Timestamp(Driver):
             *((f"{held:,} workloads were never submitted: their dependencies did not finish",) if held else ()),
         )
 
-    def warnings(self) -> tuple[str, ...]:
-        warnings = [] if self._end.warning is None else [self._end.warning]
+    def warnings(self) -> list[WarningRecord]:
+        warnings = of_kind("stopped-early", filter(None, [self._end.warning]), Rank.DECISIVE)
         if self._start is not None:
-            warnings += self._start.warnings()
+            warnings += of_kind("unfit-recorded-pods", self._start.warnings())
         if self._source.autoscaler is not None:
-            warnings.append(
+            text = (
                 f"every policy gets the nodes that {self._source.autoscaler} chose in the history; to simulate it, "
                 "use `compare --autoscale` or `autoscaling: {recorded: true}`"
             )
-        return tuple(warnings)
+            warnings.append(WarningRecord("recorded-autoscaler", text, rank=Rank.DECISIVE))
+        return warnings
 
 
 class Inflate(Driver):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
+from ksched.common.warning_record import WarningRecord
 from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features import modules
@@ -166,7 +167,7 @@ class Feature(Generic[OptionsT]):
     def start(self, cluster: Cluster) -> None:
         """Begin to act, now that the initial objects are stored."""
 
-    def scenario_warnings(self) -> Sequence[str]:
+    def scenario_warnings(self) -> Sequence[WarningRecord]:
         """Return warnings at the end of a scenario, which has no recorder."""
         return ()
 
@@ -179,7 +180,7 @@ class Feature(Generic[OptionsT]):
         """Return the last time (ns), past or future, at which it may help pods that wait in an idle cluster."""
         return 0
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         """Return warnings about settings that may not do what the author intended."""
         return ()
 

@@ -11,6 +11,7 @@ from typing import Any, Literal, NamedTuple
 
 import pyarrow as pa
 
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.runs.recording.columns import TableFile
 
@@ -108,8 +109,8 @@ class RunOutput:
     pending_time_meaningful: bool
     notes: tuple[str, ...] = ()
     """Notes on the method of the run."""
-    warnings: tuple[str, ...] = ()
-    """Warnings about results that may mislead."""
+    records: tuple[WarningRecord, ...] = ()
+    """Warnings about results that may mislead, and the notes that code looks for."""
     timing: Mapping[str, Any] = field(default_factory=dict)
     path: Literal["direct", "full"] = "full"
     """Whether the run took the direct path or the full model."""
@@ -123,6 +124,11 @@ class RunOutput:
     disclosures: Mapping[str, Any] = field(default_factory=dict)
     """The keys of run.json that tell of the policy's advantages (:mod:`ksched.runs.disclosures`)."""
 
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The text of each warning."""
+        return tuple(record.message for record in self.records if record.rank > Rank.NOTE)
+
 
 Simulate = Callable[[RunSpec, Progress], RunOutput]
 
@@ -135,4 +141,4 @@ class RunOutcome:
     status: Literal["done", "failed", "kept", "busy", "lost"]
     message: str = ""
     seconds: float = 0.0
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[WarningRecord, ...] = ()

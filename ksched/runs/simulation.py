@@ -15,6 +15,8 @@ import pyarrow as pa
 from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.common.plugin_warnings import PLUGIN_MISTAKE
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.framework import Framework
 from ksched.framework.configure.global_generators import seed_generators
@@ -75,12 +77,13 @@ def simulate(
         return replace(output, uncached=spec.uncached, keeps_starts=spec.keeps_starts)
     except NotNodeLocal as error:
         spec = replace(spec, uncached=(*spec.uncached, error.plugin))
-        warning = f"{error.message}; the run was repeated without caching its results. Remove node_local = True"
+        hint = "the run was repeated without caching its results. Remove node_local = True"
+        warning = WarningRecord(PLUGIN_MISTAKE, error.message, error.plugin, hint=hint)
     except ForgottenStart as error:
         spec = replace(spec, keeps_starts=True)
-        warning = error.message
+        warning = WarningRecord(PLUGIN_MISTAKE, error.message)
     output = simulate(spec, progress, profile_plugins=profile_plugins, events=events)
-    return replace(output, warnings=(warning, *output.warnings))
+    return replace(output, records=(warning, *output.records))
 
 
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
@@ -168,19 +171,19 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
         simulation.run()
     warnings = simulation.warnings()
     if not meters:
-        warnings += slowness_warnings(simulation.cluster, simulation.pods, observer)
+        warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     output = simulation.output(timing, close=True)
-    output = replace(output, notes=(*output.notes, *simulation.copy.changes()))
-    warnings += output.warnings
-    warnings = (*watch.warnings(output.tables["nodes"].num_rows), *warnings)
+    changes = simulation.copy.changes()
+    records = (*watch.warnings(output.tables["nodes"].num_rows), *warnings, *output.records)
+    records += tuple(of_kind("private-change", changes, Rank.NOTE))
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(watch.warned | simulation.unknown_names.warned),
     }
     disclosures = {**output.disclosures, **{key: value for key, value in facts.items() if value}}
-    return replace(output, warnings=warnings, disclosures=disclosures)
+    return replace(output, notes=(*output.notes, *changes), records=records, disclosures=disclosures)
 
 
 class Simulation:
@@ -302,7 +305,7 @@ class Simulation:
         """Run to completion."""
         self._driver.run()
 
-    def missing_input(self) -> list[str]:
+    def missing_input(self) -> list[WarningRecord]:
         """Describe what plugins have read within ``unknown_names`` since the last call, and the input lacks."""
         return self.unknown_names.warnings(self._known_names)
 
@@ -314,19 +317,20 @@ class Simulation:
             known.names["pod annotation"].add(ESTIMATED_RUN)
         return known
 
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> list[WarningRecord]:
         """Return warnings about missing input and trace data that is not replayed."""
-        return (
+        missing = missing_requests(self.trace).items()
+        return [
             *self.copy.warnings,
             *remarks(self.trace, self._mode),
-            *(text for _, text in missing_requests(self.trace).values()),
+            *(WarningRecord("missing-requests", text, name, count=count) for name, (count, text) in missing),
             *self._driver.warnings(),
-            *self.recorder.decisions.warnings(),
-            *self.recorder.requests.warnings(),
-            *self.cluster.kubelets.warnings,
-            *(text for feature in self.cluster.features for text in feature.warnings(self.cluster.kernel.now)),
+            *of_kind("many-attempts", self.recorder.decisions.warnings(), Rank.MINOR),
+            *of_kind("rate-limit", self.recorder.requests.warnings()),
+            *of_kind("kubelet-field", self.cluster.kubelets.warnings, Rank.MINOR),
+            *(warning for feature in self.cluster.features for warning in feature.warnings(self.cluster.kernel.now)),
             *self.missing_input(),
-        )
+        ]
 
     def output(self, timing: Mapping[str, Any] | None = None, *, close: bool = False) -> RunOutput:
         """Return the results of a finished run; call only once.
@@ -364,7 +368,7 @@ class Simulation:
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
         tables["nodes"] = _with_pools(tables["nodes"], pools)
         pods: pa.Table = tables.pop("pods")
-        warnings = tuple(slot_warnings(pods, tables["nodes"]))  # a long run's pods are about to leave the memory
+        warnings = slot_warnings(pods, tables["nodes"])  # a long run's pods are about to leave the memory
         if is_long:
             optional["pods"] = self.recorder.store_pods(pods)
             pods = pods.select(POD_COLUMNS)
@@ -376,7 +380,7 @@ class Simulation:
             t_end_us=self._driver.end_ns // 1000,
             pending_time_meaningful=self._mode == "timestamp",
             notes=self._driver.notes(),
-            warnings=warnings,
+            records=tuple(of_kind("pod-slots", warnings, Rank.DECISIVE)),
             timing=timing or {},
             attempts=self.recorder.decisions.attempts,
             disclosures=disclosures,

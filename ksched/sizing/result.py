@@ -14,7 +14,7 @@ import pandas as pd
 from ksched.common import nouns
 from ksched.common.encoding import printable
 from ksched.common.plugin_warnings import is_about_plugin
-from ksched.common.warning_record import PREFIX as WARNING
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.answer.sentences import MISMATCH
 from ksched.report.charts.figure import PALETTE, Figure, csv_data
 from ksched.report.page.numbers import listed, scale
@@ -76,6 +76,7 @@ class Capacity:
     notes: Sequence[str]
     baseline: str | None = field(default=None, kw_only=True)
     cost_now: float | None = field(default=None, kw_only=True)
+    _imported: Sequence[WarningRecord] = field(default=(), kw_only=True)
 
     @property
     def curve(self) -> pd.DataFrame:
@@ -153,12 +154,12 @@ class Capacity:
             lines.append(f"{MISMATCH} in {listed(present.mismatches)}, so the answer may not hold for the cluster.")
         lines.append(f"{self._title} (the trace has {self._amount(self.given)})")
         lines += [f"  {policy:<{width}}  {self._sentence(policy)}" for policy in self.answers]
-        warnings = [note.removeprefix(WARNING) for note in self.notes if note.startswith(WARNING)]
+        warnings = [record for record in self._imported if record.rank > Rank.NOTE]
         for policy, answer in self.answers.items():
-            warnings += () if answer.value is None else self.points[policy][answer.value].warnings
+            warnings += () if answer.value is None else self.points[policy][answer.value].records
             for point in self.points[policy].values():  # a plugin's mistake may be why there is no answer
-                warnings += filter(is_about_plugin, point.warnings)
-        lines += [f"! {text}" for text in dict.fromkeys(warnings)]
+                warnings += filter(is_about_plugin, point.records)
+        lines += dict.fromkeys(f"! {warning.message}" for warning in warnings)
         lines += [f"With {self._amount(self.given)}: {present.model_match}"] if present and present.model_match else []
         for policy in self.answers:
             lines += ["", *self._table(policy)]

@@ -12,7 +12,9 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.accounting import states
+from ksched.common.stored_notes import run_warnings
 from ksched.common.times import parse_duration
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.primary import find_name
@@ -103,14 +105,19 @@ class Point:
     targets: Sequence[Target]
     overall: Sample
     replicates: tuple[Sample, ...]
-    warnings: tuple[str, ...] = ()
-    """Those of its first run."""
+    records: tuple[WarningRecord, ...] = ()
+    """The warnings of its first run."""
     model_match: str = ""
     """The simulated and the recorded schedule in a sentence, if the trace has one."""
     is_resampled: bool = False
     """Whether ``overall`` is a recorded trace, and the replicates are draws from it."""
     mismatches: tuple[str, ...] = ()
     """The measures in which the replay is not close to the record."""
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The text of each warning."""
+        return tuple(record.message for record in self.records)
 
     def _meets(self, sample: Sample) -> bool:
         return not sample.unserved and all(map(Target.holds, self.targets, sample.values))
@@ -176,13 +183,12 @@ def measure(
             is_timed = first.facts["trace"]["mode"] == "timestamp"
             hint = "choose another metric" if is_timed else "a snapshot has no times: leave out the target"
             raise InputError(f"{target.name} is undefined on this workload", where="target", hint=hint)
-    warnings = list(first.facts.get("warnings", ()))
+    warnings = list(run_warnings(first.facts))
     for number, (target, whole) in enumerate(zip(targets, np.mean(wholes, axis=0).tolist(), strict=True)):
         if "<" in target.relation and whole > values[number]:
             values[number] = whole
-            warnings.append(
-                f"{target.name} is that of the whole replay, since the jobs that are not measured fare worse"
-            )
+            text = f"{target.name} is that of the whole replay, since the jobs that are not measured fare worse"
+            warnings.append(WarningRecord("whole-replay", text, target.name))
     undrawn = (runs[policy] for group in grid.replays(workload, windows=False) for runs in group.values())
     figures = beside_recorded(map(RunTables, undrawn))
     together = Sample(tuple(values[:-1]), unserved, values[-1])

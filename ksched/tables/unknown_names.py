@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self
 import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
+from ksched.common.warning_record import WarningRecord
 from ksched.objects import Node, ObjectMeta
 from ksched.objects.core.node import NodeSpec, NodeStatus, NodeSystemInfo
 from ksched.objects.machinery.base import KubeModel
@@ -139,7 +140,7 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
             frame = frame.f_back
         return None
 
-    def warnings(self, known_names: Callable[[], KnownNames]) -> list[str]:
+    def warnings(self, known_names: Callable[[], KnownNames]) -> list[WarningRecord]:
         """Describe each name that was noted since the last call, unless the input has it.
 
         ``known_names`` is called only if there is such a name.
@@ -161,7 +162,7 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
             if plugin is not None:
                 self.warned.add(plugin)
             text = unknown.sentence(known)
-            warnings.append(text if plugin is None else about_plugin(plugin, text))
+            warnings.append(WarningRecord("missing-input", text) if plugin is None else about_plugin(plugin, text))
         self._unreported = []
         return warnings
 

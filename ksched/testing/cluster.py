@@ -13,6 +13,7 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.missing_input import warning_after_decisions
 from ksched.common.plugin_warnings import print_new
 from ksched.common.times import parse_duration
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError, nearest
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
@@ -86,7 +87,7 @@ class Cluster(AssembledCluster):
         self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
         print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
         self.populate(source)
-        print_new([text for feature in self.features for text in feature.scenario_warnings()], self._warned)
+        print_new([warning for feature in self.features for warning in feature.scenario_warnings()], self._warned)
         faults = self.feature(FaultsFeature)
         self.faults = Faults(self, chosen.faults) if faults is None else faults.injector
 
@@ -104,7 +105,7 @@ class Cluster(AssembledCluster):
             super().store(objects, client)
 
     def _warn(self, text: str) -> None:
-        print_new([text], self._warned)
+        print_new([WarningRecord("test-cluster", text)], self._warned)
 
     def apply(self, manifests: Manifests) -> None:
         """Create objects, or replace all but the status of existing ones.

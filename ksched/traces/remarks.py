@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ksched.common import nouns
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.traces.dependencies import dependency_warnings
 from ksched.traces.kubernetes.recorded import is_cluster, never_admitted_pods
 from ksched.traces.named_workloads import is_named_workload
@@ -47,21 +48,21 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
     return {name: count for name, count in found.items() if count}
 
 
-def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
+def remarks(trace: Trace, mode: ReplayMode) -> list[WarningRecord]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
-    reported = [f"the edit {edit}" for edit in trace.manifest.applied.warnings]
-    reported += [record.message for record in trace.manifest.import_records() if record.about]
+    reported = [WarningRecord("edit", f"the edit {edit}") for edit in trace.manifest.applied.warnings]
+    reported += [record for record in trace.manifest.import_records() if record.about]
     is_history = trace.manifest.source in (AUDIT_LOG_SOURCE, RECORDING_SOURCE)
     if is_history and trace.manifest.importer_version < JOB_HISTORY_VERSION:
-        reported.append(_HISTORY_OF_PODS)
+        reported.append(WarningRecord("old-history", _HISTORY_OF_PODS, rank=Rank.DECISIVE))
     if not there_at_start(trace).any():
         text = "no node exists when the first pod arrives"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []
         if joining:
             text += f"; the first joins {joining[0].time_ns / 1e9:,.0f} s later"
-        reported.append(text)
+        reported.append(WarningRecord("no-first-node", text))
     if mode == "timestamp":
-        reported += dependency_warnings(trace)
+        reported += of_kind("ignored-dependencies", dependency_warnings(trace))
         is_cut_off = cut_off(trace)[0]
         if any(warning.kind == "never-admitted" for warning in trace.manifest.warnings):
             is_cut_off = is_cut_off & ~never_admitted_pods(trace)  # that warning says how long they run
@@ -71,9 +72,13 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
             and not (valid(trace.pods, "run_us") | valid(trace.pods, "t_end")).any()
         ):
             count = 0
-            reported.append("no job has a run time, so none frees its resources; import them with --column run=NAME")
+            text = "no job has a run time, so none frees its resources; import them with --column run=NAME"
+            reported.append(WarningRecord("endless-jobs", text, rank=Rank.DECISIVE))
         if count and not is_named_workload(trace):  # its definition says so
             text = f"{count:,} of {trace.pods.num_rows:,} pods have neither a run time nor an end"
-            reported.append(f"{text}: they run until the trace ends, and count as censored")
+            text += ": they run until the trace ends, and count as censored"
+            reported.append(WarningRecord("censored-pods", text, count=count))
     listed = ", ".join(f"{name}: {nouns.count(count, 'row', ',')}" for name, count in left_out(trace, mode).items())
-    return [*reported, *([f"the replay ignores {listed}"] if listed else [])]
+    if listed:
+        reported.append(WarningRecord("ignored-data", f"the replay ignores {listed}"))
+    return reported

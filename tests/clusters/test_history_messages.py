@@ -99,7 +99,7 @@ def test_a_dump_is_read_without_its_malformed_queue():
 def test_a_job_that_was_never_admitted_gets_one_warning(others, counts):
     waiting = job("waiting", 30, QUEUED, parallelism=3)
     trace = audited(*ran(1, 20, pod("p", 1)), event(30, "create", waiting), *others)
-    texts = remarks(trace, "timestamp")
+    texts = [warning.message for warning in remarks(trace, "timestamp")]
     assert sum("ml/waiting" in text for text in texts) == 1
     assert [text.partition(" pods")[0] for text in texts if "neither a run time" in text] == counts
 

@@ -80,7 +80,7 @@ def test_a_missing_kind_is_named_with_its_command(tmp_path, kind, resource):
     dump.stateful_set("db", dump.pool("apps", 1))
     dump.add("CSINode", "apps-0", spec={"drivers": []})
     assert remarks(loaded(dump, tmp_path), "snapshot") == []
-    (warning,) = remarks(loaded(dump.without(kind), tmp_path), "snapshot")
+    (warning,) = map(str, remarks(loaded(dump.without(kind), tmp_path), "snapshot"))
     assert warning == Mentions(f"{kind}s are missing", "kubectl get nodes", resource)
 
 
@@ -96,7 +96,7 @@ def test_a_missing_kind_is_named_with_its_command(tmp_path, kind, resource):
 def test_what_is_dropped_is_repeated_by_every_run(tmp_path, fields, word):
     dump = Dump()
     dump.pod("web", dump.pool("apps", 1)[0], **fields)
-    assert remarks(loaded(dump, tmp_path), "snapshot") == [Mentions(word, "left out")]
+    assert list(map(str, remarks(loaded(dump, tmp_path), "snapshot"))) == [Mentions(word, "left out")]
 
 
 @pytest.mark.slow

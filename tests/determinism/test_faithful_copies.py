@@ -107,7 +107,7 @@ def answers(plugin):
 def answers_of_copy(reference):
     with PrivateCopy().active() as copy:
         result = answers(registry.find(reference).make(None))
-    assert copy.warnings == ()
+    assert not copy.warnings
     return result
 
 
@@ -144,7 +144,7 @@ def test_a_late_import_changes_the_runs_variables(folder):
 def test_a_shared_queue_is_warned_of(folder):
     with PrivateCopy().active() as copy:
         registry.find(submitted(PLUGIN.format("import queue\nwaiting = queue.PriorityQueue()", "pass"), "file", folder))
-    assert "PriorityQueue cannot be copied" in copy.warnings[0]
+    assert "PriorityQueue cannot be copied" in copy.warnings[0].text
 
 
 def test_a_python_extender_is_copied(folder):

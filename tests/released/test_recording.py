@@ -26,7 +26,7 @@ def test_a_stored_recording_is_imported_and_replayed_as_it_was(tmp_path):
     # The pods of a Job now arrive together, and not milliseconds apart.
     assert now.pods["t_submit"].to_pylist() == pytest.approx(then.pods["t_submit"].to_pylist(), abs=100_000)
     assert any("0.5.0 began this recording" in note for note in now.notes)
-    assert [any("convert it again" in text for text in remarks(one, "timestamp")) for one in (then, now)] == [
+    assert [any(warning.kind == "old-history" for warning in remarks(one, "timestamp")) for one in (then, now)] == [
         True,
         False,
     ]

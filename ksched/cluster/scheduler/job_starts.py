@@ -15,6 +15,7 @@ from ksched.cluster.scheduler.elastic_workers import ElasticWorkers
 from ksched.cluster.scheduler.job_reports import JobReports
 from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN, PlanTrigger
 from ksched.cluster.scheduler.state import SchedulerState
+from ksched.common.warning_record import WarningRecord
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan_state import Change
@@ -303,4 +304,5 @@ class JobStarts:
         if uids[0] in self._limits:  # no cluster event tells the queue that the limits are lifted
             self._kernel.call_later(SECOND, self._activate, uids)
         if start.limits is not None:
-            self._planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
+            text = f"job {job.template.job} found no place on its planned nodes and may use others"
+            self._planner.warn(WarningRecord("left-planned-nodes", text))

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
@@ -229,35 +230,39 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         descheduled = idle_since + descheduler.interval if descheduler else 0
         return max(now if self.components.may_help else 0, descheduled, *releases)
 
-    def scenario_warnings(self) -> Sequence[str]:
+    def scenario_warnings(self) -> Sequence[WarningRecord]:
         from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 
-        found = [*self._fleet.warnings, *self.components.warnings]
+        found = [*self._fleet.warnings, *of_kind("ignored-by-autoscaler", self.components.warnings)]
         scaler = self.components.scaler
         if self.options.descheduler is not None and not self._strategies:
-            found.append("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance")
+            text = "the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance"
+            found.append(WarningRecord("idle-descheduler", text, rank=Rank.DECISIVE))
         for plugin, strategy in self._strategies:
             refusal = f"the real descheduler would refuse the arguments of {plugin.name}"
-            found += [f"{refusal}: {error}" for error in strategy.upstream_errors]
+            found += of_kind("refused-arguments", (f"{refusal}: {error}" for error in strategy.upstream_errors))
         if any(machine.group in self._fleet.drifted for machine in self.components.cloud.present.values()):
-            found.append(
+            text = (
                 "some drifted nodes stayed to the end, so the result is not that of the new NodePool alone: their "
                 "pods may be protected or fit on none of its nodes, or its budgets may need more time"
             )
+            found.append(WarningRecord("blocked-drift", text, rank=Rank.DECISIVE))
         if isinstance(scaler, Karpenter) and scaler.cycles.found:
-            found.append(
+            text = (
                 "Karpenter had to buy back a node that it had consolidated, and the run did not repeat this cycle; "
                 "a real cluster may keep replacing nodes, unless the scheduling policy packs pods as Karpenter does"
             )
+            found.append(WarningRecord("consolidation-cycle", text))
         return found
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         found = list(self.scenario_warnings())
         has_bare_pods = self.setup.replay is not None and self.setup.replay["expand"] == "pods"
         if self._strategies and has_bare_pods:
-            found.append("the descheduler moves only pods that have an owner: set `replay: {expand: workloads}`")
+            text = "the descheduler moves only pods that have an owner: set `replay: {expand: workloads}`"
+            found.append(WarningRecord("idle-descheduler", text, rank=Rank.DECISIVE))
         if not self.options.has_trace_nodes:
-            found += too_large(self.components.cloud, expected_pods(self.setup.trace()))
+            found += of_kind("oversized-pods", too_large(self.components.cloud, expected_pods(self.setup.trace())))
         return found
 
     def plugin_effects(self) -> list[dict[str, Any]]:

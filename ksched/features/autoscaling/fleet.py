@@ -10,6 +10,7 @@ import numpy as np
 
 from ksched.common.nouns import did_you_mean, first_of
 from ksched.common.times import EPOCH
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.features.autoscaling.karpenter.catalogue import Catalogue, RecordedMachine
 from ksched.features.autoscaling.karpenter.node_pools import (
@@ -67,7 +68,7 @@ class Fleet:
         self.drifted: frozenset[str] = frozenset()
         self.ages: dict[str, int] = {}
         self.pool_rows: list[dict[str, Any]] = []
-        self.warnings: list[str] = []
+        self.warnings: list[WarningRecord] = []
         self.scaler = self._choose_scaler(options)
         if options.recorded:
             assert self.scaler is not None
@@ -106,7 +107,8 @@ class Fleet:
             return None
         scaler = with_settings(usual, self._settings)
         if scaler.kind != usual.kind and self._settings.keys() - {"kind"}:
-            self.warnings.append(f"the policy has settings of {scaler.kind}, which thus runs in place of {usual.kind}")
+            text = f"the policy has settings of {scaler.kind}, which thus runs in place of {usual.kind}"
+            self.warnings.append(WarningRecord("other-autoscaler", text, scaler.kind, Rank.DECISIVE))
         return scaler
 
     def _check_scaler(self) -> None:
@@ -181,9 +183,8 @@ class Fleet:
         chosen = with_policy(ground, self._settings.get("pools", {}), self._policy)
         if kept := [name for name in ground if name in chosen and name not in self._settings.get("pools", {})]:
             for name in sorted(chosen.keys() - ground.keys()):
-                self.warnings.append(
-                    f"NodePool {name} is added beside {', '.join(kept)}; to replace one, take its name"
-                )
+                text = f"NodePool {name} is added beside {', '.join(kept)}; to replace one, take its name"
+                self.warnings.append(WarningRecord("added-node-pool", text, name, Rank.DECISIVE))
         return chosen
 
     def _supply(self, chosen: Mapping[str, ChosenPool], table: PriceTable | None, oldest: Mapping[str, int]) -> Supply:
@@ -199,7 +200,8 @@ class Fleet:
             offerings = catalogue.offerings(self._setup.trace(), nodes, self._setup.replay["max_pods"])
         if catalogue.sizeless:
             types = first_of(catalogue.sizeless, _MOST_NAMES)
-            self.warnings.append(f"Karpenter cannot buy {types}: give the price table their cpu and memory")
+            text = f"Karpenter cannot buy {types}: give the price table their cpu and memory"
+            self.warnings.append(WarningRecord("sizeless-types", text))
         shapes = {group: catalogue.completed(shape) for group, shape in self.shapes.items()}
         return Supply(chosen, self.groups, shapes, offerings, catalogue.table_keys, oldest)
 

@@ -11,6 +11,7 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.common.nouns import did_you_mean
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features.faults.kinds import ApiserverRestart, OfMember, OfNodes
@@ -92,12 +93,13 @@ class FaultsFeature(Feature[FaultsOptions]):
     def _node_sizes(self) -> list[Mapping[str, int]]:
         return [allocatable_amounts(node.status) for node in self.setup.possible_nodes()]
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
-        return [
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
+        texts = [
             f"faults: no {entry.kind} at {entry.at / MINUTE:g} min: "
             + (f"the run was over at {end_ns / MINUTE:.1f} min" if entry.at > end_ns else "no target matched")
             for entry in self.injector.missed.values()
         ]
+        return of_kind("missed-fault", texts, Rank.DECISIVE)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {"faults": fault_table(self.injector.records), "losses": self._losses.to_arrow()}

@@ -13,6 +13,7 @@ import pyarrow.compute as pc
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.objects import KubeObject, PodSchedulingGroup, PodSpec, WorkloadReference
 from ksched.objects.apis.pod_groups import gang_of, workload_of
 from ksched.objects.wellknown import GANG, GANG_MIN
@@ -57,16 +58,20 @@ class GangsFeature(Feature[None]):
         is_logged = self._count and self.setup.is_timed
         self._log = GroupLog(self.setup.trace(), cluster.schedulers, recorder.pods) if is_logged else None
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         if not self._count or any(framework.permits for framework in self._scheduler.frameworks.values()):
             return ()
         gangs = "1 workload is a gang" if self._count == 1 else f"{self._count:,} workloads are gangs"
         if not self._scheduler.state.dispatcher.takes_pods:
-            return (
+            text = (
                 f"{gangs} (gang_min). Modelled policies keep gangs whole unless they disable Coscheduling; an external "
-                "scheduler does so only if it reads ksched's gang annotations",
+                "scheduler does so only if it reads ksched's gang annotations"
             )
-        return (f"{gangs} (gang_min), but pods start one by one: the policy has no Permit plugin such as Coscheduling",)
+        else:
+            text = (
+                f"{gangs} (gang_min), but pods start one by one: the policy has no Permit plugin such as Coscheduling"
+            )
+        return [WarningRecord("split-gangs", text, rank=Rank.DECISIVE)]
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {} if self._log is None else {"groups": self._log.to_arrow(end_ns // 1000)}

@@ -15,6 +15,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.common.options import Options
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError, nearest
 from ksched.features.job_policy.lost_pods import LedgerLostPods
 from ksched.framework.jobs.store import Job, JobStore, Successor
@@ -148,20 +149,22 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             successor = Successor(self._names[arrival.workload_id], estimate, len(arrival.run_ns))
             level.planner.store.add_successor([self._names[number] for number in arrival.after], successor)
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
-        found = [text for level in self._levels for text in level.planner.warnings]
-        found += [text for level in self._levels for text in level.planner.confirmed.warnings()]
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
+        found = [warning for level in self._levels for warning in level.planner.warnings]
+        found += [warning for level in self._levels for warning in level.planner.confirmed.warnings()]
         if self._has_shrunk:
-            found.append(
+            text = (
                 "elastic jobs ran below their submitted size, and their wait includes the time that their pods take "
                 "turns; compare JCT instead"
             )
+            found.append(WarningRecord("shrunk-jobs", text, rank=Rank.DECISIVE))
         for policy in self._policies.values():
             for column, name in policy.named_owners:
                 known = {text for level in self._levels for text in level.planner.store.texts[column]} - {""}
                 if name not in known:
                     hint = f"; did you mean {guess!r}?" if (guess := nearest(name, known)) else ""
-                    found.append(f"{policy.name} names the {column} {name!r}, which no job has{hint}")
+                    text = f"{policy.name} names the {column} {name!r}, which no job has{hint}"
+                    found.append(WarningRecord("unknown-owner", text, policy.name, Rank.DECISIVE))
         return found
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:

@@ -14,6 +14,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError, KschedError
 from ksched.features.run_time.models import (
     GPU_MODEL,
@@ -95,9 +96,11 @@ class RunTimeFeature(Feature[RunTimeOptions]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = RunTimeLog(self._work)
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         # Whether jobs grow or are spread is up to the policy.
-        return () if self.options.span or self.options.scaling else self._log.warnings()
+        if self.options.span or self.options.scaling:
+            return ()
+        return of_kind("unused-run-time", self._log.warnings(), Rank.DECISIVE)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {"run_times": self._log.to_arrow()}

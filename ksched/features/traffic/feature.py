@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.warning_record import WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.objects.wellknown import APP_LABEL, RUNNING
@@ -56,11 +57,11 @@ class TrafficFeature(Feature[TrafficOptions]):
         if self.setup.on_request is not None:  # a scenario sends individual requests instead of modelling rates
             self._requests = Requests(cast("AssembledCluster", cluster), self.options, self.setup.on_request)
 
-    def scenario_warnings(self) -> Sequence[str]:
-        return self._requests.warnings()
+    def scenario_warnings(self) -> Sequence[WarningRecord]:
+        return of_kind("unsent-calls", self._requests.warnings())
 
-    def warnings(self, end_ns: int) -> Sequence[str]:
-        return self._traffic.members.warnings()
+    def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
+        return of_kind("unknown-callers", self._traffic.members.warnings())
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {"traffic": self._traffic.finish().to_arrow()}

@@ -19,6 +19,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
+from ksched.common.plugin_warnings import PLUGIN_MISTAKE, print_new
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.framework.configure.global_generators import States, generator_states, kept_generators, set_generator_states
 from ksched.framework.configure.import_state import interpreter_lock
 from ksched.framework.configure.plugin_files import PluginFile
@@ -30,8 +32,6 @@ from ksched.framework.configure.user_code import file_of
 if TYPE_CHECKING:
     from ksched.framework.configure.copying import Copier
 
-PRIVATE_CHANGE = "the policy changed its private copy of "
-"""The start of a run's note that the caller does not see what a plugin has collected."""
 _MOST_GARBAGE = 64 * 2**20
 """The bytes of copies after which garbage is collected. Classes and modules are cycles, which would pile up."""
 _LOCKS = (type(threading.Lock()), type(threading.RLock()))
@@ -223,9 +223,9 @@ class PrivateCopy:
         )
 
     @property
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> list[WarningRecord]:
         """The warnings about what runs share."""
-        return tuple(dict.fromkeys(self._warnings))
+        return of_kind(PLUGIN_MISTAKE, dict.fromkeys(self._warnings), Rank.DECISIVE)
 
     def flush(self) -> None:
         """Flush the shared files, so that the caller can read what a run has written."""
@@ -252,16 +252,14 @@ class PrivateCopy:
             return ()
         self._checksums = None
         return (
-            f"{PRIVATE_CHANGE}{', '.join(changed[:3])}; yours is unchanged. To get values out of a run, call "
-            'cycle.record(...) and read result.table("plugin_values"), or use ksched.evaluate(..., isolate=False)',
+            f"the policy changed its private copy of {', '.join(changed[:3])}; yours is unchanged. To get values out "
+            'of a run, call cycle.record(...) and read result.table("plugin_values"), or use '
+            "ksched.evaluate(..., isolate=False)",
         )
 
     def print_warnings(self) -> None:
         """Print the warnings of a session or episode, which has no report. Each is printed once."""
-        for text in (*self.warnings, *self.changes()):
-            if text not in self._printed:
-                self._printed.add(text)
-                sys.stderr.write(f"warning: {text}\n")
+        print_new([*self.warnings, *of_kind("private-change", self.changes())], self._printed)
 
 
 def _import_original(name: str) -> ModuleType:

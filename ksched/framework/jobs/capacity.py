@@ -281,14 +281,13 @@ class CapacityModel:
         rows = range(table.n) if touched is None else touched
         _, labels = key
         for row in rows:
-            mask[row] = self._exclusion(table.nodes[row], self.examples[shape].info.spec, labels) is None
+            node = table.nodes[row]
+            mask[row] = has_labels(node, labels) and self._exclusion(node, self.examples[shape].info.spec) is None
         self._eligible[key] = (table.structure, log.position, mask)
         return mask
 
-    def _exclusion(self, node: Node, spec: PodSpec, labels: Labels) -> str | None:
+    def _exclusion(self, node: Node, spec: PodSpec) -> str | None:
         """Return what keeps a pod off a node whatever is free there, as the predicate of a sentence about nodes."""
-        if not has_labels(node, labels):
-            return f"lacked the labels {', '.join(map('='.join, labels))} of its flavor or policy"
         if "NodeAffinity" in self._filters and not spec.selects(node):
             return "did not match its node selector or affinity"
         is_cordoned = node.spec.unschedulable and all(t.key and t.key != _CORDON for t in spec.tolerations)
@@ -308,9 +307,13 @@ class CapacityModel:
         key = (selection, labels)
         version = (table.structure, table.logs[NODE].position)
         if key not in self._exclusions or self._exclusions[key][0] != version:
-            counts = Counter(filter(None, (self._exclusion(node, spec, labels) for node in table.nodes)))
-            ordered = sorted(counts, key=lambda text: (text.startswith("lacked"), -counts[text], text))
-            self._exclusions[key] = (version, ", ".join(f"{counts[text]} node(s) {text}" for text in ordered))
+            labelled = [node for node in table.nodes if has_labels(node, labels)]
+            counts = Counter(filter(None, (self._exclusion(node, spec) for node in labelled)))
+            ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+            if others := len(table.nodes) - len(labelled):
+                wanted = ", ".join(map("=".join, labels))
+                ordered.append((f"lacked the labels {wanted} of its flavor or policy", others))
+            self._exclusions[key] = (version, ", ".join(f"{number} node(s) {text}" for text, number in ordered))
         return self._exclusions[key][1]
 
     def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from ksched.common.plugin_warnings import about_plugin
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import PluginError
 from ksched.framework.jobs.fitting import fit_job
 from ksched.framework.jobs.states import WAITING
@@ -98,19 +99,20 @@ class ConfirmedStarts:
 
     def _begin_keeping(self, plan: JobPlan, job: Job) -> None:
         if self.can_repeat_run:
-            raise ForgottenStart(self._message(job, "The run was repeated with such jobs started as soon as they fit"))
+            warning = self._warning(job, "The run was repeated with such jobs started as soon as they fit")
+            raise ForgottenStart(warning.text)
         self.keeps = True
-        plan.planner.warn(self._message(job, f"From {plan.now_s:g} s on, such jobs start as soon as they fit"))
+        plan.planner.warn(self._warning(job, f"From {plan.now_s:g} s on, such jobs start as soon as they fit"))
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[WarningRecord]:
         """Name a job that still waits after a dropped start, at the end of a run whose cluster was never idle."""
         if not self.keeps and (dropped := self._dropped()):
-            yield self._message(dropped[0], "The job was still waiting at the end")
+            yield self._warning(dropped[0], "The job was still waiting at the end")
 
     def _dropped(self) -> list[Job]:
         return [job for job in self._changes if job.state is WAITING and job.row.is_listed]
 
-    def _message(self, job: Job, outcome: str) -> str:
+    def _warning(self, job: Job, outcome: str) -> WarningRecord:
         return about_plugin(
             self._changes[job].policy.name,
             f"the confirmed start of job {job.template.job} was dropped, since it depended on where other jobs "

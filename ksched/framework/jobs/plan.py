@@ -8,6 +8,7 @@ from math import ceil, isfinite
 import numpy as np
 import numpy.typing as npt
 
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import NOWHERE, DeviceChoices
 from ksched.framework.jobs.filling import fill_free_capacity, fill_in_turns, outranked
@@ -210,7 +211,7 @@ class JobPlan(PlanState):
 
     def warn(self, message: str) -> None:
         """Add a warning to the run, once."""
-        self.planner.warn(f"{self.policy.name}: {message}")
+        self.planner.warn(WarningRecord("job-policy", f"{self.policy.name}: {message}", self.policy.name))
 
     # -- arguments ------------------------------------------------------------------------------------------
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.group_placement import GroupPlacementPlugins
 from ksched.framework.jobs.capacity import CapacityModel, count_on_devices
@@ -77,7 +78,7 @@ class Planner:
         self._earlier_rounds: dict[Hashable, int] = {}
         self.resubmits: Callable[[PluginRecord], bool] = lambda policy: False
         """Whether a pod without a controller is submitted again after a policy has stopped it."""
-        self.warnings: dict[str, None] = {}
+        self.warnings: dict[WarningRecord, None] = {}
         self._framework = framework
         self.objects = framework.objects
         self.confines_pods = PlannedNodes.name in framework.plugins
@@ -175,10 +176,10 @@ class Planner:
             self.leaving[pod.uid] = Leaving(job.nodes[pod.uid], self.capacity.shape_of(pod), now + PATIENCE)
         self.store.remove([pod.uid], interrupted=True)
 
-    def warn(self, message: str) -> None:
+    def warn(self, warning: WarningRecord) -> None:
         """Keep one of the first few distinct warnings."""
-        if len(self.warnings) < _MAX_WARNINGS:
-            self.warnings[message] = None
+        if len(self.warnings) < _MAX_WARNINGS or warning.rank is Rank.DECISIVE:
+            self.warnings[warning] = None
 
     def reset_room(self) -> None:
         """Bring ``room`` to the capacity that is left once earlier plans are carried out."""

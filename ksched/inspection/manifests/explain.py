@@ -122,7 +122,8 @@ def explain_objects(
     added += add_gang(given, framework, target, pod)
     with unknown_names_of([framework.profile]) as unknown:
         explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
-    added += tuple(unknown.warnings(lambda: KnownNames(framework.table, [pod.pod, *given.every(Pod)])))
+    missing = unknown.warnings(lambda: KnownNames(framework.table, [pod.pod, *given.every(Pod)]))
+    added += tuple(warning.text for warning in missing)
     bound = given.get(Pod, pod.key) if target.workload is None else None
     if bound is not None and bound.spec.node_name:
         explanation = replace(explanation, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))

@@ -8,6 +8,7 @@ from functools import partial
 from statistics import fmean
 
 from ksched.common.nouns import first_of
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.report.data.given_cluster import has_only_autoscaler_taints
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, RunTables
@@ -36,9 +37,10 @@ def foresight(results: Results) -> dict[str, tuple[str, ...]]:
     return readers
 
 
-def preference_warnings(results: Results) -> list[str]:
+def preference_warnings(results: Results) -> list[WarningRecord]:
     """Return the warnings of :func:`ignored_preferences` and :func:`impossible_preferences`."""
-    return [*ignored_preferences(results), *impossible_preferences(results)]
+    ignored = of_kind("ignored-preferences", ignored_preferences(results), Rank.DECISIVE)
+    return [*ignored, *of_kind("impossible-preferences", impossible_preferences(results))]
 
 
 def unscored_placements(results: Results, baseline: str) -> list[str]:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 from typing import Any
 
 import pandas as pd
 
 from ksched.accounting.effect_names import EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
+from ksched.common.warning_record import WarningRecord
 from ksched.report.data.results import Results, Run
 
 TABLE = "plugin_effects"
@@ -75,24 +77,25 @@ def share_texts(row: Mapping[Any, Any], effects: Iterable[str] = tuple(HEADINGS)
     return texts
 
 
-def effect_warnings(results: Results) -> list[str]:
+def effect_warnings(results: Results) -> list[WarningRecord]:
     """Warn of each plugin of the user that had no effect in any run of a policy, or was often truncated."""
     by_policy: dict[str, list[Run]] = {}
     for run in results.finished:
         if run.facts.get("own_plugins"):
             by_policy.setdefault(run.axes["policy"], []).append(run)
-    warnings: dict[tuple[str, str], str] = {}
+    warnings: dict[tuple[str, str], WarningRecord] = {}
     for policy, runs in by_policy.items():
         own = {name: points for run in runs for name, points in run.facts["own_plugins"].items()}
         explained = {name for run in runs for name in run.facts.get("warned_plugins", ())}
-        for key, text in warnings_of(effect_shares({policy: runs}), own, explained).items():
-            warnings.setdefault(key, f"{text} (under {policy})" if len(by_policy) > 1 else text)
+        for key, warning in warnings_of(effect_shares({policy: runs}), own, explained).items():
+            under = f" (under {policy})" if len(by_policy) > 1 else ""
+            warnings.setdefault(key, replace(warning, text=warning.text + under))
     return list(warnings.values())
 
 
 def warnings_of(
     shares: pd.DataFrame, own: Mapping[str, Collection[str]], explained: Collection[str]
-) -> dict[tuple[str, str], str]:
+) -> dict[tuple[str, str], WarningRecord]:
     """Judge the ``own`` plugins, by plugin and point. A lack of effect may be ``explained`` by another warning."""
     warnings = {}
     for row in shares.to_dict("records"):

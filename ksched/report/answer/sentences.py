@@ -6,6 +6,7 @@ These functions see only the :class:`Answer`. None of them claims more than its 
 from __future__ import annotations
 
 import math
+import statistics
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -399,7 +400,9 @@ def _median(differences: Sequence[Difference]) -> str:
     if len({one.change.is_relative for one in differences}) > 1:
         return ""
     middle = sorted(differences, key=lambda one: one.change.size)[len(differences) // 2]
-    return f" (median {_change(middle, middle.change)})"
+    # No workload's interval is that of the median.
+    median = Change(statistics.median(one.change.size for one in differences), is_relative=middle.change.is_relative)
+    return f" (median {_change(middle, median)})"
 
 
 def _places(answer: Answer, workloads: Sequence[str]) -> str:

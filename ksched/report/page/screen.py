@@ -14,9 +14,9 @@ from rich.console import Console, Group, RenderableType
 from rich.text import Text
 
 from ksched.common.nouns import count
-from ksched.common.plugin_warnings import is_about_plugin, not_printed
+from ksched.common.plugin_warnings import not_printed
+from ksched.common.warning_record import Rank, warning_line
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.plugin_effects import effect_warnings
 from ksched.report.answer.columns import cells_of, column_name, differs
 from ksched.report.answer.differences import bound_of, from_baseline, gap_closed, recorded_value
 from ksched.report.answer.record import Difference, MetricColumn, Significance
@@ -36,7 +36,6 @@ from ksched.result_directory.layout import CELL
 MOST_LINES = 26
 """With the lines about the runs and the report's path, the command prints at most 30. A sweep adds a line per value."""
 _MOST_POLICIES = 8
-_MOST_MISTAKES = 4
 _FEWEST_POLICIES = 3
 _MOST_VARIANTS = 12
 _TITLE = 14
@@ -76,31 +75,22 @@ class _Block(NamedTuple):
     rows: Sequence[_Row]
 
 
-def _about_plugins(comparison: Comparison, warnings: Sequence[str]) -> list[str]:
-    """Select the warnings of a plugin that had no effect, was truncated, or read what the input lacks."""
-    runs = [run for run in comparison.results.finished if run.facts.get("warned_plugins")]
-    texts = {text for run in runs for text in run.facts["warnings"] if is_about_plugin(text)}
-    texts.update(effect_warnings(comparison.results))
-    return [warning for warning in warnings if any(text.casefold() in warning.casefold() for text in texts)]
-
-
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
-    """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least."""
+    """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least.
+
+    Decisive warnings are shown even if they make it longer.
+    """
     answer = answer_lines(comparison)
     causes = explanation(comparison)
     blocks = list(_blocks(comparison, _MOST_POLICIES))
-    warnings = validity.warnings(comparison, with_notes=False)
+    warnings = validity.ranked_warnings(comparison, not_printed)
     notes = validity.import_notes(comparison)
     marks = legends(comparison)
-    all_warnings = len(not_printed(warnings))
+    all_warnings = len(warnings)
     if import_warnings.is_of_dumps(comparison):
-        warnings = validity.warnings(comparison, with_notes=False, short=import_warnings.short_texts(comparison))
+        warnings = validity.ranked_warnings(comparison, lambda own: import_warnings.shortened(not_printed(own)))
         notes = []
-    warnings = not_printed(warnings)
-    # A mistake in a plugin can void the answer, so these are shown even if the screen is full.
-    mistakes = _about_plugins(comparison, warnings)[:_MOST_MISTAKES]
-    warnings = [text for text in warnings if text not in mistakes]
-    all_warnings -= len(mistakes)
+    decisive = sum(warning.rank is Rank.DECISIVE for warning in warnings)
     losses = import_warnings.history_losses(comparison)
     notes = [*filter(None, [scope(comparison)]), *_objections(comparison), *notes]
     # These are never left out: the result holds only for that part of the public trace.
@@ -110,7 +100,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     side_effects = _side_effects(comparison, width)
 
     def screen(shown_blocks: int, shown_warnings: int, shown_notes: int) -> Group:
-        lines = [Text(f"! {text}", style="yellow") for text in (*mistakes, *warnings[:shown_warnings])]
+        lines = [Text(f"! {warning.text}", style="yellow") for warning in warnings[:shown_warnings]]
         if losses and shown_warnings < len(warnings):
             lines.append(Text(f"! The history is incomplete: {listed(losses)}.", style="yellow"))
         if omitted := all_warnings - shown_warnings:
@@ -126,17 +116,18 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     tests = len(comparison.results.experiment.get("primary") or ()) or validity.USUAL_TESTS
     few = validity.unreachable(len(comparison.seeds), tests, comparison.replicate_name, comparison.is_resampled)
     earlier = validity.NEEDS_DRAWS if comparison.continuous and comparison.replicate_name != PERIOD else few
-    most_lines = MOST_LINES - math.ceil(len(f"warning: {earlier}") / width) * bool(earlier)
+    most_lines = MOST_LINES - math.ceil(len(warning_line(earlier)) / width) * bool(earlier)
     most_lines += len(_variants(comparison))
     console = Console(width=width, file=io.StringIO())
 
     def fits(*counts: int) -> bool:
         return len(console.render_lines(screen(*counts))) <= most_lines
 
-    shown = [1, min(1, len(warnings)), 0]
+    shown = [1, decisive or min(1, len(warnings)), 0]
     if not fits(*shown):
         blocks = list(_blocks(comparison, _FEWEST_POLICIES))
-    shown[1] *= fits(*shown)
+    if not fits(*shown):
+        shown[1] = decisive
     if not fits(*shown):
         causes = record_sentences(comparison)[:1]
     for part, most in ((1, len(warnings)), (0, min(2, len(blocks))), (2, len(notes)), (0, len(blocks))):

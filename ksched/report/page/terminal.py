@@ -63,7 +63,8 @@ def comparison_table(
     """
     parts: list[RenderableType] = [*answer_lines(comparison)]
     parts += map(Text, explanation(comparison))
-    parts += [Text(f"! {text}", style="yellow") for text in not_printed(validity.warnings(comparison))]
+    warnings = [warning.text for warning in validity.ranked_warnings(comparison, not_printed)]
+    parts += [Text(f"! {text}", style="yellow") for text in (*warnings, *validity.import_notes(comparison))]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))
     parts += ["", *map(Text, describe_workloads(comparison)), "", _job_table(comparison), "", *_policies(comparison)]

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 
 import pandas as pd
 
-from ksched.common.plugin_warnings import ABOVE_RATE_LIMIT
 from ksched.common.significance import fewest_replicates
+from ksched.common.stored_notes import import_records, run_warnings
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.question import OF_PRICED_SNAPSHOT, SNAPSHOT
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
@@ -29,43 +30,50 @@ NEEDS_DRAWS = "a single replay gives no verdict; for one, use `replicates: {peri
 _USE_DRAWS = "for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
 """The default primary metrics, less the two counts of pods that usually tie."""
-_EDIT_NOTE = "the named workload "
-_WARNING = "warning: "
+Selection = Callable[[Iterable[WarningRecord]], Iterable[WarningRecord]]
 
 
-def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[str, str] | None = None) -> list[str]:
-    """Collect the warnings about a comparison, one paragraph each, and the :func:`import_notes`.
+def warnings(comparison: Comparison) -> list[str]:
+    """Return a paragraph for each warning about a comparison, and the :func:`import_notes`."""
+    return [*(warning.text for warning in ranked_warnings(comparison)), *import_notes(comparison)]
 
-    ``short`` has the texts that replace notes of an import where a run repeats them; an empty one omits the note.
-    """
-    found = [*_incomplete(comparison), *_without_values(comparison), *effect_warnings(comparison.results)]
-    found += preference_warnings(comparison.results)
+
+def ranked_warnings(comparison: Comparison, select: Selection = list) -> list[WarningRecord]:
+    """Collect the warnings about a comparison, the most important first. ``select`` drops or shortens a run's own."""
+    results = comparison.results
+    found = of_kind("incomplete", _incomplete(comparison), Rank.DECISIVE)
+    found += of_kind("no-values", _without_values(comparison))
+    found += [*effect_warnings(results), *preference_warnings(results)]
     if comparison.metrics[comparison.answer.column.metric].topic == "placement":
-        found += unscored_placements(comparison.results, comparison.baseline)
-    found += [*_of_imports(comparison), *rule_warnings(comparison)]
-    found += of_runs(comparison, short)
+        found += of_kind("unscored-placement", unscored_placements(results, comparison.baseline), Rank.DECISIVE)
+    found += _of_imports(comparison)
+    found += of_kind("unequal-rules", rule_warnings(comparison), Rank.DECISIVE)
+    found += of_runs(comparison, select)
+    found += of_kind("no-difference", _no_difference(comparison))
+    found += of_kind("lost-jobs", _lost(comparison), Rank.DECISIVE)
+    found += of_kind("separate-windows", method_warnings(results), Rank.DECISIVE)
+    # The answer itself says that a policy did less work, or that there is no verdict.
+    found += of_kind("never-ran", _never_ran(comparison))
+    found += of_kind("no-verdict", [*_replication(comparison), *_windows(comparison)])
+    return sorted(found, key=lambda warning: -warning.rank)
+
+
+def _no_difference(comparison: Comparison) -> Iterator[str]:
     if cannot_separate(comparison):
-        found.append(
+        yield (
             "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
             "adds pods until the cluster is full."
         )
-    else:
-        tied = [w for w in comparison.workloads if cannot_separate(comparison, w)]
-        if tied:
-            found.append(f"No difference on {listed(tied)}: these workloads cannot distinguish the policies.")
-        found += _same_outcome(comparison)
-    found += _lost(comparison)
-    found += _never_ran(comparison)
-    found += _replication(comparison)
-    found += _windows(comparison)
-    if with_notes:
-        return [*found, *import_notes(comparison)]
-    return found
+        return
+    if tied := [workload for workload in comparison.workloads if cannot_separate(comparison, workload)]:
+        yield f"No difference on {listed(tied)}: these workloads cannot distinguish the policies."
+    yield from _same_outcome(comparison)
 
 
 def disclosures(results: Results) -> list[str]:
     """Name policies' advantages and silent mistakes, for a caller that gets values and may never read an answer."""
-    return [*sentences.foresight(foresight(results)), *preference_warnings(results), *effect_warnings(results)]
+    mistakes = [*preference_warnings(results), *effect_warnings(results)]
+    return [*sentences.foresight(foresight(results)), *(warning.text for warning in mistakes)]
 
 
 def _incomplete(comparison: Comparison) -> list[str]:
@@ -102,55 +110,51 @@ def _without_values(comparison: Comparison) -> list[str]:
     return [f"No run has a value of {listed(missing)}."] if missing else []
 
 
-def _of_imports(comparison: Comparison) -> list[str]:
+def _of_imports(comparison: Comparison) -> Iterator[WarningRecord]:
     """Repeat the warnings of each trace's import, except those that its runs repeat."""
-    repeated = {_WARNING + text for run in comparison.results.finished for text in run.facts.get("warnings") or ()}
-    return [
-        f"Trace {name}: {note.removeprefix(_WARNING)}."
-        for name, imported in comparison.results.plan.get("imports", {}).items()
-        for note in imported["notes"]
-        if note.startswith(_WARNING) and note not in repeated
-    ]
+    repeated = {warning.note for run in comparison.results.finished for warning in run_warnings(run.facts)}
+    for name, record in import_records(comparison.results.plan):
+        if record.rank > Rank.NOTE and record.note not in repeated:
+            yield WarningRecord(record.kind, f"Trace {name}: {record.message}.", record.subject, record.rank)
 
 
 def import_notes(comparison: Comparison) -> list[str]:
     """State, in a paragraph for each trace, what its import inferred, changed or left out."""
-    found = []
-    for name, imported in comparison.results.plan.get("imports", {}).items():
-        if notes := [note for note in imported["notes"] if not note.startswith((_WARNING, _EDIT_NOTE))]:
-            found.append(f"Trace {name}, as imported. " + " ".join(f"{capitalised(note)}." for note in notes))
-    return found
+    paragraphs: dict[str, list[str]] = {}
+    for name, record in import_records(comparison.results.plan):
+        if record.rank is Rank.NOTE and record.kind != "named-workload":
+            paragraphs.setdefault(name, []).append(f"{capitalised(record.text)}.")
+    return [f"Trace {name}, as imported. {' '.join(notes)}" for name, notes in paragraphs.items()]
 
 
-def of_runs(comparison: Comparison, short: Mapping[str, str] | None = None) -> list[str]:
+def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRecord]:
     """Collect the runs' own warnings, naming policies and workloads unless all are affected."""
-    concerned: dict[str, dict[tuple[str, str], None]] = {}
-    examples: dict[str, str] = {}
+    concerned: dict[WarningRecord, dict[tuple[str, str], None]] = {}
+    examples: dict[object, str] = {}
+    imported = [record for _, record in import_records(comparison.results.plan)]
     cell_of = {frozenset(axes.items()): cell for cell, axes in comparison.cells.items()}
     namings = {frozenset(axes) for axes in comparison.cells.values()}  # a policy names only the axes that it uses
     for run in comparison.results.finished:
         keys = (frozenset(item for item in run.axes.items() if item[0] in names) for names in namings)
         cell = next(cell_of[key] for key in keys if key in cell_of)
-        texts = ((short or {}).get(_WARNING + text, text) for text in run.facts.get("warnings") or ())
-        for text in filter(None, texts):
-            if text.startswith(ABOVE_RATE_LIMIT) and not comparison.question.topic.is_about_times:
+        for warning in select(run_warnings(run.facts, imported)):
+            if warning.kind == "rate-limit" and not comparison.question.topic.is_about_times:
                 continue
-            shown = text
+            text = warning.message
             # Each replay repeats a warning with its own counts.
             if run.replicate and not run.replicate.get("continuous"):
-                example = f"{text} (first in {run.replicate['label']})"
-                shown = examples.setdefault(re.sub(r"\d[\d,.]*", "#", text), example)
-            concerned.setdefault(shown, {})[cell] = None
+                text = examples.setdefault(warning.gist, f"{text} (first in {run.replicate['label']})")
+            concerned.setdefault(WarningRecord(warning.kind, text, warning.subject, warning.rank), {})[cell] = None
     messages = []
-    for text, cells in concerned.items():
+    for warning, cells in concerned.items():
         policies, workloads = (list(dict.fromkeys(names)) for names in zip(*cells, strict=True))
         who = listed(policies) if len(policies) < len(comparison.policies) else ""
         scope = f"on {listed(workloads)}" if len(workloads) < len(comparison.workloads) else ""
         if len(cells) < len(policies) * len(workloads):
             who, scope = listed([f"{policy} on {workload}" for policy, workload in cells]), ""
         subject = f"{who} {scope}".strip()
-        sentence = f"{subject}: {text}." if subject else f"{text}."
-        messages.append(sentence if who else capitalised(sentence))
+        sentence = f"{subject}: {warning.text}." if subject else f"{warning.text}."
+        messages.append(replace(warning, text=sentence if who else capitalised(sentence)))
     return messages
 
 
@@ -255,8 +259,8 @@ def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
 
 
 def _windows(comparison: Comparison) -> list[str]:
-    """Warn about windows that were replayed separately, and about replicates that give no verdict."""
-    found = method_warnings(comparison.results)
+    """Warn about replicates that give no verdict."""
+    found = []
     if has_reason(comparison, Reason.WINDOWS).any():
         found.append(f"{capitalised(NEEDS_DRAWS)}.")
     found += _periods(comparison)

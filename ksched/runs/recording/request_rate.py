@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from ksched.cluster.apiserver.client import TokenBucket
-from ksched.common.plugin_warnings import ABOVE_RATE_LIMIT
 from ksched.framework.configure.configuration import ClientRateLimit
 from ksched.sim.kernel import SECOND
 
@@ -29,7 +28,7 @@ class RequestRate:
         if self._limit is None or not self._is_exceeded:
             return ()
         return (
-            f"{ABOVE_RATE_LIMIT} ({self._limit.qps:g} requests a "
+            f"pods were scheduled faster than kube-scheduler's rate limit allows ({self._limit.qps:g} requests a "
             f"second, {self._limit.burst} at once), so real waits can differ; `cluster: {{preset: realistic}}` "
             "applies the limit",
         )

@@ -20,6 +20,7 @@ import yaml
 
 from ksched.common.programs import Program
 from ksched.common.sockets import LOOPBACK, listen
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
@@ -42,8 +43,14 @@ _SYNCED_AFTER_S = 1
 """The scheduler is ready once it has read the pods and sent no request for this long."""
 _MAX_LAG = SECOND // 2
 _LOGGED_LINES = 500
-_NOT_REPRODUCIBLE = "an external scheduler ran in real time, so the results are not reproducible"
-_OVERLOADED = "the simulation fell behind real time, which distorts waits; use fewer workers (-j 1) or a smaller trace"
+_NOT_REPRODUCIBLE = WarningRecord(
+    "real-time", "an external scheduler ran in real time, so the results are not reproducible"
+)
+_OVERLOADED = WarningRecord(
+    "behind-real-time",
+    "the simulation fell behind real time, which distorts waits; use fewer workers (-j 1) or a smaller trace",
+    rank=Rank.DECISIVE,
+)
 _NOTE = (
     "an external scheduler's attempts are recorded only if they bind a pod or change its status, and have no scores "
     "or victims"
@@ -214,7 +221,7 @@ class _Supervisor:
         # That table counts the requests and queues of the modelled scheduler.
         tables = {name: table for name, table in output.tables.items() if name != "control_plane"}
         reason = "an external scheduler needs the api-server"
-        return replace(output, tables=tables, warnings=warnings, notes=(_NOTE, *output.notes), path_reason=reason)
+        return replace(output, tables=tables, records=warnings, notes=(_NOTE, *output.notes), path_reason=reason)
 
     async def _replay(self) -> None:
         clock, observer = self._clock, self._observer

@@ -139,8 +139,8 @@ class PoolCapacity(Capacity):
             lines.append(f"Today, every replica runs on the present {count(len(self.present), 'node', ',')}.")
         for policy, answer in self.answers.items():
             # A sentence that holds for an earlier policy too is not repeated.
-            own = [line for line in self._lines(policy, answer) if not (line.startswith("  Node ") and line in lines)]
-            lines += ["", *own]
+            repeated = {f"  {sentence}" for sentence in explain_reasons(answer.reasons, "--release")} & set(lines)
+            lines += ["", *(line for line in self._lines(policy, answer) if line not in repeated)]
         lines += [*[""] * bool(self.warnings), *(f"! {text}" for text in self.warnings)]
         return printable("\n".join(lines))
 

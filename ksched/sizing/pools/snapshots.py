@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
@@ -101,7 +102,7 @@ def size_pools(
     runs = {cell["policy"]: run.spec for run in plan.runs for cell in run.cells}
     specs = {policy: runs[policy] for policy in experiment.axis_values["policy"]}
     answers, points = {}, {}
-    of_plugins: list[str] = []
+    of_plugins: list[WarningRecord] = []
     with rare_collections():
         max_pods = plan.selected[0].config["replay"]["max_pods"]
         cluster_of = lru_cache(maxsize=1)(
@@ -128,8 +129,7 @@ def size_pools(
     evicted = [pod for answer in answers.values() for node in answer.drain_steps for pod in cluster.residents[node]]
     warnings = (
         *(choice.reason for choice in plan.choices),
-        *dict.fromkeys(of_plugins),
-        *remarks(trace, "snapshot"),
+        *dict.fromkeys(warning.message for warning in (*of_plugins, *remarks(trace, "snapshot"))),
         *_warnings(cluster, survive),
         *_template_warnings(trace, cluster, cluster.replicas if survive else evicted),
         *_drain_warnings(evicted),

@@ -63,7 +63,9 @@ def search_replays(
             answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
     curve = {policy: study.curve(policy) for policy in study.policies}
     given = study.scale.value(study.scale.start)
-    result = Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline=baseline)
+    result = Capacity(
+        answers, curve, targets, vary, kind, given, folder, study.notes, baseline=baseline, _imported=study.imported
+    )
     # What an autoscaler buys is not in the trace.
     if vary == "load" or trace.nodes["price"].null_count or has_node_groups(plan.selected[0].config):
         return result
@@ -124,7 +126,8 @@ class _Study:
             raise InputError(f"{vary} cannot be planned in replay mode {spec.trace['mode']}", hint=hint)
         if progress:
             show_import_notes(plan)
-        self.notes = [note for one in plan.imports.values() for note in one.notes]
+        self.imported = [record for one in plan.imports.values() for record in one.records]
+        self.notes = [record.note for record in self.imported]
         self.notes += [choice.reason for choice in plan.choices]
         self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
         is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())

@@ -101,7 +101,9 @@ def obstacle(spec: PodSpec, nodes: Sequence[Node]) -> str:
     selected = [node for node in nodes if spec.selects(node)]
     if not selected:
         there = sorted({node.metadata.labels[MODEL_LABEL] for node in nodes if MODEL_LABEL in node.metadata.labels})
-        known = f" (available models: {', '.join(there)})" if "GPU model" in wanted and there else ""
+        terms = spec.required_nodes.node_selector_terms if spec.required_nodes else ()
+        wants_model = any(need.key == MODEL_LABEL for term in terms for need in term.match_expressions)
+        known = f" (available models: {', '.join(there)})" if wants_model and there else ""
         return f"needs {wanted}, which no node has{known}"
     if not any(_has_room(spec, node) for node in selected):
         return f"requests {amounts}, which no node{f' with {wanted}' if wanted else ''} has together"

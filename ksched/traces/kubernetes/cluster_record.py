@@ -18,7 +18,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
-from ksched.common.warning_record import WarningRecord
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects import Node, Pod, PodDisruptionBudget
 from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
@@ -64,6 +64,11 @@ from ksched.traces.trace import Trace, column, valid, with_column
 
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
 NODE_BOUND = ("DaemonSet", "Node")
+_RANKS = {
+    # With a part of the pods or nodes, every saving is that of another cluster.
+    **dict.fromkeys(("missing-nodes", "repeated-nodes", "one-namespace", "some-namespaces"), Rank.DECISIVE),
+    **dict.fromkeys(("kubelet-field", "unmodelled-kind"), Rank.MINOR),
+}
 _MOST_NAMES = 10
 _CORRECT = "correct this object, or remove it from the input"
 
@@ -228,12 +233,13 @@ class ClusterRecord:
         """Note something about the cluster that every run of the trace repeats."""
         if text not in self.warnings:
             first = tuple(names[:_MOST_NAMES])
-            self.warnings[text] = WarningRecord(kind, text, about="cluster", hint=hint, count=count, names=first)
+            rank = _RANKS.get(kind, Rank.NORMAL)
+            self.warnings[text] = WarningRecord(kind, text, "", rank, "cluster", hint=hint, count=count, names=first)
 
     def _warn_of_fields(self, kind: str, texts: Iterable[str]) -> None:
         for text in texts:
             if text not in self.warnings:
-                self.warnings[text] = WarningRecord(kind, text, about="pods")
+                self.warnings[text] = WarningRecord(kind, text, rank=_RANKS.get(kind, Rank.NORMAL), about="pods")
 
     def trace(
         self,
@@ -483,12 +489,12 @@ class _Builder:
             columns = {"kind": [obj["kind"] for obj in rows], "manifest": list(map(canonical, rows))}
             tables[schema.name] = table_of(schema, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
-        manifest = trace.manifest.with_notes(self._record.warnings.values())
+        noted = trace.manifest.with_notes(self._record.warnings.values())
         facts: Json = {"changes": changes}
         if end is not None:
             observed = round((end - min(pod.submit for pod in self._pods)) * 1e6)
             facts["t_end_us"] = max(trace.manifest.t_end_us, observed)
-        return Trace.from_tables(manifest.model_copy(update=facts), tables, trace.where)
+        return Trace.from_tables(noted.model_copy(update=facts), tables, trace.where)
 
     def _pod_place(self, row: int) -> str:
         pod = self._pods[row]

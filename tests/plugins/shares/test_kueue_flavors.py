@@ -285,5 +285,5 @@ def test_a_flavors_tolerations_cover_its_taints_and_cause_a_warning():
         flavor["spec"] |= {"tolerations": [{"key": "reserved", "operator": "Exists"}], "topologyName": "t"}
     cluster = cluster_of(objects)
     assert places(cluster, queued("a")) == "spot"
-    warnings = " ".join(cluster.scheduler.jobs.planner.warnings)
+    warnings = " ".join(map(str, cluster.scheduler.jobs.planner.warnings))
     assert "are not added to pods" in warnings and "without the plugin TopologyAware" in warnings

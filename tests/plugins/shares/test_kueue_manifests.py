@@ -330,4 +330,4 @@ def test_a_pod_whose_owner_cannot_be_read_starts_with_a_warning():
     assert cluster.pods()["default/a"].spec.node_name is None
     cluster.run(6 * SECOND)
     assert cluster.pods()["default/a"].spec.node_name == "n0"
-    assert "cannot read Job gone" in next(iter(cluster.scheduler.jobs.planner.warnings))
+    assert "cannot read Job gone" in next(iter(cluster.scheduler.jobs.planner.warnings)).text

@@ -20,5 +20,5 @@ def test_the_edit_and_its_runs_name_the_kind(tmp_path, nodes, is_gone):
     (tmp_path / "cpu.csv").write_text("name,cpu,mem_gb\nother,64,64\n")
     (tmp_path / "gpu.csv").write_text("name,cpu,mem_gb,gpu,gpu_model\nother,64,64,8,A100\n")
     edited = edit_trace(MIXED, TraceEdits(nodes=nodes).located(tmp_path))
-    texts = (edited.manifest.edits[0], " ".join(remarks(edited, "timestamp")))
+    texts = (edited.manifest.edits[0], " ".join(map(str, remarks(edited, "timestamp"))))
     assert ["fast (8 CPU, 32 GiB, 4 A100 GPU)" in text for text in texts] == [is_gone] * 2

@@ -8,6 +8,7 @@ from typing import Any
 
 from ksched.common import limits
 from ksched.common.nouns import count, first_of
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL
 from ksched.features.autoscaling.karpenter.catalogue import Offering, identity_of
@@ -51,7 +52,7 @@ class Supply:
         self.pools: dict[str, NodePool] = {}
         self.drifted: set[str] = set()
         self.rows: list[dict[str, Any]] = []
-        self.warnings: list[str] = []
+        self.warnings: list[WarningRecord] = []
         self._chosen = {name: chosen[name] for name in in_order(chosen)}
         self._given = shapes
         self._lacking: dict[str, set[str]] = {name: set() for name in chosen}
@@ -186,7 +187,8 @@ class Supply:
     def _check_limits(self, name: str) -> None:
         for resource in self._chosen[name].pool.limits:
             if resource not in _LIMITED and "/" not in resource and not resource.startswith("hugepages-"):
-                self._warn(name, f"has a limit on {resource!r} without effect: the resources are {', '.join(_LIMITED)}")
+                text = f"has a limit on {resource!r} without effect: the resources are {', '.join(_LIMITED)}"
+                self._warn(name, text, Rank.DECISIVE)
 
     def _admitted(self, name: str, labels: Mapping[str, str]) -> list[Offering]:
         """Select the offerings that are known to meet a pool's requirements."""
@@ -240,10 +242,10 @@ class Supply:
         """Refuse a pool that the user wrote. A recorded one cannot be mended, and may well be unused."""
         if self._chosen[name].source == "given":
             raise InputError(f"NodePool {name} {problem}", where=self._chosen[name].where, hint=remedy)
-        self._warn(name, f"{problem}; it keeps to its recorded machines, unless you {remedy}")
+        self._warn(name, f"{problem}; it keeps to its recorded machines, unless you {remedy}", Rank.DECISIVE)
 
-    def _warn(self, name: str, text: str) -> None:
-        self.warnings.append(f"NodePool {name} {text}")
+    def _warn(self, name: str, text: str, rank: Rank = Rank.NORMAL) -> None:
+        self.warnings.append(WarningRecord("node-pool", f"NodePool {name} {text}", name, rank))
 
 
 def _in_pool(shape: Node, name: str, pool: NodePool, further: Mapping[str, str]) -> Node:

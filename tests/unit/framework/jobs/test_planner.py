@@ -99,7 +99,7 @@ def test_the_first_ten_distinct_warnings_are_kept():
     bench = bench_of([1], pod("a"))
     for number in range(24):
         bench.plan().warn(str(number // 2))
-    assert list(bench.planner.warnings) == [f"Idle: {number}" for number in range(10)]
+    assert [warning.text for warning in bench.planner.warnings] == [f"Idle: {number}" for number in range(10)]
 
 
 def test_memory_starts_at_zero_and_is_one_array_within_a_plan():
