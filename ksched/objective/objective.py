@@ -18,6 +18,7 @@ from typing import Any, Literal, Self
 import cloudpickle
 from pydantic import TypeAdapter, ValidationError
 
+from ksched.common.warning_record import warning_line
 from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
@@ -176,7 +177,7 @@ class Objective:
         for warning in warnings:
             if warning not in self._warned:
                 self._warned.add(warning)
-                sys.stderr.write(f"warning: {warning}\n")
+                sys.stderr.write(f"{warning_line(warning)}\n")
 
     @property
     def held_out(self) -> Objective:

@@ -50,7 +50,7 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 
 def remarks(trace: Trace, mode: ReplayMode) -> list[WarningRecord]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
-    reported = [WarningRecord("edit", f"the edit {edit}") for edit in trace.manifest.applied.warnings]
+    reported = of_kind("edit", (f"the edit {edit}" for edit in trace.manifest.applied.warnings), Rank.DECISIVE)
     reported += [record for record in trace.manifest.import_records() if record.about]
     is_history = trace.manifest.source in (AUDIT_LOG_SOURCE, RECORDING_SOURCE)
     if is_history and trace.manifest.importer_version < JOB_HISTORY_VERSION:

@@ -114,7 +114,7 @@ def test_a_label_that_nothing_has_is_refused(test):
 def test_types_whose_label_is_unknown_are_named():
     resolved = fleet(manifest((f"{AWS}hypervisor", "NotIn", "xen")))
     assert offered(resolved).keys() == {"m5.large", "m5.2xlarge"}
-    assert "leaves out m5.xlarge, m5.4xlarge" in resolved.warnings[0]
+    assert "leaves out m5.xlarge, m5.4xlarge" in resolved.warnings[0].text
 
 
 def test_a_pool_without_offerings_names_the_requirement():
@@ -131,7 +131,7 @@ def test_another_name_adds_a_pool_with_its_own_labels_and_taints():
     assert (node.metadata.labels["team"], node.spec.taints[0].key) == ("ml", "batch")
     assert not resolved.drifted
     assert resolved.pool_rows[0]["unmodelled"] == "startupTaints"
-    assert "added beside general" in resolved.warnings[0]
+    assert "added beside general" in resolved.warnings[0].text
     assert len(fleet(manifest(template=template)).drifted) == 2
 
 
