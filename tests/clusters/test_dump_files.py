@@ -128,6 +128,10 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
     plan = json.loads(path.read_text(encoding="utf-8"))
     plan["imports"] = {name: {key: one[key] for key in ("columns", "notes")} for name, one in plan["imports"].items()}
     path.write_text(json.dumps(plan), encoding="utf-8")
+    for path in tmp_path.glob("out/runs/*/run.json"):
+        facts = json.loads(path.read_text(encoding="utf-8"))
+        del facts["records"]
+        path.write_text(json.dumps(facts), encoding="utf-8")
     screen = printed("report", tmp_path / "out", "--no-figures")
     assert "In the imported cluster, NodeClaim" in screen and "activeDeadlineSeconds" in screen
 
