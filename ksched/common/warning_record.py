@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
@@ -82,3 +83,8 @@ def of_kind(kind: str, texts: Iterable[str], rank: Rank = Rank.NORMAL) -> list[W
 def warning_line(text: object) -> str:
     """Return the line that shows a text as a warning."""
     return f"{PREFIX}{text}"
+
+
+def print_warning(kind: str, text: str) -> None:
+    """Print a warning that no result keeps."""
+    sys.stderr.write(f"{WarningRecord(kind, text)}\n")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
@@ -12,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import ksched
 from ksched.common.encoding import printable
-from ksched.common.warning_record import warning_line
+from ksched.common.warning_record import print_warning
 from ksched.errors import InputError, short_path
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED
@@ -97,7 +96,7 @@ def warn_of_private_changes(sweep: Sweep) -> None:
     finished = [spec.run_id for spec in sweep.plan.selected if spec.run_id not in sweep.result.failed]
     records = (record for run_id in finished for record in store.facts(run_id).get("records", ()))
     for text in sorted({record["text"] for record in records if record["kind"] == "private-change"}):
-        sys.stderr.write(f"{warning_line(text)}\n")
+        print_warning("private-change", text)
 
 
 def run_plans(

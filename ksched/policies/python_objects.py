@@ -14,7 +14,7 @@ import numpy as np
 from pydantic import BaseModel
 
 from ksched.common.files import replacing, scratch_folder
-from ksched.common.warning_record import warning_line
+from ksched.common.warning_record import print_warning
 from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_sources import imported_files
@@ -122,7 +122,7 @@ class PolicyInputs:
         local_types = [name for snapshot in self.snapshots for name in snapshot.local_types]
         if local_types and jobs != 1:
             text = f"a policy holds a {local_types[0]}, so all runs are made in this process"
-            sys.stderr.write(f"{warning_line(text)}\n")
+            print_warning("single-process", text)
             return 1
         return jobs
 
