@@ -83,6 +83,7 @@ nav:
       - background/direct-path.md
       - guides/faults.md
       - guides/containers.md
+      - guides/usage.md
       - guides/run-time-models.md
       - guides/traffic.md
       - guides/autoscaling.md

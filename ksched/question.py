@@ -20,7 +20,7 @@ FEW_WAITING = 0.01
 SUGGESTED_CELLS = 8
 """What an answer advises where separate periods miss most of a change."""
 
-TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "other"]
+TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "other"]
 Replicates = Literal["periods", "separate_periods", "draws"]
 
 
@@ -51,6 +51,8 @@ FILL = Topic((f"{IDLE}.{{resource}}", "scheduled_pods", "stranded_final.{resourc
 PLACEMENT = Topic((NODES_IN_USE, MEAN_WAIT), ("nodes_in_use", "nodes"), "MostAllocated", "FirstFit", False)
 COST = Topic(("cost", "node_hours", MEAN_WAIT), ("node_count", "nodes"), rival="MostAllocated", is_about_times=False)
 SNAPSHOT = Topic(_OF_SNAPSHOT, is_about_times=False)
+_RISKS = ("unserved_cpu", "unserved_cpu_worst", "memory_evictions")
+OVERLOAD = Topic(_RISKS, ("cpu_by_node", "memory_by_node"), rival="LoadVariationRiskBalancing", is_about_times=False)
 OTHER = Topic(("job_completion_mean", MEAN_WAIT, *_TIMES))
 TOPICS: Mapping[TopicName, Topic] = {
     "waits": WAITS,
@@ -58,6 +60,7 @@ TOPICS: Mapping[TopicName, Topic] = {
     "placement": PLACEMENT,
     "cost": COST,
     "snapshot": SNAPSHOT,
+    "overload": OVERLOAD,
     "other": OTHER,
 }
 

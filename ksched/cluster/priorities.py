@@ -22,6 +22,9 @@ PROXY = 8
 END = 10
 """Containers that end, grace periods that run out, deletions by the experiment."""
 
+OUT_OF_MEMORY = 11
+"""Containers that exceed their memory limit, unless they have just ended."""
+
 FAIL = 15
 """Faults that begin or end."""
 
@@ -42,6 +45,9 @@ PLAN_JOBS = 57
 
 PACE = 58
 """Pods that run faster or slower, now that it is clear who runs beside them."""
+
+LOAD = 59
+"""The search for a node's next excess of demand, now that its pods and their speeds are known."""
 
 OBSERVE = 60
 """Samples of the state that an instant leaves behind."""

@@ -32,16 +32,11 @@ class SyntheticUsage:
     def __init__(self, table: NodeTable) -> None:
         self._table = table
 
-    def latest(self, resource: str, names: StrArray) -> FloatArray:
+    def statistic(self, what: str, resource: str, names: StrArray, at: int | None = None) -> FloatArray:
         draws = np.array([crc32(f"{resource}/{name}".encode()) for name in names.tolist()], dtype=np.int64)
         capacity = self._table.allocatable[self._table.resource_row(resource), : len(names)]
-        return np.where(draws % 4 == 0, np.nan, capacity * (draws % 1001) / 1000)
-
-    def mean(self, resource: str, names: StrArray) -> FloatArray:
-        return 0.9 * self.latest(resource, names)
-
-    def deviation(self, resource: str, names: StrArray) -> FloatArray:
-        return 0.1 * self.latest(resource, names)
+        factor = {"latest": 1, "mean": 0.9, "deviation": 0.1}[what]
+        return factor * np.where(draws % 4 == 0, np.nan, capacity * (draws % 1001) / 1000)
 
 
 T = TypeVar("T")

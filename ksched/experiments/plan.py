@@ -108,6 +108,8 @@ class Plan:
     """What the policy of its first run was completed for."""
     choices: tuple[Choice, ...] = ()
     """What the completion of its policies chose, besides the choices of the experiment."""
+    ignores_usage: bool = False
+    """Whether a trace has measured usage, and no key says what to do with it."""
     places_again: bool = True
     """False to leave the replays from an empty cluster to a later sweep."""
 
@@ -204,6 +206,7 @@ def make_plan(
         placed_again=placed_again,
         cluster=resolver.first_cluster or ClusterTraits(),
         choices=tuple(resolver.choices),
+        ignores_usage=resolver.ignores_usage,
     )
 
 
@@ -286,6 +289,7 @@ class _Resolver:
         self._clusters: dict[str, _Cluster] = {}
         self.imports: dict[str, ImportNotes] = {}
         self.most_pods = 0
+        self.ignores_usage = False
         self.traits: set[TraceTraits] = set()
         self.features: set[str] = set()
         self.first_cluster: ClusterTraits | None = None
@@ -296,6 +300,11 @@ class _Resolver:
         kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
         workload = self.workloads.resolve(cell.trace, cell.seed)
         trace, replay = workload.trace, workload.replay
+        if trace.has_usage and replay["mode"] == "timestamp" and "usage" not in cell.cluster.data:
+            if trace.origin:  # a named workload is made for its usage, whatever the defaults
+                cell = replace(cell, cluster=cell.cluster.with_keys({"usage": {"warm_start": True}}))
+            else:
+                self.ignores_usage = True
         self.most_pods = max(self.most_pods, trace.pods)
         self.traits.add(trace.question_traits)
         traits = trace.traits.in_replay(replay)

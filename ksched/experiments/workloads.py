@@ -42,7 +42,7 @@ from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
-from ksched.traces.traits import question_traits
+from ksched.traces.traits import has_pod_usage, question_traits
 
 
 class TraceFragment(Options):
@@ -87,6 +87,8 @@ class TraceSummary:
     """What is invented or scaled in it, as further keys of ``RunSpec.trace``."""
     has_warm_up: bool = False
     """Whether even a single replay leaves its beginning unmeasured."""
+    has_usage: bool = False
+    """Whether it has the measured usage of pods."""
 
 
 @dataclass(frozen=True)
@@ -253,6 +255,7 @@ class Workloads:
             question_traits=study_traits(trace),
             has_recorded_nodes=trace.pods["node_id"].null_count < trace.pods.num_rows,
             origin=origin_of(trace),
+            has_usage=has_pod_usage(trace),
             assumed=_assumed(trace),
             has_warm_up=replicates.warm_up_us(trace, None) is not None,
         )

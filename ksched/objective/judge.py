@@ -30,10 +30,12 @@ from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, question_of, resolve_metrics
 from ksched.report.analysis.rules import (
     DIFFERENT_MOVES,
+    USAGE_ADVICE,
     Violation,
     combined,
     difference_in_rules,
     has_rule_tables,
+    lacked_usage,
     rules_of,
 )
 from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
@@ -149,6 +151,8 @@ class Judge:
             keys = self._keys_with(_CANDIDATE, fragment)
         plan = self._plan(self._inputs.experiment(keys, _CANDIDATE))
         grid = self._measured(plan, _CANDIDATE)
+        if baseline is not None and any(map(lacked_usage, _runs_of(grid))):
+            raise InputError("the candidate reads usage, which this replay lacks", hint=USAGE_ADVICE)
         if has_baseline_scores and plan.experiment.defaults is None and unscored_policies(plan):
             self._warnings[warning_of([default_scores(["a candidate without a score"])])] = None
         return grid
@@ -231,7 +235,7 @@ class Judge:
                 continue
             own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
             where = workload if len(grid.workloads) > 1 else None
-            note = difference_in_rules(own, other)
+            note = difference_in_rules(own._replace(lacked_usage=False), other._replace(lacked_usage=False))
             if note == DIFFERENT_MOVES:  # a search that sets only one of the two keys keeps its values
                 self._warnings[f"a candidate and the baseline {note}"] = None
             elif note:

@@ -279,3 +279,8 @@ def _raise_to(total: dict[str, _Amount], other: Mapping[str, _Amount]) -> None:
     for name, value in other.items():
         if name not in total or value > total[name]:
             total[name] = value
+
+
+def lasting_containers(spec: PodSpec) -> tuple[Container, ...]:
+    """Return the containers that run for as long as their pod: its sidecars and its main containers."""
+    return (*filter(is_sidecar, spec.init_containers), *spec.containers) if spec.init_containers else spec.containers

@@ -179,6 +179,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     records += tuple(of_kind("private-change", changes, Rank.NOTE))
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
+        "lacked_usage": any(("usage", resource) in simulation.unknown_names for resource in ("cpu", "memory")),
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(watch.warned | simulation.unknown_names.warned),
     }

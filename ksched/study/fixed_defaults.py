@@ -74,6 +74,19 @@ def _free_suspensions(ran: _Ran) -> str:
     return "charges no overhead for a suspension" if any(map(count_suspensions, ran.runs)) else ""
 
 
+def _ignored_usage(ran: _Ran) -> str:
+    if ran.plan.ignores_usage:
+        return "ignores the trace's measured usage"
+    if "usage" not in ran.plan.features or any("run_time" in cell.cluster.data for cell in ran.cells):
+        return ""
+    for run in ran.runs:
+        if run.counts.get("unserved"):
+            starved, services = (set(run.table(name, ["job"])["job"]) for name in ("unserved", "service_demand"))
+            if starved - services:
+                return "lets jobs run at full speed on an overloaded node"
+    return ""
+
+
 def _default_scores(ran: _Ran) -> str:
     label = ran.plan.experiment.baseline.get("policy")
     fragments = {cell.axes["policy"]: cell.policy for cell in ran.cells}
@@ -102,7 +115,7 @@ def traits_in(plan: Plan, policy: Fragment) -> PolicyTraits:
     return policy_traits(policy, plan.experiment.folder, plan.cluster, kubernetes)
 
 
-_DEFAULTS = (_empty_start, _newest_kubernetes, _waits_before_prices, _free_suspensions, _default_scores)
+_DEFAULTS = (_empty_start, _newest_kubernetes, _waits_before_prices, _free_suspensions, _ignored_usage, _default_scores)
 """Each describes one default, or returns "" if the user set that key or it made no difference."""
 
 

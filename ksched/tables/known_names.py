@@ -152,7 +152,7 @@ class KnownNames:
         if kind == "field":
             return f"{name} is not that of the cluster: an import drops it"
         if kind == "usage":
-            reason = "there is no metrics server, which a replay gets from the key usage"
+            reason = "there is no metrics server, which a replay gets from the key usage, as google-overcommitted does"
             if self._has_metrics:
                 reason = "the metrics server reports only cpu and memory"
             return f'usage of "{name}" reads as NaN everywhere: {reason}'

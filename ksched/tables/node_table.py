@@ -127,14 +127,8 @@ class Metrics(Protocol):
     def scraped_at(self) -> int:
         """The time of the last scrape (ns)."""
 
-    def latest(self, resource: str, names: StrArray) -> FloatArray:
-        """Return the usage at the last scrape."""
-
-    def mean(self, resource: str, names: StrArray) -> FloatArray:
-        """Return the mean usage over the window."""
-
-    def deviation(self, resource: str, names: StrArray) -> FloatArray:
-        """Return the standard deviation over the window."""
+    def statistic(self, what: str, resource: str, names: StrArray, at: int | None = None) -> FloatArray:
+        """Return the "latest" usage, or its "mean" or "deviation" over the window, as known now or ``at`` a time."""
 
 
 class NodeTable:

@@ -401,21 +401,22 @@ class NodeView:
         each = [self.nonzero_requested(r) if r in _NONZERO_ROW else self.requested(r) for r in resources]
         return np.array(each, dtype=np.int64).reshape(len(each), self.n)
 
-    def usage(self, resource: str) -> FloatArray:
+    def usage(self, resource: str, *, at: int | None = None) -> FloatArray:
         """Return the measured usage of cpu (millicores) or memory (bytes) from the metrics server, float64[n].
 
         Values date from the last scrape and exclude pods started since. They are NaN for a new or unresponsive node, or
-        without a metrics server (the key ``usage``).
+        without a metrics server (the key ``usage``). ``at`` asks for those of an earlier time, on the clock of
+        ``cycle.now``.
         """
-        return self._metric("latest", resource)
+        return self._metric("latest", resource, at)
 
-    def usage_mean(self, resource: str) -> FloatArray:
+    def usage_mean(self, resource: str, *, at: int | None = None) -> FloatArray:
         """Return the mean of :meth:`usage` over the last 15 minutes or the ``usage: {window: ...}``, float64[n]."""
-        return self._metric("mean", resource)
+        return self._metric("mean", resource, at)
 
-    def usage_deviation(self, resource: str) -> FloatArray:
+    def usage_deviation(self, resource: str, *, at: int | None = None) -> FloatArray:
         """Return the standard deviation of :meth:`usage` over the same window, float64[n]."""
-        return self._metric("deviation", resource)
+        return self._metric("deviation", resource, at)
 
     @property
     def usage_time(self) -> int | None:
@@ -424,14 +425,13 @@ class NodeView:
         metrics = self._table.metrics
         return None if metrics is None else metrics.scraped_at
 
-    def _metric(self, what: str, resource: str) -> FloatArray:
+    def _metric(self, what: str, resource: str, at: int | None) -> FloatArray:
         self.reads |= ELSEWHERE
         metrics = self._table.metrics
         if metrics is None or resource not in (CPU, MEMORY):
             note("usage", resource)
             return np.full(self.n, np.nan)
-        found: FloatArray = getattr(metrics, what)(resource, self._table.names())
-        return found[self._select]
+        return metrics.statistic(what, resource, self._table.names(), at)[self._select]
 
     def _selected(self, amounts: Int64Array) -> Int64Array:
         """Return the part of int64[k, capacity] that belongs to this view's rows."""

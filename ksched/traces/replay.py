@@ -119,11 +119,13 @@ class Arrival:
     tie_breaks: Sequence[int] = field(default=(), compare=False, repr=False)
     """The draws that break ties in the first attempts of its pods, if they were computed in advance."""
     nodes: tuple[str | None, ...] = ()
+    pod_rows: Sequence[int] = field(default=(), compare=False, repr=False)
+    """The row of each pod in the trace's table ``pods``, by which its usage is found."""
 
     def with_objects(self, objects: tuple[Any, ...]) -> Arrival:
         """Return a copy with other objects."""
         rest = self.run_ns, self.delete_ns, self.workload, self.censored, self.workload_id, self.after, self.groups
-        return Arrival(self.time_ns, objects, *rest, self.tie_breaks, self.nodes)
+        return Arrival(self.time_ns, objects, *rest, self.tie_breaks, self.nodes, self.pod_rows)
 
     @property
     def indexes(self) -> Sequence[int]:
@@ -252,7 +254,7 @@ def snapshot(trace: Trace, *, claims: bool = False) -> Replay:
     def arrivals() -> Iterator[Arrival]:
         for i in range(len(work.rows)):
             workload, pod = work.pod(i)
-            yield Arrival(0, (pod,), _ENDLESS, None, workload)
+            yield Arrival(0, (pod,), _ENDLESS, None, workload, pod_rows=(work.rows.item(i),))
 
     return Replay("snapshot", len(work.rows), len(work.rows), arrivals)
 
@@ -307,7 +309,7 @@ def inflate(
             else:
                 workload, pod = work.lasting_pod(by_name[position])
             seen.add(position)
-            made.append(Arrival(number, (pod,), _ENDLESS, None, workload))
+            made.append(Arrival(number, (pod,), _ENDLESS, None, workload, pod_rows=(rows.item(position),)))
         return made
 
     return Replay("inflate", len(chosen), len(chosen), arrivals, node_ranks)
@@ -476,6 +478,7 @@ class _Submissions:
     def __init__(self, work: _LogicalPods, nodes: Mapping[tuple[int, int], str]) -> None:
         self.work = work
         self._nodes = nodes
+        self._has_usage = bool(work.trace.manifest.rows.get("usage"))
         self._with_nodes = {workload for workload, _ in nodes}
         trace, rows = work.trace, work.rows
         pods, where, origin = trace.pods, trace.where, first_submission(trace)
@@ -556,6 +559,8 @@ class _Submissions:
             is_row = rows and (origin is None if pods.is_bare else not is_service)
             objects = (pods,) if is_row else _as_objects(name, pods, size, is_service, origin)
             arrivals.append(Arrival(time, objects, run, delete, name, censored, number, after.get(number, ())))
+            if self._has_usage:
+                arrivals[-1].pod_rows = self.work.rows[self._members[start:stop]].tolist()
             if number in self._with_nodes:
                 indexes = self.work.index[self.work.rows[self._members[start:stop]]].tolist()
                 nodes = tuple(self._nodes.get((number, index)) for index in indexes)

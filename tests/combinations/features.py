@@ -685,7 +685,7 @@ def schedulers(s, rng):
     s.configure(scheduler={"instances": rng.randint(2, 4)})
 
 
-@feature(0.15, full_model=True)
+@feature(0.15)
 def usage(s, rng):
     s.configure(usage={"cpu": {"share": 0.9, "spread": 0.5, "varies": 0.2}, "step": "1m"})
 
@@ -694,6 +694,34 @@ def usage(s, rng):
 def memory_pressure(s, rng):
     s.configure(usage={"memory": {"share": 1.6, "varies": 0.3}})
     s.may_thrash = True
+
+
+@feature(0.5, needs="usage")
+def recorded_usage(s, rng):
+    s.configure(usage={"warm_start": rng.random() < 0.5})
+    shares = (0.5, 1, 1, 2, 3) if s.has("memory_pressure") else (0.5, 1)
+    for job in rng.sample(s.jobs, len(s.jobs) * 3 // 4):
+        for _ in job.run_times:
+            times = sorted({0, *(rng.randrange(0, 300, rng.choice([1, 20])) for _ in range(5))})
+            series = [(time, rng.choice([0, 0.5, 1, 2]), rng.choice(shares)) for time in times]
+            # No node could hold a large pod at its peak.
+            job.usage = (*job.usage, [(time, cpu, min(memory, max(4 / job.cpu, 1))) for time, cpu, memory in series])
+
+
+@feature(0.3, needs="recorded_usage")
+def memory_limits(s, rng):
+    for job in s.jobs:
+        if job.usage and (job.is_service or rng.random() < 0.1):
+            job.memory_limit = 1.5
+            job.usage[0][-2:-1] = [(time, cpu, 2) for time, cpu, _ in job.usage[0][-2:-1]]
+            s.may_thrash = True
+
+
+@feature(0.4, needs="usage")
+def usage_score(s, rng):
+    name = rng.choice(["TargetLoadPacking", "LoadVariationRiskBalancing"])
+    provider = {"type": rng.choice(["Prometheus", "KubernetesMetricsServer"])}
+    s.policy = merged(s.policy, {"score": {name: 1}, "args": {name: {"metricProvider": provider}}})
 
 
 @feature(0.18)

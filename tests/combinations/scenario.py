@@ -69,6 +69,10 @@ class Job:
     """The requested run time."""
     recorded_node: str | None = None
     """Where its pods ran when the trace began."""
+    usage: tuple[list[tuple[int, float, float]], ...] = ()
+    """For each replica: times since the submission, with the CPU and memory from then on as shares of the requests."""
+    memory_limit: float | None = None
+    """As a multiple of the request."""
 
     @property
     def size(self) -> int:
@@ -184,6 +188,12 @@ class Scenario:
             "workloads": [_workload_row(job, ids) for job in jobs],
             "pods": [pod | {"pod_id": number} for number, pod in enumerate(pods)],
         }
+        for pod in rows["pods"]:
+            job = jobs[pod["workload_id"]]
+            for time, cpu, memory in job.usage[pod["index"] % len(job.usage)] if job.usage else ():
+                window = {"t0": _us(job.submit + time), "t1": _us(job.submit + time + 1), "subject": 1, "unit": 1}
+                values = {"subject_id": pod["pod_id"], "cpu_mean": cpu, "mem_mean": memory}
+                rows.setdefault("usage", []).append(window | values)
         specs = [json.dumps(merged(self.template, job.placement)) for job in jobs]
         if set(specs) != {"{}"}:
             rows["templates"] = [{"spec_ref": specs.index(spec), "spec": spec} for spec in dict.fromkeys(specs)]
@@ -266,6 +276,7 @@ def _pod_row(job: Job, index: int, ids: dict[str, int]) -> dict:
         "workload_id": ids[job.name],
         "index": index,
         "attempt": 0,
+        "memory_limit": job.memory_limit and int(job.memory_limit * job.requests["memory_b"]),
         "t_submit": _us(job.submit + index // 2 * job.stagger),
         "t_end": _us(job.deleted),
         "run_us": _us(job.run_times[index]),

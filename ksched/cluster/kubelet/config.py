@@ -62,7 +62,9 @@ class KubeletConfig(Options):
         85, ge=0, le=100, description="disk usage in percent at which unused images are deleted."
     )
     image_gc_low: int = Field(80, ge=0, le=100, description="disk usage in percent at which image deletion stops.")
-    eviction_memory: Amount = Field(100 << 20, description="eviction threshold for available memory, in bytes.")
+    eviction_memory: Amount = Field(
+        100 << 20, description="eviction threshold for available memory, in bytes; allocatable memory excludes it."
+    )
     eviction_disk: int = Field(15, ge=0, le=100, description="eviction threshold for available disk space, in percent.")
     static_pods: tuple[StaticPod, ...] = Field(
         (),

@@ -11,7 +11,7 @@ from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig, RuntimeConfig
-from ksched.cluster.kubelet.execution.metrics import cpu_usage
+from ksched.cluster.kubelet.execution.cpu_shares import cpu_usage
 from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.cluster.kubelet.node.status import Heartbeats, is_given_up, report_ready
 from ksched.cluster.kubelet.runtime.registry import Registry
@@ -20,6 +20,7 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.resources import CPU, MEMORY
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
+from ksched.tables.pod_view import PodView
 
 if TYPE_CHECKING:
     from ksched.cluster.kubelet.kubelet import Kubelet
@@ -108,6 +109,10 @@ class Kubelets:
             name: {CPU: cpu} | ({MEMORY: 1000 * measured[name].memory} if name in measured else {})
             for name, cpu in cpu_usage(demands, capacity).get(pod.metadata.uid or "", {}).items()
         }
+
+    def _evicted_for_memory(self, pod: Pod) -> None:
+        if self._processes.usage is not None:
+            self._processes.usage.evicted(PodView(pod), pod.spec.node_name or "")
 
     def fail(self, node_name: str) -> None:
         """Crash the machine and its containers. The node controller has to detect the failure."""
@@ -199,6 +204,7 @@ class Kubelets:
             images_have_sizes=self._registry.catalog is not None,
             addresses=self._addresses,
         )
+        self.by_node[node.name].eviction.on_memory_eviction = self._evicted_for_memory
         if node.name in self._stalled:
             self.by_node[node.name].stall()
         if self._api.config.admission == "strict":

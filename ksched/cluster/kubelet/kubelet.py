@@ -13,8 +13,9 @@ from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.kubelet.context import deferred_while_stalled
 from ksched.cluster.kubelet.execution.behavior import Used, unknown_containers
 from ksched.cluster.kubelet.node.admission import Needs, NodeAllocation, Refusal, needs_of
-from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_target, is_critical, victims
+from ksched.cluster.kubelet.node.eviction import EvictionManager, is_critical, victims
 from ksched.cluster.kubelet.node.image_manager import ImageManager
+from ksched.cluster.kubelet.node.pressure import disruption_target
 from ksched.cluster.kubelet.node.status import NodeStatusManager
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
@@ -110,7 +111,7 @@ class Kubelet:
         return {
             now.spec.name or "": Used(now.cpu, now.memory, now.disk)
             for now in running
-            if now is not None and now.use is not None
+            if now is not None and now.has_usage
         }
 
     def record_event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
@@ -170,7 +171,7 @@ class Kubelet:
         pod = worker.pod
         needs = needs_of(pod.spec)
         if not worker.is_static:
-            worker.reason = self.eviction.refusal(pod)
+            worker.reason = self.eviction.refusal(pod.spec)
         if worker.reason is None:
             worker.reason = self.capacity.refusal(pod.spec, needs, is_static=worker.is_static)
             if worker.reason is not None and is_critical(worker):
@@ -214,7 +215,9 @@ class Kubelet:
         """Stop the next displaced pod or, if none is left, start the pods that waited."""
         if self._preempted:
             victim, message = self._preempted[0], "Preempted in order to admit critical pod"
-            condition = disruption_target(self, "Pod was preempted by Kubelet to accommodate a critical pod.")
+            condition = disruption_target(
+                self.clock.timestamp(), "Pod was preempted by Kubelet to accommodate a critical pod."
+            )
             self.record_event(victim.pod, "Warning", "Preempting", message)
             victim.end_for("Preempting", message, victim.pod.spec.termination_grace_period_seconds or 0, condition)
         while self._delayed and not self._preempted:

@@ -81,7 +81,14 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         models = _models(self.options, where)
         of_jobs = [model for model in models if hasattr(model, "job_speed")]
         lockstep = self.options.gangs != "each"
-        self._work = Work(cluster.kernel, _of_pods(models), find_node, lockstep=lockstep, job_models=of_jobs)
+        self._work = Work(
+            cluster.kernel,
+            _of_pods(models),
+            find_node,
+            lockstep=lockstep,
+            job_models=of_jobs,
+            shares_cpu=self.options.overload,
+        )
         cluster.processes.work = self._work
         tables = Product([model for model in models if isinstance(model, Factors | MeasuredPairs)])
         for scheduler in cluster.schedulers:
@@ -95,8 +102,11 @@ class RunTimeFeature(Feature[RunTimeOptions]):
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = RunTimeLog(self._work)
+        self._has_usage = cluster.processes.usage is not None
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
+        if self.options == RunTimeOptions(overload=True) and self._has_usage:  # a good policy overloads no node
+            return ()
         # Whether jobs grow or are spread is up to the policy.
         if self.options.span or self.options.scaling:
             return ()

@@ -8,7 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from ksched.cluster.kubelet.execution.work import Machine, RunningPod
+from ksched.cluster.kubelet.execution.cpu_shares import share_cpu_now
+from ksched.cluster.kubelet.execution.work import Machine, RunningPod, cpu_demand
 from ksched.common.nouns import did_you_mean
 from ksched.documents import read_document
 from ksched.errors import InputError
@@ -118,36 +119,20 @@ class SlowedByNeighbours:
 
 
 class CpuShares:
-    """A node without enough cpu divides it by requests, as the kernel does by their weights in cgroups.
-
-    A pod that wants no more than its share has it all; what it leaves goes to the others in the same way. Its speed is
-    what it gets over what it wants.
-    """
+    """A pod's speed is the CPU that it gets over the CPU that it wants."""
 
     def __init__(self) -> None:
         self._node: Machine | None = None
-        self._got: dict[RunningPod, float] = {}
+        self._speeds: dict[RunningPod, float] = {}
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        capacity, wanted = node.allocatable(CPU), pod.usage(CPU)
-        if not wanted or node.usage(CPU) <= capacity or not capacity:
-            return 1.0
         if self._node is not node:  # called per pod, but computed once per node
-            self._node, self._got = node, divided(node.pods, capacity)
-        return self._got[pod] / wanted
-
-
-def divided(pods: Sequence[RunningPod], capacity: float) -> dict[RunningPod, float]:
-    """Divide ``capacity`` millicores among the pods."""
-    # The least weight is that of a container without a request: 2 shares, where a cpu has 1024.
-    weights = {pod: max(pod.requests.get(CPU, 0) * 1.024, 2.0) for pod in pods}
-    left = sum(weights.values())
-    got = {}
-    for pod in sorted(pods, key=lambda pod: pod.usage(CPU) / weights[pod]):
-        got[pod] = min(float(pod.usage(CPU)), capacity * weights[pod] / left)
-        capacity -= got[pod]
-        left -= weights[pod]
-    return got
+            self._node = node
+            wanted = [cpu_demand(one) for one in node.pods]
+            served = share_cpu_now([one.info.spec for one in node.pods], wanted, node.allocatable(CPU) or sum(wanted))
+            shares = zip(node.pods, served, wanted, strict=True)
+            self._speeds = {one: got / demand for one, got, demand in shares if got < demand}
+        return self._speeds.get(pod, 1.0)
 
 
 _TURNS = 0.5

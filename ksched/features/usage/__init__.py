@@ -1,3 +1,7 @@
-"""The resources that pods use, as opposed to those they request."""
+"""The resources that pods use, as opposed to those they request.
 
-TABLES = ("usage",)
+``recorded.py`` reads a trace's series, and ``demand.py`` gives each replica its own. During the run,
+``ksched/cluster/kubelet/execution/usage.py`` logs where they are. ``accounts.py`` then sums that log into tables.
+"""
+
+TABLES = ("usage", "node_usage", "unserved", "service_demand", "memory_kills")

@@ -42,6 +42,11 @@ class UsageOptions(Options):
     window: Duration = Field(
         15 * MINUTE, description="averaging window of `nodes.usage_mean` and `nodes.usage_deviation`"
     )
+    warm_start: bool = Field(
+        False,
+        description="whether the first nodes have metrics from the start, as in a cluster that was empty until then; "
+        "otherwise `nodes.usage` is NaN for two scrapes",
+    )
 
     @model_validator(mode="after")
     def _window_holds_scrapes(self) -> UsageOptions:

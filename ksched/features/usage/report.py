@@ -1,25 +1,29 @@
-"""Report the resources that pods use and how often nodes are overloaded."""
+"""Report the resources that pods use and the risks of overload: unserved CPU, evictions and OOM kills."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from functools import partial
 
 import numpy as np
 import pandas as pd
 
+from ksched.features.usage.charts import usage_by_node
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.rules import USAGE_ADVICE
 from ksched.report.charts.curves import time_figures
+from ksched.report.charts.figure import Figure
 from ksched.report.data.occupancy import measured_us
-from ksched.report.data.results import RunTables
-from ksched.report.metrics.needs import feature_need
+from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time
 
 _RESOURCES = ("cpu", "memory")
-_NEED = feature_need("usage", "resource usage", "set the key `usage` in an experiment file")
+_NEED = feature_need("usage", "resource usage", USAGE_ADVICE)
 
 
 @metric(
@@ -57,7 +61,71 @@ def _time_mean(run: RunTables, column: str) -> float:
     return 100 * float(np.average(values, weights=weights)) if weights.any() else math.nan
 
 
-METRICS = (used, overloaded_time)
+_risk = partial(metric, better="lower", topic="overload", needs=(_NEED, TIMED))
+
+
+@_risk("unserved_cpu", title="Unserved CPU demand", unit="%", covers="run")
+def unserved_cpu(run: RunTables) -> float:
+    """Share of the CPU demand that no node served: what exceeded a node, and all that a service wanted while its pod
+    was not running. Requires `usage`."""
+    unserved = _core_seconds(run, "unserved")
+    samples = run.optional("usage")
+    if unserved is None or samples is None:
+        return math.nan
+    times = samples["t_us"].to_numpy(np.float64)
+    demand = samples["demand_core_s"].to_numpy() @ _measured_share(run, np.append(0, times[:-1]), times)
+    return min(100 * float(unserved.sum() / demand), 100) if demand else 0.0
+
+
+@_risk("unserved_cpu_worst", title="Unserved CPU of the worst service", unit="%", covers="run")
+def unserved_cpu_worst(run: RunTables) -> float:
+    """The highest share of its own CPU demand that any service did not get. Requires `usage` and services."""
+    unserved = _core_seconds(run, "unserved")
+    demand = _core_seconds(run, "service_demand")
+    if unserved is None or demand is None or run.replay.replicas["nominal_s"].notna().all():
+        return math.nan
+    shares = (unserved / demand[demand > 0]).dropna()
+    return 100 * float(shares.clip(upper=1).to_numpy().max(initial=0))
+
+
+@_risk("memory_evictions", title="Memory evictions", unit="pods", covers="total")
+def memory_evictions(run: RunTables) -> float:
+    """Pods that a kubelet evicted because their node ran out of memory. Requires `usage`."""
+    return _kills(run, "eviction")
+
+
+@_risk("oom_kills", title="OOM kills", unit="pods", covers="total")
+def oom_kills(run: RunTables) -> float:
+    """Times that a container was killed for exceeding its memory limit. Requires `usage`."""
+    return _kills(run, "oom_kill")
+
+
+@once_a_run
+def _core_seconds(run: RunTables, table: str) -> pd.Series[float] | None:
+    """Sum a table by job, over the measured time."""
+    rows = run.optional(table)
+    if rows is None or not run.run.pending_time_meaningful:
+        return None
+    share = _measured_share(run, rows["t_from_us"].to_numpy(np.float64), rows["t_to_us"].to_numpy(np.float64))
+    return (rows["core_s"] * share).groupby(rows["job"]).sum()
+
+
+def _measured_share(run: RunTables, begins: Floats, ends: Floats) -> Floats:
+    return measured_us(run, begins, ends) / np.maximum(ends - begins, 1)
+
+
+def _kills(run: RunTables, cause: str) -> float:
+    rows = run.optional("memory_kills")
+    if rows is None or not run.run.pending_time_meaningful:
+        return math.nan
+    # A kill at the very end of a run belongs to it.
+    times = rows.loc[rows["cause"] == cause, "t_us"].to_numpy(np.float64).clip(max=max(run.run.t_end_us - 1, 0))
+    return float(measured_us(run, times, times + 1).sum())
+
+
+_RISKS = (unserved_cpu, unserved_cpu_worst, memory_evictions, oom_kills)
+METRICS = (used, overloaded_time, *_RISKS)
+COSTS = tuple((risk.name,) for risk in _RISKS)
 
 USED = ("CPU usage (%)", "Memory usage (%)", "CPU overload time (%)")
 """Panels of the chart of usage."""
@@ -74,6 +142,11 @@ def _used(rows: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
     return tuple(100 * bin_means(times, rows[name].to_numpy(dtype="float64"), edges) for name in columns)
 
 
+def figures(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw the usage of each node."""
+    return [figure for resource in _RESOURCES for figure in usage_by_node(comparison, workload, resource)]
+
+
 def section(comparison: Comparison, workload: str) -> Section | None:
     """Compare requested and used resources; return None if usage was not recorded."""
     clauses = [
@@ -83,7 +156,13 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     ]
     if not clauses:
         return None
-    shown = ("used", "allocation_mean.cpu", "allocation_mean.memory", "overloaded_time")
+    shown = (
+        "used",
+        "allocation_mean.cpu",
+        "allocation_mean.memory",
+        "overloaded_time",
+        *(risk.name for risk in _RISKS),
+    )
     return Section(
         "Resource usage",
         sentences=[f"Requested and actual CPU utilisation: {listed(clauses)}."],

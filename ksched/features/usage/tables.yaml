@@ -8,3 +8,38 @@ recorded:
       overloaded: [number, "Time since the previous sample in which CPU demand exceeded node capacity.", share of the
         nodes' time]
       overloaded_nodes: [integer, "Nodes whose CPU demand exceeds their capacity.", nodes]
+      demand_core_s: [number, "CPU demand since the previous sample, served or not.", core-seconds]
+  node_usage:
+    row: "One row per node and time between two samples, unless the node was idle. Requires `usage`."
+    columns:
+      node: [text, "The node."]
+      t_from_us: [time, "The earlier sample."]
+      t_to_us: [time, "The later sample."]
+      cpu: [number, "The mean CPU demand of its pods, which may exceed 1.", share of its allocatable CPU]
+      memory: [number, "Their highest memory usage.", share of its allocatable memory]
+  unserved:
+    row: "One row per pod and stretch of time in which it got less CPU than it wanted, or per service and stretch in
+      which replicas did not run. Requires `usage`."
+    columns:
+      t_from_us: [time, "The start of the stretch, within which no demand changes."]
+      t_to_us: [time, "Its end."]
+      job: [text, "The job or service."]
+      pod: [text, "The pod; null for replicas that did not run."]
+      node: [text, "The overloaded node; null likewise."]
+      core_s: [number, "The CPU demand that was not served.", core-seconds]
+  service_demand:
+    row: "One row per service in `unserved` and time between two samples. Requires `usage`."
+    columns:
+      job: [text, "The service."]
+      t_from_us: [time, "The earlier sample, or the start of the service."]
+      t_to_us: [time, "The later sample, or its end."]
+      core_s: [number, "Its CPU demand, served or not.", core-seconds]
+  memory_kills:
+    row: "One row per eviction under memory pressure, and per container that exceeded its memory limit. Requires
+      `usage`."
+    columns:
+      t_us: [time, "When it happened."]
+      node: [text, "The node."]
+      pod: [text, "The pod."]
+      job: [text, "Its job or service."]
+      cause: [text, "`eviction` or `oom_kill`."]

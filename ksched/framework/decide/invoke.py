@@ -80,7 +80,10 @@ def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -
 
 def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:
     if not np.isfinite(raw):
-        return "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it"
+        return (
+            "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it. "
+            "nodes.usage is NaN on a node without metrics: use np.nan_to_num"
+        )
     if plugin.normalizer is not None:
         return f"score returned {raw}: DefaultNormalizer takes non-negative numbers, MinMaxNormalizer any"
     if "normalize_score" in plugin.hooks and np.isnan(normalised):

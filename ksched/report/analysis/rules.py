@@ -22,6 +22,7 @@ from ksched.units import SECOND
 Floats = npt.NDArray[np.float64]
 
 KEY = "on_preemption"
+USAGE_ADVICE = "take a workload with measured usage, such as google-overcommitted, or set the key `usage`"
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
 """The note of a comparison that this makes incomparable."""
 EVICTION_KEY = "on_eviction"
@@ -106,6 +107,7 @@ class Rules(NamedTuple):
         handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
         violations: The rules that it broke, except those that the experiment studies.
         moves: What became of moved jobs. Empty if the experiment has one rule for all moves.
+        lacked_usage: Whether it read usage that the replay did not have.
     """
 
     settings: str = ""
@@ -114,6 +116,7 @@ class Rules(NamedTuple):
     handover_s: float | None = None
     violations: tuple[Violation, ...] = ()
     moves: Moves = Moves()
+    lacked_usage: bool = False
 
 
 def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
@@ -123,7 +126,20 @@ def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
     is_uniform = KEY in cluster or (overheads is None and any(map(_covers_all_jobs, checkpoints)))
     victims = frozenset() if is_uniform else _victims(run, has_overheads=overheads is not None)
     settings = json.dumps([overheads, checkpoints], sort_keys=True)
-    return Rules(settings, victims, _splits_gpu_shares(run), _handover_s(run), _violations(run, quotas), _moves(run))
+    return Rules(
+        settings,
+        victims,
+        _splits_gpu_shares(run),
+        _handover_s(run),
+        _violations(run, quotas),
+        _moves(run),
+        lacked_usage(run.run),
+    )
+
+
+def lacked_usage(run: Run) -> bool:
+    """Return whether a run's policy read usage, and got none."""
+    return bool(run.facts.get("lacked_usage"))
 
 
 def combined(runs: Iterable[Rules]) -> Rules:
@@ -138,6 +154,7 @@ def combined(runs: Iterable[Rules]) -> Rules:
             rules.handover_s,
             merged.violations + rules.violations,
             merged.moves.merged(rules.moves),
+            merged.lacked_usage or rules.lacked_usage,
         )
     return merged
 
@@ -156,6 +173,8 @@ def move_differently(a: Rules, b: Rules) -> bool:
 
 def difference_in_rules(a: Rules, b: Rules) -> str:
     """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
+    if a.lacked_usage or b.lacked_usage:
+        return "one side reads usage that the replay lacks"
     if preempt_differently(a, b):
         return DIFFERENT_RULES
     if move_differently(a, b):

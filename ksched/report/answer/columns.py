@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 import pandas as pd
 
+from ksched import features
 from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, has_node_groups
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
@@ -114,19 +115,20 @@ def _unanswered(comparison: Comparison) -> MetricColumn | None:
 
 
 def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
-    """Return the defined metrics of each group of :data:`COSTS`."""
+    """Return the defined metrics of each group of costs: those of the features, and :data:`COSTS`."""
     unwanted = set()
     # If every interrupted pod was moved, "moved" is the more exact word.
     if _restates(comparison, "lost_pods", "moved_pods"):
         unwanted.add("lost_pods")
     # So is "evicted", and those pods include the moved ones.
-    if _restates(comparison, "lost_pods", "evicted_pods"):
+    if any(_restates(comparison, "lost_pods", evictions) for evictions in ("evicted_pods", "memory_evictions")):
         unwanted |= {"lost_pods", "moved_pods", "moved_pods_in_window"}
     # A saving within a window is set against the moves in that window.
     has_window = comparison.metrics[answer_column(comparison).metric].covers == "arrivals"
     if not has_window or _restates(comparison, "moved_pods_in_window", "moved_pods"):
         unwanted.add("moved_pods_in_window")
-    groups = ([(name, "") for name in group if name not in unwanted] for group in COSTS)
+    of_features = [group for module in features.modules("report") for group in getattr(module, "COSTS", ())]
+    groups = ([(name, "") for name in group if name not in unwanted] for group in (*of_features, *COSTS))
     return [columns_of(comparison, keys) for keys in groups]
 
 

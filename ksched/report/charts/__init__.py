@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 import pandas as pd
 
+from ksched import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import answers, by_policy, curves, heat_maps
 from ksched.report.charts.curves import published_curves
@@ -56,6 +57,9 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     figures += answers.node_count(comparison, workload)
     figures += answers.idle(comparison, lines)
     figures += heat_maps.nodes(comparison, workload, faults)
+    for module in features.modules("report"):
+        if hasattr(module, "figures"):
+            figures += module.figures(comparison, workload)
     missed = series.failures(comparison, workload)
     if len(missed) and missed["pods"].sum() > 0:
         figures.append(by_policy.failures(comparison, missed))

@@ -193,7 +193,7 @@ def metric(
             the time of "arrivals", or as a "total" over the run. A policy cannot win the last three by idling.
         term: Its name in a sentence, in which ``{part}`` stands for the part. By default it is made from the title.
         topic: The kind of question that it answers, which selects the baseline, the rival and the picture: "waits",
-            "fill", "placement", "cost", "snapshot" or "other".
+            "fill", "placement", "cost", "snapshot", "overload" or "other".
         tested_by: The replicates that test it on a recorded trace. Choose "periods" or "separate_periods" only if
             their rate of false verdicts has been measured for it.
         is_plural: Whether a share is of countable things, so that a policy has "fewer" of them.

@@ -75,7 +75,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     The nodes of a group are adjacent, and within these those of one kind. None when there are more maps
     than the budget allows, or nothing to show.
     """
-    size = _size(len(comparison.policies) * len(comparison.workloads))
+    size = map_size(len(comparison.policies) * len(comparison.workloads))
     runs = first_replicate(comparison.runs[workload])
     if size is None or not runs:
         return None
@@ -98,7 +98,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     edges = np.linspace(0, end, bins + 1)
     frames = []
     for policy, one in tables.items():
-        held = _held(one, resource, timed, pd.Index(nodes["node"]), edges)
+        held = held_by_node(one, resource, timed, pd.Index(nodes["node"]), edges)
         capacity = nodes["capacity"].to_numpy()
         if is_merged:  # a mean of full and empty nodes would look like half-full ones
             order = np.lexsort((-held.sum(axis=1) / capacity, pd.factorize(nodes["group"])[0]))
@@ -126,7 +126,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     )
 
 
-def _size(maps: int) -> tuple[int, int] | None:
+def map_size(maps: int) -> tuple[int, int] | None:
     """Return the (rows, bins) that the budget allows per map."""
     allowed = CELL_BUDGET // max(1, maps)
     if allowed < FEWEST_CELLS:
@@ -199,7 +199,7 @@ def _arrived(tables: RunTables, resource: str) -> Floats:
     return np.asarray(100 * demand / float(_nodes(tables.nodes, resource)["capacity"].sum()))
 
 
-def _held(tables: RunTables, resource: str, timed: bool, nodes: pd.Index[str], edges: Floats) -> Floats:
+def held_by_node(tables: RunTables, resource: str, timed: bool, nodes: pd.Index[str], edges: Floats) -> Floats:
     """Compute the mean amount held per node and bin, float64[nodes, bins]."""
     if timed:
         held_by = node_intervals(tables.with_warm_up)

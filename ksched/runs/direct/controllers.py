@@ -17,7 +17,7 @@ from ksched.cluster.priorities import PERIODIC
 from ksched.objects import Deployment, Pod, ReplicaSet, default
 from ksched.objects.wellknown import FAILED, WORKLOAD_ANNOTATION
 from ksched.runs.direct.omitted import NeedsFullModel, guarded
-from ksched.runs.direct.store import Owner, PodStore, StoredPod
+from ksched.runs.direct.store import Owner, PodStore, StoredPod, is_active
 from ksched.sim.kernel import Kernel
 
 
@@ -44,10 +44,10 @@ class _Replicas(Owner):
         self._queue = queue
 
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
-        """Request a sync when a pod is being evicted or deleted."""
+        """Request a sync when a pod has failed, or is being evicted or deleted."""
         pod = stored.pod
-        if pod.metadata.deletion_timestamp is not None:
-            self.missing += old.metadata.deletion_timestamp is None
+        if not is_active(pod):
+            self.missing += is_active(old)
             self._queue.add(self)
         elif pod.spec.node_name and pod.status.disruption:
             self._queue.add(self)

@@ -25,7 +25,7 @@ from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE
 from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.direct.pod_row import Submission
-from ksched.runs.direct.store import Owner, PodStore, StoredPod
+from ksched.runs.direct.store import Owner, PodStore, StoredPod, is_active
 from ksched.sim.kernel import SECOND
 from ksched.traces.replay import PodRows
 
@@ -117,7 +117,7 @@ class TraceJob(Owner):
 
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         pod = stored.pod
-        if pod.metadata.deletion_timestamp is not None and old.metadata.deletion_timestamp is None:
+        if is_active(old) and not is_active(pod):
             time = self.controller.note_event(self)
             if pod.metadata.finalizers:  # otherwise it is gone before the next sync, and counts as no failure
                 self.failed[stored] = time
@@ -301,6 +301,9 @@ class Jobs:
                 self._store.row_owner.purge(job.succeeded_rows, now // 1000)
                 if job.succeeded:
                     self._store.purge(job.succeeded, now // 1000)
+                for stored in job.pods:
+                    if stored.pod.metadata.deletion_timestamp is None:
+                        self._store.discard(stored, now // 1000)
 
     def _pod_writes(self, job: TraceJob, indexes: Sequence[int]) -> Iterator[None]:
         """Create pods in batches of 1, 2, 4 ... and release the failed ones. Yield for each round trip."""

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
+from ksched.cluster.kubelet.execution.usage import Consumer
 from ksched.cluster.kubelet.node.admission import NodeAllocation, needs_of
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import END, KUBELET
@@ -15,10 +16,12 @@ from ksched.objects.core.tolerations import NO_EXECUTE, tolerates
 from ksched.objects.ignored import ignored_fields
 from ksched.objects.wellknown import FAILED, RUNNING
 from ksched.runs.builder import AssembledCluster
+from ksched.runs.direct.memory import NodeMemory
 from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import PodStore, StoredPod, stored_name
 from ksched.sim.kernel import Timer
+from ksched.tables import PodView
 
 _Process = tuple[Timer | None, RuntimeContainer | None]
 """A running pod's exit timer or, under a run-time model, the container that has the timer."""
@@ -46,6 +49,10 @@ class Nodes:
         self._warnings = cluster.kubelets.warnings
         self.doubtful: set[str] = set()
         """The nodes that are gone or have a NoExecute taint. Only the full model removes pods from those."""
+        usage = cluster.processes.usage
+        self.memory = None if usage is None else NodeMemory(cluster, usage, store, self)
+        self._failing: set[StoredPod] = set()
+        """The pods that have been stopped, and whose status has yet to say so."""
         store.on_bound_pod = self._pod_changed
         if cluster.setup.is_timed:
             cluster.api.observe(Node, self._node_changed)
@@ -54,6 +61,8 @@ class Nodes:
         node = event.object
         if event.type == DELETED:
             self._capacities.pop(node.name, None)
+            if self.memory is not None:
+                self.memory.node_left(node.name)
         elif node.name in self._capacities:
             self._capacities[node.name].update(node)
         if event.type == DELETED or any(taint.effect == NO_EXECUTE for taint in node.spec.taints):
@@ -99,27 +108,34 @@ class Nodes:
             if isinstance(stored, PodRow):
                 self._store.row_owner.sync(stored)
             elif stored.pod.metadata.deletion_timestamp is None:
-                if stored not in self._running:
+                if stored not in self._running and stored not in self._failing:
                     self._start(stored, node)
             elif stored in self._running:
-                if (timer := self._stop(stored)) is not None:
-                    timer.cancel()
+                self._stop(stored)
                 self._kernel.call_later(0, self._report_killed, stored, priority=KUBELET)
 
     def _start(self, stored: StoredPod, node: str) -> None:
-        pod, kernel, work = stored.pod, self._kernel, self._processes.work
+        pod = stored.pod
         self.check_stay(pod.spec, node)
         if self._admits:
             self._admit(pod.spec, node)
         if self._warns:
             self._warnings |= dict.fromkeys(ignored_fields(pod.spec, self._find_node(node), pod.metadata.labels))
         if pod.status.phase != RUNNING:
-            kernel.call_later(0, self._report_running, stored, priority=KUBELET)
+            self._kernel.call_later(0, self._report_running, stored, priority=KUBELET)
+        self._run(stored, node)
+
+    def _run(self, stored: StoredPod, node: str) -> None:
+        pod = stored.pod
+        kernel = self._kernel
+        work = self._processes.work
         progress = self._processes.progress
         run_ns = stored.run_ns if progress is None else progress.start(pod, stored.work, stored.run_ns)
-        timer = container = None
+        timer = container = consumer = None
+        if self.memory is not None:
+            consumer = self.memory.start(PodView(pod), node, self._processes.work_done(pod))
         if work is not None:
-            container = RuntimeContainer(PodSandbox(pod), pod.spec.containers[0], 0)
+            container = RuntimeContainer(PodSandbox(pod), pod.spec.containers[0], 0, consumer=consumer)
             work.begin(node, container, run_ns, partial(self.exit, stored))
         elif run_ns is not None:
             timer = kernel.call_at(kernel.now + run_ns, self.exit, stored, priority=END)
@@ -134,17 +150,52 @@ class Nodes:
             raise NeedsFullModel(f"a kubelet rejects a pod ({refusal[0]})")
         capacity.take(needs)
 
-    def _stop(self, stored: StoredPod) -> Timer | None:
-        """End a pod's process and return its exit timer."""
+    def _end_process(self, stored: StoredPod) -> None:
         timer, container = self._running.pop(stored)
         if container is not None and self._processes.work is not None:
             self._processes.work.stop(container)
-            timer, container.process = container.process, None
+            timer = container.process
+            container.process = None
+        if timer is not None:
+            timer.cancel()
         if self._processes.progress is not None:
             self._processes.progress.stop(stored.uid)
-        if capacity := self._capacities.get(stored.pod.spec.node_name or ""):
+
+    def _stop(self, stored: StoredPod) -> None:
+        self._end_process(stored)
+        node = stored.pod.spec.node_name or ""
+        if self.memory is not None:
+            self.memory.stop(stored.uid, node)
+        if capacity := self._capacities.get(node):
             capacity.release(needs_of(stored.pod.spec))
-        return timer
+
+    def fail(self, stored: StoredPod, **status: Any) -> None:
+        """Stop a pod, and report that it has failed with these fields of its status."""
+        self._stop(stored)
+        self._failing.add(stored)
+        self._kernel.call_later(0, self._report_failed, stored, status, priority=KUBELET)
+
+    def _report_failed(self, stored: StoredPod, status: dict[str, Any]) -> None:
+        if stored.pod.metadata.deletion_timestamp is not None:
+            raise NeedsFullModel("a pod is deleted while it fails")
+        self._failing.remove(stored)
+        self._store.set_status(stored, phase=FAILED, **status)
+        self._processes.forget(stored.pod)
+
+    def restart(self, stored: StoredPod, backoff: Callable[[int], int], consumer: Consumer) -> None:
+        """End a pod's process, and start it again at a time for which ``backoff`` returns no further delay."""
+        self._end_process(stored)
+        consumer.stop()
+        self._run_after(stored, backoff)
+
+    def _run_after(self, stored: StoredPod, backoff: Callable[[int], int]) -> None:
+        if delay := backoff(self._kernel.now):
+            timer = self._kernel.call_later(delay, self._run_after, stored, backoff, priority=KUBELET)
+            self._running[stored] = (timer, None)
+        else:
+            self._run(stored, stored.pod.spec.node_name or "")
+        # The container's new status is omitted, but not that the pod has changed.
+        self._kernel.call_later(0, self._store.set_status, stored, priority=KUBELET)
 
     def exit(self, stored: StoredPod) -> None:
         """End a pod whose process has done its work."""

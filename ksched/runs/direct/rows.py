@@ -46,6 +46,7 @@ class Rows(NewRows):
         super().__init__(cluster, store, nodes, jobs, recorder)
         self._client = cluster.workload_client(cluster.api.client("trace"))
         self._ledger = ledger
+        self._memory = nodes.memory
         self._on_change = ledger.on_change
         self._gangs: dict[Gang, list[Submission]] = {}
         self._outcomes = store.everything
@@ -125,6 +126,8 @@ class Rows(NewRows):
                 end = now + sum(self._work_of(row))
                 timer = self._kernel.call_at(end, self._exit, [row], priority=END)
             row.exit = timer
+            if self._memory is not None:
+                self._memory.start(row, row.node_name, self.head_start(row.uid) or 0)
 
     def head_start(self, uid: str) -> int | None:
         row = self._by_uid.get(uid)
@@ -149,6 +152,8 @@ class Rows(NewRows):
             del self._store.rows[row.name]
             del self._by_uid[row.uid]
             del submission.rows[row.position]
+            if self._memory is not None:
+                self._memory.stop(row.uid, row.node_name)
         positions = [row.position for row in rows]
         self._log.finished(rows, self._kernel.now // 1000, *self._work_of(rows[-1]))
         self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
@@ -217,6 +222,8 @@ class Rows(NewRows):
             if not row.exit.args[0]:
                 row.exit.cancel()
             row.exit = None
+            if self._memory is not None:
+                self._memory.stop(row.uid, row.node_name)
             self._kernel.call_at(self._kernel.now, self._stopped, row, row.resume_overhead, priority=KUBELET)
 
     def _stopped(self, row: PodRow, resume_overhead: int) -> None:

@@ -32,6 +32,11 @@ def stored_name(namespace: str | None, name: str) -> str:
     return name if namespace == DEFAULT_NAMESPACE or not namespace else f"{namespace}/{name}"
 
 
+def is_active(pod: Pod) -> bool:
+    """Return whether a pod counts for its controller."""
+    return pod.metadata.deletion_timestamp is None and pod.status.phase not in FINISHED
+
+
 class Owner:
     """The controller of some pods. The store keeps its ``pods``, in order of creation."""
 
@@ -358,6 +363,14 @@ class PodStore:
         """Report when pods that had succeeded were deleted; None for garbage collection."""
         for purged in self._observers.purged:
             purged(uids, t_us)
+
+    def discard(self, stored: StoredPod, t_us: int) -> None:
+        """Drop a pod that had failed, and was deleted with its Job at that time."""
+        stored.exists = False
+        del self.by_name[stored.name]
+        self.purge((stored.uid,), t_us)
+        if self.everything is not None:
+            self.everything.send(stored.pod, True)
 
     def started(self, pending: PodStatus) -> PodStatus:
         """Return the status of a pod that starts now. Consecutive pods of one second share it."""

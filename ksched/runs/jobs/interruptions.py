@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from ksched.accounting import states
 from ksched.objects import Pod
+from ksched.objects.machinery.base import values_of
 from ksched.objects.wellknown import FAILED, PREEMPTION_BY_SCHEDULER
 
 
@@ -58,6 +59,7 @@ def interruption_of(pod: Pod) -> Interruption | None:
         return _BY_CONDITION[condition.reason]
     if not failed:
         return None
-    exits = [each.state.terminated for each in status.container_statuses if each.state and each.state.terminated]
+    statuses = values_of(status)["container_statuses"]  # the direct path has those of failed pods, but guards them
+    exits = [each.state.terminated for each in statuses if each.state and each.state.terminated]
     # Trace processes never fail spontaneously.
     return OUT_OF_MEMORY if any(each.reason == OUT_OF_MEMORY.reason for each in exits) else NODE_CRASH

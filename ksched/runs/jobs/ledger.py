@@ -133,6 +133,8 @@ class JobLedger:
         """Whether an attempt has saved work since this was last reset."""
         self.explain_eviction: Callable[[str], Interruption] = lambda uid: interruptions.EVICTION
         """Names the component behind a use of the eviction API, which the pod's status does not."""
+        self.on_submitted: list[Callable[[Arrival], object]] = []
+        """Called with each arrival whose replicas are not only counted, as those of services never are."""
         self.on_bound: list[Callable[[Attempt], object]] = []
         self.on_vacated: list[Callable[[str], object]] = []
         """Called with the node of a pod that has ended, unless its replica is only counted."""
@@ -185,6 +187,8 @@ class JobLedger:
     def submit(self, arrival: Arrival) -> None:
         """Open the replicas of an arrival, before its objects are created."""
         self.follow(arrival, self.count(arrival, *_job_and_spec(arrival), arrival.indexes))
+        for listener in self.on_submitted:
+            listener(arrival)
 
     def count(self, arrival: Arrival, job: str, info: SpecInfo, indexes: Sequence[int]) -> int:
         """Open the replicas of an arrival without objects, and return the first one's row.

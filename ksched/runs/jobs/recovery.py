@@ -64,7 +64,8 @@ class Recovery:
             self.restarts[cause.reason] += 1
         elif replica.lost_to is None and (is_owned or attempt.is_suspended or self._resubmits(attempt.pod, cause)):
             self.restarts[cause.reason] += 1
-            self._terminating[attempt.uid] = (replica, self._backoff(replica) if is_refusal(cause.reason) else 0)
+            may_repeat = is_refusal(cause.reason) or cause is interruptions.NODE_PRESSURE
+            self._terminating[attempt.uid] = (replica, self._backoff(replica) if may_repeat else 0)
         else:
             self._ledger.abandon(replica, cause)
         gang = replica.gang
@@ -78,6 +79,8 @@ class Recovery:
     def _resubmits(self, pod: Pod, cause: Interruption) -> bool:
         if cause is interruptions.PREEMPTION:
             return self._resubmit_preempted or RESUBMITTED in pod.metadata.annotations
+        if cause is interruptions.NODE_PRESSURE and pod.spec.restart_policy == "Always":
+            return True  # a service runs until it is deleted
         return self._resubmit_rejected if is_refusal(cause.reason) else cause not in _FINAL
 
     def _backoff(self, replica: Replica) -> int:

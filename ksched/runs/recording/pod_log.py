@@ -30,7 +30,7 @@ from ksched.objects.wellknown import (
     TEMPLATE_HASH_LABEL,
     WORKLOAD_ANNOTATION,
 )
-from ksched.runs.jobs.interruptions import PREEMPTION, Interruption, interruption_of
+from ksched.runs.jobs.interruptions import NODE_PRESSURE, OUT_OF_MEMORY, PREEMPTION, Interruption, interruption_of
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
 from ksched.runs.recording.preferences import NodeVersions, Preferences
 from ksched.tables import PodView, SpecInfo
@@ -105,6 +105,8 @@ class PodLog:
         self._workload = Texts()
         self._job = Texts()
         self._labels = Labels()
+        self._left_behind: set[int] = set()
+        """The pods that failed for lack of memory. Like those that succeeded, they stay after their end."""
         self._departures_us: dict[str, list[int]] = {}
         """When each node was deleted."""
         self._daemons: list[int] = []
@@ -249,6 +251,8 @@ class PodLog:
             cause = interruption_of(pod)
             if cause is not None:
                 self.interrupted(row, cause)
+            if cause in (NODE_PRESSURE, OUT_OF_MEMORY):
+                self._left_behind.add(row)
 
     def _bound(self, row: int, node: str, t_us: int) -> None:
         self._t_scheduled[row] = t_us
@@ -362,7 +366,7 @@ class PodLog:
             departures_us = self._departures_us[node]
             following = bisect_left(departures_us, finished_us[row])
             has_left = following < len(departures_us) and departures_us[following] <= deleted_us[row]
-            if has_left and outcome not in INTERRUPTED:
+            if has_left and (outcome not in INTERRUPTED or row in self._left_behind):
                 self._t_deleted[row] = NEVER
 
     def _left(self, row: int, t_us: int) -> None:

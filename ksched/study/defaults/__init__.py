@@ -60,6 +60,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
     scaler, choices = setting.choose_scaler(request)
     draft.apply(choices)
     draft.apply(setting.choose_interruption_rules(request, facts))
+    draft.apply(setting.choose_usage(request, asked))
     for trace in request.traces:
         draft.apply(setting.choose_replay(request, asked, trace))
 

@@ -17,8 +17,9 @@ from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.price_table import price_table
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.scaled_pools import recorded_autoscaler
+from ksched.traces.times import services
 from ksched.traces.trace import valid
-from ksched.traces.traits import has_virtual_machines
+from ksched.traces.traits import has_pod_usage, has_virtual_machines
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
 """As in benchmark suite 3."""
@@ -92,6 +93,21 @@ def _interruption_rule(request: Request, facts: Facts, evicts: bool) -> tuple[st
     if stops(request, facts).suspensions or planners - {request.baseline, *request.studied}:
         return "restart", "Kueue restarts a preempted job, and all policies get the same rule"
     return "", ""
+
+
+def choose_usage(request: Request, asked: Asked) -> Iterator[Step]:
+    """Replay the usage that a trace has, and let it slow the jobs of an overloaded node."""
+    measured = [given for given in request.traces if has_pod_usage(given.trace)]
+    if not (request.is_timed and measured):
+        return
+    if not any("usage" in cell.cluster.data for cell in request.cells):
+        # The first metrics of a cluster that starts with running pods are unknown, and not zero.
+        is_empty = not any(_starts_as_recorded(given, asked) for given in request.traces)
+        yield Setting("cluster.usage", {"warm_start": is_empty}, "the trace has measured usage")
+    elif not request.cluster_values("usage"):
+        return
+    if not request.cluster_values("run_time.overload") and not all(services(given.trace).all() for given in measured):
+        yield Setting("cluster.run_time.overload", True, "a job that gets too little CPU takes longer")
 
 
 def choose_replay(request: Request, asked: Asked, given: GivenTrace) -> Iterator[Step]:

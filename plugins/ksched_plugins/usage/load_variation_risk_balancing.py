@@ -13,7 +13,7 @@ from ksched.objects import CPU, MEMORY
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
 from ksched_plugins.usage.pod_amounts import request_of
-from ksched_plugins.usage.trimaran_args import TrimaranArgs
+from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
 
 
 class LoadVariationRiskBalancingArgs(TrimaranArgs):
@@ -35,6 +35,7 @@ class LoadVariationRiskBalancing:
     Args = LoadVariationRiskBalancingArgs
 
     def __init__(self, args: LoadVariationRiskBalancingArgs) -> None:
+        self._watcher = LoadWatcher(args)
         self._margin = args.safe_variance_margin
         self._sensitivity = args.safe_variance_sensitivity
 
@@ -42,8 +43,8 @@ class LoadVariationRiskBalancing:
         """Score by the worse of CPU and memory, or by the known one, int64[n]; 0 if neither is known."""
         scores = [
             safety(
-                nodes.usage_mean(resource),
-                nodes.usage_deviation(resource),
+                self._watcher.mean(cycle, nodes, resource),
+                self._watcher.deviation(cycle, nodes, resource),
                 request_of(pod.spec, resource),
                 nodes.allocatable(resource),
                 self._margin,

@@ -18,7 +18,7 @@ from ksched.objects import CPU, MEMORY, PodSpec
 from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import FloatArray
 from ksched_plugins.usage.pod_amounts import limit_of, request_of
-from ksched_plugins.usage.trimaran_args import TrimaranArgs
+from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
 
 _LARGEST_VARIANCE = 0.99
 """A fraction of the largest variance possible for a share with this mean."""
@@ -45,6 +45,7 @@ class LowRiskOverCommitment:
     Args = LowRiskOverCommitmentArgs
 
     def __init__(self, args: LowRiskOverCommitmentArgs) -> None:
+        self._watcher = LoadWatcher(args)
         self._smoothing = args.smoothing_window_size
         self._weights = _WEIGHTS | {name: value for name, value in args.risk_limit_weights.items() if 0 <= value <= 1}
 
@@ -53,7 +54,7 @@ class LowRiskOverCommitment:
         if not any(limit_of(pod.spec, resource) for resource in (CPU, MEMORY)):
             return np.zeros(len(nodes), dtype=np.int64)
         risks = [self._risk(cycle, pod, nodes, resource) for resource in (CPU, MEMORY)]
-        known = ~(np.isnan(nodes.usage(CPU)) & np.isnan(nodes.usage(MEMORY)))
+        known = ~(np.isnan(self._watcher.mean(cycle, nodes, CPU)) & np.isnan(self._watcher.mean(cycle, nodes, MEMORY)))
         return np.where(known, np.floor(100 * (1 - np.maximum(*risks)) + 0.5), 0).astype(np.int64)
 
     def _risk(self, cycle: Cycle, pod: PodView, nodes: NodeView, resource: str) -> FloatArray:
@@ -67,8 +68,8 @@ class LowRiskOverCommitment:
             np.minimum(requested, allocatable),
             limits,
             allocatable,
-            nodes.usage_mean(resource),
-            nodes.usage_deviation(resource) * np.sqrt(self._smoothing),
+            self._watcher.mean(cycle, nodes, resource),
+            self._watcher.deviation(cycle, nodes, resource) * np.sqrt(self._smoothing),
             self._weights[resource],
         )
 

@@ -18,7 +18,7 @@ from ksched.objects.resources import amount
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
 from ksched.units import SECOND
-from ksched_plugins.usage.trimaran_args import TrimaranArgs
+from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
 
 _REPORTED = 60 * SECOND
 """How long after its binding a pod may be missing from its node's metrics."""
@@ -58,6 +58,7 @@ class TargetLoadPacking:
     Args = TargetLoadPackingArgs
 
     def __init__(self, args: TargetLoadPackingArgs) -> None:
+        self._watcher = LoadWatcher(args)
         self._target = float(args.target_utilization)
         self._multiplier = args.default_requests_multiplier
         self._unknown = amount(CPU, Quantity.parse(args.default_requests.get(CPU, "0")))
@@ -66,7 +67,7 @@ class TargetLoadPacking:
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score highest where the pod brings a node to the target, int64[n]; 0 without metrics."""
-        used = nodes.usage(CPU)
+        used = self._watcher.mean(cycle, nodes, CPU)
         capacity = nodes.cpu_capacity
         expected = used + self._expected(pod.spec) + self._unreported(cycle, nodes)
         percent: FloatArray = np.where(capacity > 0, 100 * expected / np.maximum(capacity, 1), 0)
@@ -87,10 +88,10 @@ class TargetLoadPacking:
 
     def _unreported(self, cycle: Cycle, nodes: NodeView) -> Int64Array:
         """Return the expected usage of pods bound too recently to appear in the metrics, int64[n]."""
-        missing, scraped = np.zeros(len(cycle.cluster), dtype=np.int64), nodes.usage_time
-        if scraped is not None:
-            for uid in list(takewhile(lambda uid: self._bound[uid][0] <= scraped - _REPORTED, self._bound)):
-                del self._bound[uid]
+        missing = np.zeros(len(cycle.cluster), dtype=np.int64)
+        reported = self._watcher.polled_at(cycle) - _REPORTED
+        for uid in list(takewhile(lambda uid: self._bound[uid][0] <= reported, self._bound)):
+            del self._bound[uid]
         for _, name, expected in self._bound.values():
             row = nodes.row_of(name)
             if row is not None:

@@ -25,8 +25,8 @@ class Measured:
     def __init__(self, **percent):
         self.percent = percent
 
-    def latest(self, resource, names):
-        return self.mean(resource, names)
+    def statistic(self, what, resource, names, at):
+        return getattr(self, what)(resource, names)
 
     def mean(self, resource, names):
         return np.full(len(names), self.percent.get(resource, (np.nan,))[0] / 100 * ROOM[resource])
@@ -41,7 +41,11 @@ def score(plugin, pod, *, capacity="1000m", args=None, **percent):
     table = make_table([node.replaced(status=status)])
     table.metrics = Measured(**percent)
     view = PodView(pod)
-    (found,) = plugin(plugin.Args(**args or {})).score(Cycle(table, view, 0, 0), view, NodeView(table)).tolist()
+    (found,) = (
+        plugin(plugin.Args(metricProvider={"type": "Prometheus"}, **args or {}))
+        .score(Cycle(table, view, 0, 0), view, NodeView(table))
+        .tolist()
+    )
     return found
 
 
@@ -134,7 +138,7 @@ def test_the_risk_of_overcommitment_is_upstreams(
 
 def test_a_pod_counts_before_its_node_reports_it():
     cluster = Cluster(1, options={"usage": {}}, plugins=[TargetLoadPacking])
-    cluster.run(60 * 10**9)
+    cluster.run(90 * 10**9)
     cluster.apply(make_pod("a", cpu=1))
     cluster.until("a is Running")
     cluster.apply(make_pod("b", cpu=1))
@@ -149,7 +153,7 @@ def test_a_pod_counts_before_its_node_reports_it():
 
 def test_a_pod_that_has_ended_no_longer_counts():
     cluster = Cluster(1, options={"usage": {}}, plugins=[TargetLoadPacking])
-    cluster.run(60 * 10**9)
+    cluster.run(90 * 10**9)
     cluster.apply(make_pod("a", cpu=1))
     cluster.client.delete(type(cluster.until("a is Running")), "default", "a", grace_seconds=0)
     cluster.until("a is Deleted")

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
-from typing import Annotated, Any, Final, Literal, NamedTuple, Protocol
+from typing import Annotated, Any, Final, Literal, NamedTuple
 
 from pydantic import BeforeValidator, Field
 
@@ -30,23 +30,6 @@ class Used(NamedTuple):
     cpu: int
     memory: int
     disk: int
-
-
-class Use(Protocol):
-    """The usage time series of one container."""
-
-    def at(self, since: int) -> tuple[Used, int | None]:
-        """Return the usage at ``since`` and the time of its next change (or None), in ns from container start."""
-
-
-class Usage(Protocol):
-    """The usage source for containers whose pods declare none."""
-
-    def of(self, pod: Pod, container: Container) -> Use:
-        """Return the usage series of a container that starts now."""
-
-    def changed(self, node: str, cpu: int, memory: int) -> None:
-        """Add a usage delta to ``node``, in millicores and bytes."""
 
 
 CONTAINERS: Final = "ksched.dev/containers"
@@ -116,6 +99,7 @@ class Behavior(Options):
         return self.run, self.exit if isinstance(self.exit, int) else self.exit[min(attempt, len(self.exit) - 1)]
 
     def at(self, since: int) -> tuple[Used, int | None]:
+        """Return the usage at ``since`` and the time of its next change (or None), in ns from container start."""
         now = [
             max(((when, amount) for when, amount in steps if when <= since), default=(0, 0))[1] for steps in self._use
         ]

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from ksched.cluster.kubelet.execution.behavior import Usage
 from ksched.cluster.kubelet.execution.progress import WorkProgress
+from ksched.cluster.kubelet.execution.usage import Usage
 from ksched.cluster.kubelet.execution.work import Work
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX, SUCCEEDED, WORKLOAD_ANNOTATION
@@ -106,6 +106,10 @@ class Processes:
         workload.attempts[slot] = attempt + 1
         codes = workload.exit_codes[slot]
         return Process(run_ns, codes[min(attempt, len(codes) - 1)])
+
+    def work_done(self, pod: Pod) -> int:
+        """Return the saved work with which a pod has just started, less the overhead of that start (ns)."""
+        return 0 if self.progress is None else self.progress.head_start(pod, (pod.key, 0))
 
     def stop(self, pod: Pod) -> None:
         """Note that a pod's process does no more work."""

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from math import prod
 from typing import Any, Final, NamedTuple, Protocol
 
+from ksched.cluster.kubelet.execution.usage import Usage
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
 from ksched.cluster.priorities import END, PACE
 from ksched.errors import InputError, KschedError
@@ -41,6 +42,9 @@ class RunningPod(PodView):
     def usage(self, resource: str) -> int:
         """Return current ``cpu`` (millicores) or ``memory`` (bytes) usage; for other resources, the request."""
         self.was_asked = True
+        return self._demand(resource)
+
+    def _demand(self, resource: str) -> int:
         if resource not in (CPU, MEMORY):
             return self.info.requests.get(resource, 0)
         return sum(used(container, resource) for container in self.containers)
@@ -106,9 +110,14 @@ class JobSpeedModel(Protocol):
         """Return a positive factor. ``nodes`` has the node of each of the job's running ``pods``."""
 
 
+def cpu_demand(pod: RunningPod) -> int:
+    """Return a pod's present CPU demand, without asking to be evaluated at each of its changes."""
+    return pod._demand(CPU)
+
+
 def used(container: RuntimeContainer, resource: str) -> int:
     """Return a container's CPU or memory usage, falling back to its request."""
-    if container.use is not None:
+    if container.has_usage:
         return container.cpu if resource == CPU else container.memory
     request: Any = container.spec.resources.requests.get(resource)
     return 0 if request is None else amount(resource, request)
@@ -169,6 +178,7 @@ class Work:
     """The work of all pods. ``find_node`` returns a Node by name, or None if deleted.
 
     With ``lockstep``, a gang runs at the speed of its slowest pod. ``on_stop`` callbacks receive a :class:`Ran`.
+    With ``shares_cpu``, the model depends on usage while a node's CPU is overloaded.
     """
 
     def __init__(
@@ -179,7 +189,10 @@ class Work:
         *,
         lockstep: bool = False,
         job_models: Sequence[JobSpeedModel] = (),
+        shares_cpu: bool = False,
     ) -> None:
+        self._shares_cpu = shares_cpu
+        self._usage: Usage | None = None
         self._job_models = job_models
         self._job_speeds: dict[tuple[str, str], float] = {}
         self.on_stop: list[Callable[[Ran], object]] = []
@@ -238,9 +251,20 @@ class Work:
             self._job_speeds.pop(run.gang, None)
             self._keep_step(run.gang)
 
+    def follow(self, usage: Usage) -> None:
+        """Recompute speeds whenever replayed usage changes in a way that the model can notice."""
+        self._usage = usage
+
+    def _watch(self, usage: Usage, machine: Machine) -> None:
+        if self._reads_use:
+            for load in usage.loads.values():
+                load.watch(machine.name, self.use_changed, -1)
+        elif self._shares_cpu:
+            usage.loads[CPU].watch(machine.name, self.use_changed, machine.allocatable(CPU))
+
     def use_changed(self, node: str) -> None:
         """Recompute speeds after a usage change on the node."""
-        if self._reads_use and self._on_node.get(node):
+        if (self._reads_use or self._shares_cpu) and self._on_node.get(node):
             self._schedule_update(node)
 
     def done(self, uid: str) -> int:
@@ -279,6 +303,8 @@ class Work:
             else:
                 self._run_at(run, run.own)
         self._reads_use = self._reads_use or any(pod.was_asked for pod in pods)
+        if self._usage is not None:
+            self._watch(self._usage, machine)
         for gang in gangs:
             self._keep_step(gang)
 
@@ -308,6 +334,8 @@ class Work:
             run.settle(now)
             run.pace = pace
         for container, process in run.processes.items():
+            if container.consumer is not None:
+                container.consumer.set_pace(pace / UNIT)
             if process.mark is None or not (is_new or container.process is None):
                 continue
             if container.process is not None:

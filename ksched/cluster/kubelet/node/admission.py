@@ -15,7 +15,7 @@ from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, is_sidecar, pod_requests
+from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, lasting_containers, pod_requests
 
 _OUT_OF: Final = "OutOf"
 _CHECK_ORDER: Final = {PODS: 0, CPU: 1, MEMORY: 2, "ephemeral-storage": 3}
@@ -147,7 +147,7 @@ def needs_of(spec: PodSpec) -> Needs:
 def _host_ports(spec: PodSpec) -> tuple[Port, ...]:
     return tuple(
         (port.host_ip or _ANY_ADDRESS, port.protocol or "TCP", port.host_port)
-        for container in (*filter(is_sidecar, spec.init_containers), *spec.containers)
+        for container in lasting_containers(spec)
         for port in container.ports
         if port.host_port
     )

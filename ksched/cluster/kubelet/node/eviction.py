@@ -1,46 +1,35 @@
 """Eviction of pods under memory or disk pressure, or to admit a critical pod (pkg/kubelet/eviction, preemption).
 
-Upstream checks for pressure every ten seconds. Checks that could have no effect are skipped here.
+:mod:`.pressure` has the rules that the direct path shares.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple, Protocol
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Final, Protocol
 
 from ksched.cluster.apiserver.pod_resources import pod_limits, qos_class
 from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import needs_of
 from ksched.cluster.kubelet.node.image_manager import ImageManager
+from ksched.cluster.kubelet.node.pressure import (
+    CRITICAL_PRIORITY,
+    PressureMonitor,
+    Shortage,
+    disruption_target,
+    eviction_rank,
+    memory_shortages,
+)
 from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE, NodeStatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
-from ksched.cluster.kubelet.runtime.host import resource
-from ksched.cluster.priorities import KUBELET
-from ksched.objects.core.node import Taint
 from ksched.objects.core.pod import Pod
-from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.machinery.meta import Condition
 from ksched.objects.machinery.quantity import BINARY_SI, Quantity
 from ksched.objects.resources import CPU, MEMORY, PODS
-from ksched.sim.kernel import MINUTE, SECOND, Timer
 
-_INTERVAL: Final = 10 * SECOND
-_CLEANUP: Final = SECOND
-"""Polling interval while an evicted pod terminates."""
-_TRANSITION: Final = 5 * MINUTE
-"""Time for which a pressure condition outlasts its last observation."""
-_MEMORY_TAINT: Final = Taint(key="node.kubernetes.io/memory-pressure", effect=NO_SCHEDULE)
 _STORAGE: Final = "ephemeral-storage"
 _RESOURCES: Final = {MEMORY_PRESSURE: "memory", DISK_PRESSURE: _STORAGE}
-
-
-class Shortage(NamedTuple):
-    """A crossed eviction threshold; amounts are in bytes."""
-
-    pressure: str
-    threshold: int
-    available: int
 
 
 class _Kubelet(KubeletContext, Protocol):
@@ -51,83 +40,46 @@ class _Kubelet(KubeletContext, Protocol):
     def workers(self) -> list[PodWorker]: ...
 
 
-class EvictionManager:
+class EvictionManager(PressureMonitor):
     """Watches memory and disk of one node."""
 
     def __init__(self, kubelet: _Kubelet) -> None:
+        super().__init__(kubelet.kernel, kubelet.node_status.set_pressures)
         self.kubelet = kubelet
-        self._seen: dict[str, int] = {}
-        """Time of the last observation of each reported pressure."""
+        self.on_memory_eviction: Callable[[Pod], object] = lambda pod: None
         self._evicted: list[PodWorker] = []
-        self._next_check: Timer | None = None
-
-    def usage_changed(self) -> None:
-        """Schedule a check if usage has crossed a threshold."""
-        due = _INTERVAL - self.kubelet.kernel.now % _INTERVAL
-        if self._next_check is not None and self._next_check.time <= self.kubelet.kernel.now + due:
-            return
-        if self._shortages() or any(self._over_storage_limits()):
-            self._check_in(due)
-
-    def refusal(self, pod: Pod) -> tuple[str, str] | None:
-        """Return the reason and message for rejecting a pod under node pressure, or None."""
-        if not self._seen or (pod.spec.priority or 0) >= CRITICAL_PRIORITY:
-            return None
-        if list(self._seen) == [MEMORY_PRESSURE] and (
-            pod.status.qos_class != "BestEffort"
-            or find_untolerated((_MEMORY_TAINT,), pod.spec.tolerations, (NO_SCHEDULE,)) is None
-        ):
-            return None
-        return "Evicted", f"The node had condition: [{' '.join(self._seen)}]. "
-
-    def _check_in(self, delay: int) -> None:
-        if self._next_check is not None:
-            self._next_check.cancel()
-        self._next_check = self.kubelet.kernel.call_later(delay, self._synchronize, priority=KUBELET)
 
     @deferred_while_stalled
     def _synchronize(self) -> None:
-        """Report pressure conditions and evict at most one pod (synchronize)."""
-        self._next_check = None
-        if self.kubelet.is_stopped:
-            return
+        if not self.kubelet.is_stopped:
+            super()._synchronize()
+
+    def _needs_check(self) -> bool:
+        return bool(self._shortages()) or any(self._over_storage_limits())
+
+    def _finish_evictions(self) -> bool:
         if not all(worker.is_over for worker in self._evicted):
-            self._check_in(_CLEANUP)
-            return
+            return False
         while self._evicted:
             self._evicted.pop().remove_containers()
-        now = self.kubelet.kernel.now
-        found = self._shortages()
-        for shortage in found:
-            self._seen[shortage.pressure] = now
-        self._seen = {pressure: since for pressure, since in self._seen.items() if now - since < _TRANSITION}
-        self.kubelet.node_status.set_pressures(self._seen)
+        return True
+
+    def _relieve(self, shortages: list[Shortage]) -> bool:
         for worker, message in list(self._over_storage_limits()):
             self._end(worker, message)
-        if found and not self._evicted:
-            self._reclaim(found[0])
-        if self._evicted:
-            self._check_in(_CLEANUP)
-        elif found:
-            self._check_in(_INTERVAL)
-        elif self._seen:
-            self._check_in(min(self._seen.values()) + _TRANSITION - now)
+        if shortages and not self._evicted:
+            self._reclaim(shortages[0])
+        return bool(self._evicted)
 
     def _shortages(self) -> list[Shortage]:
-        """Return the crossed thresholds, memory first."""
         kubelet = self.kubelet
-        found = []
-        capacity = resource(kubelet.capacity.node, "memory")
-        if capacity is not None:
-            used = sum(_usage(worker, MEMORY_PRESSURE) for worker in kubelet.workers)
-            # The pods' cgroup is as large as the allocatable memory plus the threshold.
-            threshold = kubelet.config.eviction_memory
-            capacity = min(capacity, kubelet.capacity.allocatable.get("memory", capacity) + threshold)
-            found.append(Shortage(MEMORY_PRESSURE, threshold, capacity - used))
+        used = sum(_usage(worker, MEMORY_PRESSURE) for worker in kubelet.workers)
+        shortages = memory_shortages(kubelet.capacity.node, kubelet.config.eviction_memory, used)
         disk = kubelet.runtime.image_fs_info()
         threshold = disk.capacity * kubelet.config.eviction_disk // 100
-        found.append(Shortage(DISK_PRESSURE, threshold, disk.capacity - disk.used))
-        return [shortage for shortage in found if shortage.available < shortage.threshold]
+        if disk.capacity - disk.used < threshold:
+            shortages.append(Shortage(DISK_PRESSURE, threshold, disk.capacity - disk.used))
+        return shortages
 
     def _over_storage_limits(self) -> Iterator[tuple[PodWorker, str]]:
         """Yield the pods that have written more than their ephemeral-storage limits allow, each with a message."""
@@ -161,6 +113,8 @@ class EvictionManager:
     def _evict(self, worker: PodWorker, shortage: Shortage) -> None:
         resource = _RESOURCES[shortage.pressure]
         available = f"Threshold quantity: {_bytes(shortage.threshold)}, available: {_bytes(shortage.available)}. "
+        if shortage.pressure == MEMORY_PRESSURE:
+            self.on_memory_eviction(worker.pod)
         message = f"The node was low on resource: {resource}. {available}"
         for run in worker.runs:
             used = 0 if run.now is None else _used(run.now, shortage.pressure)
@@ -168,7 +122,7 @@ class EvictionManager:
             if used > (request.value() if request is not None else 0):
                 amounts = f"was using {_bytes(used)}, request is {request or 0}"
                 message += f"Container {run.spec.name} {amounts}, has larger consumption of {resource}. "
-        self._end(worker, message, disruption_target(self.kubelet, message))
+        self._end(worker, message, disruption_target(self.kubelet.clock.timestamp(), message))
 
     def _end(self, worker: PodWorker, message: str, condition: Condition | None = None) -> None:
         self.kubelet.record_event(worker.pod, "Warning", "Evicted", message)
@@ -176,23 +130,13 @@ class EvictionManager:
         worker.end_for("Evicted", message, 1, condition)
 
 
-def disruption_target(kubelet: KubeletContext, message: str) -> Condition:
-    """Build the condition of a pod that the kubelet stops through no fault of the pod's."""
-    return Condition(
-        type="DisruptionTarget",
-        status="True",
-        reason="TerminationByKubelet",
-        message=message,
-        last_transition_time=kubelet.clock.timestamp(),
-    )
-
-
 def ranked(workers: Iterable[PodWorker], pressure: str) -> list[PodWorker]:
     """Sort pods for eviction: those without a sandbox, then those above their requests, by priority and excess."""
 
     def rank(worker: PodWorker) -> tuple[bool, bool, int, int]:
-        over = _usage(worker, pressure) - needs_of(worker.pod.spec).requests.get(_RESOURCES[pressure], 0)
-        return worker.sandbox is not None, over <= 0, worker.pod.spec.priority or 0, -over
+        return worker.sandbox is not None, *eviction_rank(
+            worker.pod.spec, _RESOURCES[pressure], _usage(worker, pressure)
+        )
 
     return sorted((worker for worker in workers if not worker.is_over), key=rank)
 
@@ -209,7 +153,6 @@ def _bytes(amount: int) -> str:
     return str(Quantity.of(amount, format=BINARY_SI))
 
 
-CRITICAL_PRIORITY: Final = 2_000_000_000
 _CLASSES: Final = ("Guaranteed", "Burstable", "BestEffort")
 
 

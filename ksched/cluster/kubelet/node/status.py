@@ -62,34 +62,20 @@ def _condition(kind: str, status: str, reason: str, message: str, now: str) -> C
     )
 
 
-class NodeStatusManager:
-    """Reports the images and pressures of one node: every ten seconds, if something has changed."""
+class PressureReporter:
+    """Writes the pressure conditions of one node."""
 
-    def __init__(self, kubelet: KubeletContext, client: PersistentClient) -> None:
-        self.kubelet = kubelet
+    def __init__(self, node: str, client: PersistentClient, clock: Clock) -> None:
+        self._node = node
         self._client = client
+        self._clock = clock
         self._pressures: frozenset[str] = frozenset()
-        self._is_waiting = False
 
     def reconcile(self, node: Node) -> None:
         """Report the pressures again if the node shows others, as it may after a restart or a loss of contact."""
         reported = {one.type for one in node.status.conditions if one.type in _PRESSED and one.status == "True"}
         if reported != self._pressures:
             self._patch(self._with_pressures)
-
-    def images_changed(self) -> None:
-        """Schedule a report of the image list."""
-        if not self._is_waiting:
-            self._is_waiting = True
-            kernel = self.kubelet.kernel
-            kernel.call_later(_UPDATES - kernel.now % _UPDATES, self._write_images, priority=KUBELET)
-
-    @deferred_while_stalled
-    def _write_images(self) -> None:
-        self._is_waiting = False
-        if not self.kubelet.is_stopped:
-            images = _reported_images(self.kubelet)
-            self._patch(lambda node: node.replaced(status=node.status.replaced(images=images)))
 
     def set_pressures(self, pressures: Collection[str]) -> None:
         """Replace the set of active pressure conditions."""
@@ -105,11 +91,34 @@ class NodeStatusManager:
                 status, (reason, message) = "True", _PRESSED[kind]
             old = conditions.get(kind)
             if old is None or old.status != status:
-                conditions[kind] = _condition(kind, status, reason, message, self.kubelet.clock.timestamp())
+                conditions[kind] = _condition(kind, status, reason, message, self._clock.timestamp())
         return node.replaced(status=node.status.replaced(conditions=tuple(conditions.values())))
 
     def _patch(self, change: Callable[[Node], Node]) -> None:
-        self._client.patch(Node, None, self.kubelet.node_name, change, subresource="status")
+        self._client.patch(Node, None, self._node, change, subresource="status")
+
+
+class NodeStatusManager(PressureReporter):
+    """Also reports the images of the node: every ten seconds, if they have changed."""
+
+    def __init__(self, kubelet: KubeletContext, client: PersistentClient) -> None:
+        super().__init__(kubelet.node_name, client, kubelet.clock)
+        self.kubelet = kubelet
+        self._is_waiting = False
+
+    def images_changed(self) -> None:
+        """Schedule a report of the image list."""
+        if not self._is_waiting:
+            self._is_waiting = True
+            kernel = self.kubelet.kernel
+            kernel.call_later(_UPDATES - kernel.now % _UPDATES, self._write_images, priority=KUBELET)
+
+    @deferred_while_stalled
+    def _write_images(self) -> None:
+        self._is_waiting = False
+        if not self.kubelet.is_stopped:
+            images = _reported_images(self.kubelet)
+            self._patch(lambda node: node.replaced(status=node.status.replaced(images=images)))
 
 
 _LEASE_SECONDS = 40

@@ -14,8 +14,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
-from ksched.cluster.kubelet.execution.behavior import Behavior, Use
+from ksched.cluster.kubelet.execution.behavior import Behavior, Used
+from ksched.cluster.kubelet.execution.usage import Consumer
 from ksched.objects.core.pod import Container, Pod
+from ksched.objects.resources import CPU, MEMORY
 from ksched.sim.kernel import Timer
 
 CREATED: Final = "created"
@@ -23,6 +25,7 @@ RUNNING: Final = "running"
 EXITED: Final = "exited"
 START_ERROR: Final = "StartError"
 """Reason for a container whose process failed to start."""
+NOTHING: Final = Used(0, 0, 0)
 
 
 class PodSandbox:
@@ -40,7 +43,7 @@ class RuntimeContainer:
     """One attempt of a container (ContainerStatus), kept current by the runtime.
 
     ``attempt`` counts earlier starts. Times are virtual ns. ``cpu`` is demand in millicores, ``memory`` and ``disk``
-    are usage in bytes; all are 0 without a usage series (``use``).
+    are usage in bytes; all are 0 unless its manifest declares them (``use``) or usage is replayed (``consumer``).
     """
 
     sandbox: PodSandbox
@@ -52,17 +55,33 @@ class RuntimeContainer:
     exit_code: int = 0
     reason: str | None = None
     message: str | None = None
-    cpu: int = 0
-    memory: int = 0
-    disk: int = 0
+    declared: Used = NOTHING
     behavior: Behavior | None = None
-    use: Use | None = None
+    use: Behavior | None = None
+    consumer: Consumer | None = None
     process: Timer | None = None
     """The low-level runtime's exit timer."""
     change: Timer | None = None
-    """The low-level runtime's timer for the next usage change."""
+    """The low-level runtime's timer for the next declared change."""
     stopping: tuple[Timer | None, tuple[Callable[[], object], ...]] | None = None
     """The high-level runtime's kill timer and exit callbacks."""
+
+    @property
+    def has_usage(self) -> bool:
+        """Whether its usage is known."""
+        return self.use is not None or self.consumer is not None
+
+    @property
+    def cpu(self) -> int:
+        return self.declared.cpu if self.consumer is None else self.consumer.demand(CPU)
+
+    @property
+    def memory(self) -> int:
+        return self.declared.memory if self.consumer is None else self.consumer.demand(MEMORY)
+
+    @property
+    def disk(self) -> int:
+        return self.declared.disk
 
 
 class Layer(NamedTuple):

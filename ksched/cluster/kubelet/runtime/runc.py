@@ -6,18 +6,20 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from ksched.cluster.kubelet.execution.behavior import Behavior, Used, behavior_of
-from ksched.cluster.kubelet.execution.metrics import limited
-from ksched.cluster.kubelet.runtime.cri import CREATED, EXITED, RUNNING, START_ERROR, RuntimeContainer
+from ksched.cluster.kubelet.execution.behavior import Used, behavior_of
+from ksched.cluster.kubelet.execution.cpu_shares import limited
+from ksched.cluster.kubelet.execution.usage import memory_limit
+from ksched.cluster.kubelet.runtime.cri import CREATED, EXITED, NOTHING, RUNNING, START_ERROR, RuntimeContainer
 from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.priorities import END
 from ksched.errors import InputError
-from ksched.objects.machinery.quantity import Quantity
+from ksched.tables.pod_view import PodView
 
 SIGTERM: Final = 15
 SIGKILL: Final = 9
 KILLED: Final = 128 + SIGKILL
 """Exit code of a process that was killed."""
+OOM_KILLED: Final = "OOMKilled"
 _NOT_STARTED: Final = 128
 
 
@@ -57,8 +59,12 @@ class Runc:
             declared, exit_code = behavior.process(container.attempt)
             run_ns = run_ns if declared is None else declared
             container.use = behavior if behavior.declares_usage else None
-        if container.use is None and self._usage is not None:
-            container.use = self._usage.of(pod, spec)
+        if self._usage is not None:
+            replayed = [spec] if container.use is None else []
+            kill = partial(self._out_of_memory, container)
+            container.consumer = self._usage.start(
+                PodView(pod), replayed, self.node, self._processes.work_done(pod), kill
+            )
         self._let_run(container, run_ns, exit_code)
         if container.use is not None:
             self._use(container)
@@ -87,8 +93,8 @@ class Runc:
         if container.state == RUNNING:
             self._processes.stop(container.sandbox.pod)
         container.state = EXITED
-        if container.use is not None:
-            self._now_uses(container, _NOTHING)
+        if container.has_usage:
+            self._now_uses(container, NOTHING)
 
     def _let_run(self, container: RuntimeContainer, run_ns: int | None, exit_code: int) -> None:
         """Schedule the exit after ``run_ns`` (None: never)."""
@@ -102,38 +108,36 @@ class Runc:
         container.finished_ns = self._kernel.now
         container.exit_code = exit_code
         container.reason = reason
-        if container.use is not None:
+        if container.has_usage:
             _cancel(container)
             self._now_uses(container, Used(0, 0, container.disk))  # its disk usage remains
         self._exited(container)
 
+    def _out_of_memory(self, container: RuntimeContainer) -> None:
+        _cancel(container)
+        self._end(container, KILLED, OOM_KILLED)
+
     def _use(self, container: RuntimeContainer) -> None:
-        """Apply the current usage and schedule its next change. OOM-kill a container above its memory limit."""
+        """Apply the usage that a manifest declares, and schedule its next change."""
         assert container.use is not None
         since = self._kernel.now - container.started_ns
         now, change = container.use.at(since)
-        limit: Quantity | None = container.spec.resources.limits.get("memory")
-        if (limit is None or not limit.value()) and (of_pod := container.sandbox.pod.spec.resources) is not None:
-            limit = of_pod.limits.get("memory")
-        if limit is not None and 0 < limit.value() < now.memory:  # a limit of zero is none
-            _cancel(container)
-            self._end(container, KILLED, "OOMKilled")
-            return
-        if change is not None:
-            container.change = self._kernel.call_later(change - since, self._use, container, priority=END)
-        if isinstance(container.use, Behavior):  # a declared demand, unlike the usage that a trace recorded
-            now = now._replace(cpu=limited(now.cpu, container.spec.resources))
-        self._now_uses(container, now)
+        if now.memory <= memory_limit(container.sandbox.pod.spec, container.spec):
+            if change is not None:
+                container.change = self._kernel.call_later(change - since, self._use, container, priority=END)
+            self._now_uses(container, now._replace(cpu=limited(now.cpu, container.spec.resources)))
+        elif container.consumer is None:
+            self._out_of_memory(container)
+        else:
+            container.consumer.exceed_limit()
 
     def _now_uses(self, container: RuntimeContainer, now: Used) -> None:
-        before = Used(container.cpu, container.memory, container.disk)
-        if now == before:
-            return
-        container.cpu, container.memory, container.disk = now
-        self.disk += now.disk - before.disk
-        if self._usage is not None:
-            self._usage.changed(self.node, now.cpu - before.cpu, now.memory - before.memory)
-        self._used()
+        if self._usage is not None and container.consumer is not None:
+            self._usage.declare(container.consumer, now.cpu, now.memory)
+        if now != container.declared:
+            self.disk += now.disk - container.disk
+            container.declared = now
+            self._used()
 
 
 def _cancel(container: RuntimeContainer) -> None:
@@ -144,9 +148,6 @@ def _cancel(container: RuntimeContainer) -> None:
     if container.change is not None:
         container.change.cancel()
         container.change = None
-
-
-_NOTHING: Final = Used(0, 0, 0)
 
 
 class PacedRunc(Runc):

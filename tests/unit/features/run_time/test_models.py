@@ -10,7 +10,6 @@ from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.features.run_time.feature import run_time_model
-from ksched.features.run_time.models import divided
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.testing import make_node, make_pod
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
@@ -123,19 +122,13 @@ class OwnUse(RunningPod):
         super().__init__(make_pod(name, cpu=f"{request}m"))
         self.wants = wants
 
-    def usage(self, resource):
+    def _demand(self, resource):
         return self.wants
 
 
 def test_a_node_without_enough_cpu_divides_it_by_requests():
     # Of 4000: a wants less than its share and has it all; b and c divide the other 3500 as 1 to 2, by their requests.
     a, b, c = OwnUse("a", 1000, 500), OwnUse("b", 1000, 4000), OwnUse("c", 2000, 4000)
-    got = divided([a, b, c], 4000)
-    assert {pod.name: pytest.approx(amount) for pod, amount in got.items()} == {
-        "a": 500,
-        "b": 3500 / 3,
-        "c": 2 * 3500 / 3,
-    }
     assert speeds({"overload": True}, make_node("n0", cpu=4), a, b, c) == [
         1,
         pytest.approx(3500 / 3 / 4000),

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from ksched.cluster.kubelet.execution.behavior import Used
-from ksched.features.usage.feature import Drawing
+from ksched.features.usage.demand import Drawing
 from ksched.features.usage.options import Drawn
 from ksched.sim.kernel import HOUR, MINUTE, SECOND
 from ksched.tables import NodeView
@@ -88,14 +88,14 @@ def test_pods_that_say_nothing_use_their_request_or_a_drawn_share_of_it():
 @pytest.mark.slow
 def test_drawn_usage_has_the_mean_and_spread_that_were_asked_for():
     drawn = Drawn(share=0.4, spread=0.5)
-    uses = [Drawing(drawn, 10_000, None, f"{n}", 0, MINUTE, 0).at(0)[0] for n in range(20_000)]
+    uses = [Drawing(drawn, 10_000, None, f"{n}", 0, MINUTE, 0).amounts(range(1))[0] for n in range(20_000)]
     assert np.mean(uses) == pytest.approx(4000, rel=0.02)
     assert np.std(uses) / np.mean(uses) == pytest.approx(0.5, rel=0.05)
 
 
 def test_drawn_usage_follows_the_day():
     drawn = Drawing(Drawn(share=0.5, daily=0.6), 1000, None, "", 0, HOUR, 14 * HOUR)
-    hours = [drawn.at(hour * HOUR)[0] for hour in range(24)]
+    hours = drawn.amounts(range(24))
     assert (max(hours), hours.index(max(hours)), min(hours), hours.index(min(hours))) == (800, 14, 200, 2)
 
 

@@ -96,7 +96,7 @@ def test_an_evicted_pod_says_why() -> None:
     status = crowd.history.of("pods/default/a")[-1][4]["status"]
     assert status["phase"] == "Failed"
     assert status["message"] == (
-        "The node was low on resource: memory. Threshold quantity: 100Mi, available: -1Gi. "
+        "The node was low on resource: memory. Threshold quantity: 100Mi, available: -924Mi. "
         "Container main was using 11Gi, request is 1Gi, has larger consumption of memory. "
     )
     disruption = next(c for c in status["conditions"] if c["type"] == "DisruptionTarget")

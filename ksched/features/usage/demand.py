@@ -1,0 +1,147 @@
+"""Give each replica its series of demand: the recorded one, or else a share of its request, which may be drawn."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from statistics import NormalDist
+from typing import NamedTuple
+
+from ksched.cluster.kubelet.execution.series import NEVER, Series, SeriesTable
+from ksched.cluster.kubelet.execution.usage import Demand, Replica, memory_limit
+from ksched.common.randomness import keyed_uniform
+from ksched.features.usage.options import Drawn, UsageOptions
+from ksched.features.usage.recorded import recorded_series
+from ksched.objects import CPU, MEMORY, Container, PodSpec
+from ksched.objects.resources import amount, lasting_containers
+from ksched.objects.wellknown import WORKLOAD_ANNOTATION
+from ksched.runs.feature import Setup
+from ksched.runs.jobs.ledger import JobLedger
+from ksched.tables import PodView
+from ksched.traces.replay import Arrival
+from ksched.traces.times import first_submission
+from ksched.units import HOUR
+
+_DAY = 24 * HOUR
+_NORMAL = NormalDist()
+_SHORTEST_PIECE = 4
+_LONGEST_PIECE = 256
+"""A drawn series has no end, so it is made in pieces, each as long as all before it."""
+_FLOAT32_ERROR = 2**-23
+"""A trace stores usage with this precision, so a value at the limit may seem to exceed it."""
+
+
+def is_service(spec: PodSpec) -> bool:
+    """Return whether a pod runs until it is deleted."""
+    return spec.restart_policy == "Always"
+
+
+class Demands:
+    """The :class:`~ksched.cluster.kubelet.execution.usage.DemandSource` of a run.
+
+    Attributes:
+        ledger: Numbers the replicas of Deployments, whose pods have no index.
+    """
+
+    def __init__(self, setup: Setup, options: UsageOptions) -> None:
+        self.ledger: JobLedger | None = None
+        self._seed = setup.seed
+        self._options = options
+        self._recorded = recorded_series(setup.trace()) if options.trace and setup.replay is not None else {}
+        self._origin_us = first_submission(setup.trace()) if setup.is_timed else None
+        self._pod_rows: dict[tuple[str, int], int] = {}
+        self.tables = {CPU: SeriesTable(), MEMORY: SeriesTable()}
+        for resource, recorded in self._recorded.items():
+            self.tables[resource] = SeriesTable(recorded.keys, recorded.values)
+
+    def expect(self, arrival: Arrival) -> Arrival:
+        """Note which rows of the trace the replicas of an arrival are."""
+        if self._recorded:
+            for number, row in zip(arrival.indexes, arrival.pod_rows, strict=False):
+                self._pod_rows[arrival.workload, number] = row
+        return arrival
+
+    def replica(self, pod: PodView, node: str) -> Replica:
+        workload = pod.plain_annotations.get(WORKLOAD_ANNOTATION, pod.key)
+        number = pod.index
+        attempt = None if self.ledger is None else self.ledger.attempts.get(pod.uid)
+        if attempt is not None and attempt.replica is not None:
+            number = attempt.replica.number
+        elif attempt is not None and (owner := attempt.pod.metadata.controller) and owner.kind == "DaemonSet":
+            workload = f"{workload}/{node}"
+        return Replica(workload, number, pod.job, pod.key, pod.uid, pod.info.spec)
+
+    def demand(self, replica: Replica, container: Container, resource: str, now: int, work_done: int) -> Demand:
+        row = self._pod_rows.get((replica.workload, replica.number))
+        if row is None or resource not in self._recorded:
+            return self._from_request(replica, container, resource, now)
+        first, last, peak, start_us = self._recorded[resource].of_pods[row].tolist()
+        if first < 0:
+            return self._from_request(replica, container, resource, now)
+        if container.name != replica.spec.containers[0].name:  # the series is the whole pod's
+            return Demand(self.tables[resource].constant(0))
+        limit = _pod_memory_limit(replica.spec) if resource == MEMORY else NEVER
+        if is_service(replica.spec) and self._origin_us is not None:
+            return Demand(Series(first, last, peak), now + 1000 * (self._origin_us - start_us), limit)
+        return Demand(Series(first, last, peak), work_done, limit, follows_work=True)
+
+    def _from_request(self, replica: Replica, container: Container, resource: str, now: int) -> Demand:
+        options = self._options
+        drawn = options.cpu if resource == CPU else options.memory
+        asked = container.resources.requests.get(resource)
+        limit = container.resources.limits.get(resource)
+        request = 0 if asked is None else amount(resource, asked)
+        most = None if limit is None else amount(resource, limit) or None
+        key = f"{self._seed}/usage/{resource}/{replica.workload}/{replica.number}/{container.name}"
+        drawing = Drawing(drawn, request, most, key, now, options.step, options.peak)
+        fatal = memory_limit(replica.spec, container) if resource == MEMORY else NEVER
+        if not (request and (drawn.varies or drawn.daily)):
+            return Demand(self.tables[resource].constant(*drawing.amounts(range(1))), limit=fatal)
+        return _piece(self.tables[resource], drawing, fatal, 0)
+
+
+def _pod_memory_limit(spec: PodSpec) -> int:
+    limit = sum(memory_limit(spec, container) for container in lasting_containers(spec))
+    if spec.resources is not None and MEMORY in spec.resources.limits:
+        limit = min(limit, spec.resources.limits[MEMORY].value() or NEVER)
+    return limit + int(limit * _FLOAT32_ERROR)
+
+
+def _piece(table: SeriesTable, drawing: Drawing, limit: int, first: int) -> Demand:
+    end = first + min(max(first, _SHORTEST_PIECE), _LONGEST_PIECE)
+    series = table.add(drawing.amounts(range(first, end)), drawing.step)
+    sequel = (drawing.started + end * drawing.step, partial(_piece, table, drawing, limit, end))
+    return Demand(series, limit=limit, sequel=sequel)
+
+
+class Drawing(NamedTuple):
+    """A random share of ``request``, capped at ``most``. ``key`` names the random stream."""
+
+    options: Drawn
+    request: int
+    most: int | None
+    key: str
+    started: int
+    step: int
+    peak: int
+
+    def amounts(self, steps: range) -> list[int]:
+        """Draw the usage of some steps, which count from the container's start."""
+        drawn = self.options
+        mean = self.request * drawn.share * _factor(drawn.spread, self.key)
+        amounts = []
+        for step in steps:
+            used = mean * _factor(drawn.varies, f"{self.key}/{step}")
+            days_since_peak = (self.started + step * self.step - self.peak) / _DAY
+            used *= 1 + drawn.daily * math.cos(2 * math.pi * days_since_peak)
+            amounts.append(min(round(used), self.most or NEVER))
+        return amounts
+
+
+def _factor(deviation: float, key: str) -> float:
+    """Draw a lognormal factor with mean 1 and this standard deviation."""
+    if not deviation:
+        return 1.0
+    variance = math.log1p(deviation**2)
+    draws = keyed_uniform(key, size=6)
+    return math.exp(math.sqrt(variance) * _NORMAL.inv_cdf(draws) - variance / 2)

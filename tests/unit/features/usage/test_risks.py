@@ -1,0 +1,128 @@
+"""The risks of overload, worked out by hand, on both paths."""
+
+from __future__ import annotations
+
+import pytest
+
+import ksched
+from ksched.sim.kernel import Kernel
+from tests.unit.features.usage.traces import Replica, replay, trace_of, values
+
+pytestmark = pytest.mark.slow
+AUTO = {"defaults": "auto", "jobs": 1, "progress": False, "seed": 1, "rivals": []}
+
+
+@pytest.mark.parametrize("kubelet", [{}, {"eviction_memory": "1Gi"}])
+def test_a_full_node_evicts_no_pod_within_its_requests(kubelet):
+    trace = trace_of(*(Replica(name, memory=2, run=600) for name in "abcd"))
+    result = ksched.evaluate(["default"], trace, usage={}, cluster={"kubelet": kubelet}, jobs=1, progress=False)
+    assert values(result, "memory_evictions", "job_completion_mean") == [0, 600]
+
+
+def test_each_replica_of_a_deployment_has_its_own_series():
+    replicas = [Replica("web", {0: (0, gib)}) for gib in (1, 3, 2)]
+    later = Replica("web", {500: (0, 1.5)}, submit=500)
+    assert set(8 * replay(trace_of(*replicas, later)).table("usage")["used_memory"]) == {0, 6, 7.5}
+
+
+def test_unserved_cpu_is_divided_by_requests():
+    # For 100 s they want 8 cores of 4. The requests give them 1 and 3.
+    small = Replica("small", {0: (1, 0), 400: (4, 0), 500: (1, 0)}, cpu=1)
+    large = Replica("large", {0: (2, 0), 400: (4, 0), 500: (2, 0)}, cpu=3)
+    result = replay(trace_of(small, large))
+    expected = [100 * 400 / 3500, 100 * 300 / 1300, 10]
+    assert values(result, "unserved_cpu", "unserved_cpu_worst", "overloaded_time") == pytest.approx(expected)
+    assert result.table("node_usage")["cpu"].max() == 2
+
+
+def test_a_service_that_waits_is_unserved_and_its_series_keeps_the_clock():
+    blocker = Replica("blocker", {0: (0, 0)}, cpu=4, end=300)
+    late = Replica("late", {0: (9, 0), 100: (1, 0), 200: (2, 0), 600: (0, 0)}, submit=100)
+    result = replay(trace_of(blocker, late))
+    assert values(result, "unserved_cpu", "unserved_cpu_worst") == pytest.approx([100 * 300 / 900] * 2)
+
+
+@pytest.mark.parametrize("expand", ["pods", "workloads"])
+def test_the_pod_furthest_above_its_request_is_evicted_and_its_replacement_continues_the_series(expand):
+    modest = Replica("modest", {0: (1, 5)}, memory=4)
+    greedy = Replica("greedy", {0: (1, 1), 95: (1, 4), 200: (1, 1)})
+    result = replay(trace_of(modest, greedy), replay={"expand": expand})
+    assert result.table("memory_kills")[["t_us", "job"]].values.tolist() == [[100_000_000, "greedy"]]
+    # The node keeps its taint for five minutes.
+    assert values(result, "memory_evictions", "oom_kills", "unserved_cpu_worst") == pytest.approx([1, 0, 30])
+
+
+def test_a_service_above_its_limit_restarts_with_a_back_off():
+    result = replay(trace_of(Replica("leak", {0: (1, 1), 100: (1, 3), 150: (1, 1)}, memory_limit=2)))
+    assert (result.table("memory_kills")["t_us"] / 1e6).tolist() == [100, 100, 110, 130]
+    assert values(result, "oom_kills", "memory_evictions", "unserved_cpu") == pytest.approx([4, 0, 7])
+
+
+def test_a_job_above_its_limit_fails():
+    job = Replica("leak", {50: (1, 1), 80: (1, 3)}, memory_limit=2, run=100)
+    pods = replay(trace_of(job), replay={"expand": "pods"}).table("pods")
+    assert pods[["reason", "t_end_us"]].values.tolist() == [["OOMKilled", 30_000_000]]
+
+
+def test_a_starved_job_takes_longer_and_its_series_follows_its_work():
+    # Its second 100 s of work want twice the node.
+    trace = trace_of(Replica("job", {0: (1, 0), 100: (8, 0), 200: (1, 0)}, run=300))
+    assert values(replay(trace, run_time={"overload": True}), "job_completion_mean") == [400]
+    assert values(ksched.evaluate(["default"], trace, **AUTO), "job_completion_mean") == [400]
+
+
+def test_fixed_defaults_keep_their_results_and_warn(capfd):
+    trace = trace_of(Replica("job", {0: (8, 0)}, run=300))
+    for keys, warning in (({}, "ignores the trace's measured usage"), ({"usage": {}}, "at full speed")):
+        assert values(ksched.evaluate(["default"], trace, jobs=1, **keys), "job_completion_mean") == [300]
+        assert warning in capfd.readouterr().err
+
+
+def test_samples_cost_no_events(monkeypatch):
+    calls = []
+    call_at = Kernel.call_at
+    monkeypatch.setattr(Kernel, "call_at", lambda *args, **keys: calls.append(1) or call_at(*args, **keys))
+    counts = []
+    for step in (100, 1):
+        # The peaks together exceed the node, but never coincide.
+        series = [{time: (1, 6 * ((time // step + phase) % 2)) for time in range(0, 1000, step)} for phase in (0, 1)]
+        result = replay(trace_of(Replica("a", series[0]), Replica("b", series[1])))
+        assert values(result, "memory_evictions") == [0]
+        counts.append(len(calls))
+        calls.clear()
+    assert counts[1] - counts[0] < 10
+
+
+def test_the_risks_of_packing_are_costs_of_its_answer():
+    trace = trace_of(*(Replica(name, {0: (3, 5)}, submit=60 * n) for n, name in enumerate("abc")), nodes=3)
+    result = ksched.evaluate(["default", "MostAllocated"], trace, **AUTO)
+    costs = {cost.metric.name for cost in result.answer.findings[0].costs}
+    assert costs >= {"unserved_cpu", "unserved_cpu_worst", "memory_evictions"}
+    assert "datum.evictions" in str(result.plot("memory_by_node").spec)
+
+
+def test_a_policy_that_reads_usage_gets_no_verdict_without_any():
+    trace = trace_of(*(Replica(name, submit=60 * n) for n, name in enumerate("abc")), nodes=3)
+    result = ksched.evaluate("TargetLoadPacking", trace, **AUTO)
+    assert not result.answer.findings
+    assert "google-overcommitted" in str(result.answer)
+    with ksched.Objective(trace, defaults="auto", seed=1, isolate=False) as objective:
+        assert "google-overcommitted" in objective("TargetLoadPacking").error
+
+
+@pytest.mark.parametrize(
+    ("provider", "seconds", "shares_with"),
+    [
+        ("KubernetesMetricsServer", 89, "sudden"),
+        ("KubernetesMetricsServer", 90, "steady"),
+        ("Prometheus", 90, "sudden"),
+    ],
+)
+def test_trimaran_sees_a_burst_when_its_provider_would_show_it(provider, seconds, shares_with):
+    steady = Replica("steady", {0: (2, 0)}, cpu=3, end=2000)
+    sudden = Replica("sudden", {0: (0, 0), 1200: (3, 0)}, cpu=3, end=2000)
+    probe = Replica("probe", cpu=0.5, submit=1200 + seconds, run=10)
+    name = "LoadVariationRiskBalancing"
+    policy = {"score": {name: 1}, "args": {name: {"metricProvider": {"type": provider}}}}
+    nodes = replay(trace_of(steady, sudden, probe, nodes=2), policy).table("pods").set_index("job")["node"]
+    assert nodes["probe"] == nodes[shares_with]
