@@ -15,26 +15,50 @@ from xml.etree import ElementTree
 
 _BUILT_IN_PERCENT = ("9", "10")
 _LITERAL = re.compile(r'"[^"]*"|\\.')
+_MOST_COLUMNS = 16_384
 _FIRST_ELEMENTS = 200_000
 
 
 def percent_columns(path: Path, sheet: str) -> set[int]:
-    """Return the columns of an xlsx sheet, from 0, whose first cells include a percentage; none for other files."""
+    """Return the columns of an xlsx or ods sheet, from 0, that have a percentage; none for other files."""
     try:
         with zipfile.ZipFile(path) as book:
+            if "content.xml" in book.namelist():
+                return _open_document_columns(book, sheet)
             styles = _percent_styles(ElementTree.fromstring(book.read("xl/styles.xml")))
             if not styles:
                 return set()
             with book.open(_sheet_file(book, sheet)) as file:
                 elements = [element for _, element in islice(ElementTree.iterparse(file), _FIRST_ELEMENTS)]
-    except (zipfile.BadZipFile, KeyError, ElementTree.ParseError):
+    except (zipfile.BadZipFile, KeyError, ValueError, ElementTree.ParseError):
         return set()
     columns = set()
     for element in elements:
         if element.get("s") in styles and element.find("{*}v") is not None:
             columns.add(_column_number(element.get("r", "")))
         elif element.get("style") in styles:  # the default of a range of columns
-            columns.update(range(int(element.get("min", 1)) - 1, min(int(element.get("max", 0)), 16_384)))
+            columns.update(range(int(element.get("min", 1)) - 1, min(int(element.get("max", 0)), _MOST_COLUMNS)))
+    return columns
+
+
+def _open_document_columns(book: zipfile.ZipFile, sheet: str) -> set[int]:
+    columns: set[int] = set()
+    name = None
+    column = 0
+    with book.open("content.xml") as file:
+        for _, element in ElementTree.iterparse(file, events=["start"]):
+            tag = element.tag.rpartition("}")[2]
+            attributes = {key.rpartition("}")[2]: value for key, value in element.items()}
+            if tag == "table":
+                name = attributes.get("name")
+            elif tag == "table-row":
+                column = 0
+            elif tag.endswith("table-cell"):
+                end = min(column + int(attributes.get("number-columns-repeated", 1)), _MOST_COLUMNS)
+                if name == sheet and attributes.get("value-type") == "percentage":
+                    columns.update(range(column, end))
+                column = end
+            element.clear()
     return columns
 
 

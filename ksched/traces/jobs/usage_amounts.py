@@ -75,8 +75,8 @@ class _Measure:
         self._is_checked = is_checked
         self._resource = column.meaning.kind
         self._request_unit = request.unit if request and request.unit in UNITS[self._resource] else None
-        has_signs = column.meaning.name in USED and self._remove_percent_signs()
-        self._is_percent = has_signs or column.unit == SOME_PERCENT
+        self._has_signs = column.meaning.name in USED and self._remove_percent_signs()
+        self._is_percent = self._has_signs or column.unit == SOME_PERCENT
         unknown = np.broadcast_to(np.nan, len(rows))
         self._bases = {
             "request": known.get(self._resource, unknown),
@@ -207,12 +207,18 @@ class _Measure:
         base = unit.removeprefix("%")
         numbers = self._rows.numbers(name)
         values = numbers * SHARES[unit] * self._bases[base]
+        is_bare_percent = unit.startswith("%") and self._is_checked and not self._has_signs
+        if is_bare_percent and 0 < np.nanmax(numbers, initial=0) <= 1:
+            hint = self._column.unit_hint(base.replace("core", "cores"))
+            self._warn(f"no value exceeds 1%; if they are fractions, as a spreadsheet may save percentages, {hint}")
         is_lost = (numbers > 0) & ~(self._bases[base] > 0)
         if is_lost.any() and not (values > 0).any():
             meaning = self._resource + "_limit" * (base == "limit")
             self._rows.refuse(
                 is_lost, name, f"is a share of a {base} that no row has", f"give --column {meaning}=COLUMN"
             )
+        if base == "request":  # a machine that is off has no cores and uses none, whereas a limit of 0 is no limit
+            is_lost &= np.isnan(values)
         if is_lost.any():
             first = self._rows.place(int(is_lost.argmax()))
             self._warn(f"not read in {is_lost.sum():,} of {len(is_lost):,} rows, which have no {base}; first: {first}")

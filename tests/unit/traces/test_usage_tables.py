@@ -8,6 +8,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import Trace, from_jobs
 from ksched.traces.check import usage as checks
+from ksched.traces.jobs.percent_cells import percent_columns
 from ksched.traces.jobs.usage_headers import SOME_PERCENT, parse_header
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import with_column
@@ -186,6 +187,13 @@ def test_proposed_nodes_hold_what_is_used_without_a_request():
     assert column(trace.nodes, "memory_b", GIB)[0] >= 300
 
 
+def test_a_machine_that_returns_keeps_its_service_and_uses_nothing_while_off():
+    steady = " ".join(f"{time},b,1,50" for time in range(0, 480, 60))
+    trace = read(f"time,name,cpu,cpu_pct 0,a,2,50 60,a,0,50 420,a,2,25 {steady}", columns={"service": "name"})
+    assert column(trace.workloads, "name") == ["a", "b"]
+    assert series(trace)[0] == [(0, 1000), (60, 0)]
+
+
 def test_a_list_of_pods_needs_no_times():
     trace = read("pod,cpu_requests,cpu_util *,900m,30m a,500m,20m b,400m,10m")
     assert series(trace) == {0: [(0, 20)], 1: [(0, 10)]}
@@ -264,6 +272,18 @@ def test_the_check_names_series_without_a_pod():
 def test_the_check_finds_usage_above_a_limit():
     trace = imported({"mem_gb": [1, 1], "mem_limit_gb": 1.1, "mem_used_gb": [1.1, 1.2]})
     assert [(found.code, found.numbers) for found in checks.implausible(trace)] == [("usage-above-limit", {"pods": 1})]
+
+
+def test_percentages_that_may_be_fractions_get_a_warning():
+    assert noted(imported({"cpu": [4], "cpu_pct_of_request": 0.45}), "fractions")
+    assert not noted(imported({"cpu": [4], "cpu_pct_of_request": "0.45%"}), "fractions")
+
+
+def test_percentages_are_found_in_an_open_document(tmp_path):
+    row = '<table-row><table-cell number-columns-repeated="2"/><table-cell value-type="percentage"/></table-row>'
+    with zipfile.ZipFile(tmp_path / "a.ods", "w") as book:
+        book.writestr("content.xml", f'<body><table name="a">{row}{row}</table><table name="b"/></body>')
+    assert [percent_columns(tmp_path / "a.ods", sheet) for sheet in "ab"] == [{2}, set()]
 
 
 def test_a_percentage_in_a_workbook_is_not_read_as_cores(tmp_path):
