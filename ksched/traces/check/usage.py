@@ -22,7 +22,7 @@ _ROUNDING = 1 + 1e-6
 
 def _pod_rows(trace: Trace, usage: pa.Table) -> Array:
     """Return the row of ``pods`` with each window's ID; -1 if there is none."""
-    return pd.Index(column(trace.pods, "pod_id")).get_indexer(pd.Index(column(usage, "subject_id")))
+    return np.asarray(pd.Index(column(trace.pods, "pod_id")).get_indexer(pd.Index(column(usage, "subject_id"))))
 
 
 def unmatched(trace: Trace) -> Iterator[Finding]:

@@ -158,6 +158,8 @@ class _Measure:
         """Choose the unit of plain numbers: that of the request, or else the one in which they are near it."""
         column = self._column
         numbers = self._rows.numbers(column.column)
+        if self._rows.where.casefold().endswith(".xls") and 0 < np.nanmax(numbers, initial=0) < _LARGEST_FRACTION:
+            self._warn("the formats of an xls file are not read; if these cells are percentages, save it as xlsx")
         request = self._bases["request"]
         both = (numbers > 0) & (request > 0)
         if not both.any():

@@ -61,7 +61,7 @@ def _tokens(header: str) -> list[str]:
 
 def _unit(tokens: Collection[str], resource: str) -> str | None:
     words = {_WORDS.get(token) for token in tokens}
-    base = next((base for base in ("request", "limit") if base in words), None)
+    base: str | None = next((base for base in ("request", "limit") if base in words), None)
     if "percent" in words:
         if base is None and "core" in tokens:
             base = "core"
