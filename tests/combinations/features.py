@@ -1147,6 +1147,11 @@ def draw_of_trace(s, rng):
         s.replicates = {"draws": 1}
 
 
+@feature(0.08)
+def scaled_requests(s, rng):
+    """Store half of each CPU request, which an edit doubles."""
+
+
 @feature(0.05, group="placement")
 def expected_waste(s, rng):
     s.policy["score"] = {"ExpectedWaste": 1}

@@ -154,6 +154,8 @@ class Scenario:
             experiment["focus"] = ["rival"]
         if self.has("price_table"):
             experiment["prices"] = "prices.csv"
+        if self.has("scaled_requests"):
+            experiment["trace"]["edit"] = {"requests": {"cpu": 2}}
         if self.has("studies"):
             experiment["studies"] = ["gangs"]
         if self.windowed:
@@ -179,6 +181,8 @@ class Scenario:
             jobs.append(Job("outside", WINDOW_S, 1, [10]))
         ids = {job.name: number for number, job in enumerate(jobs)}
         pods = [_pod_row(job, index, ids) | self._recorded(job) for job in jobs for index in range(job.size)]
+        if self.has("scaled_requests"):
+            pods = [pod | {"cpu_milli": pod["cpu_milli"] / 2} for pod in pods]
         pods.sort(key=lambda pod: pod["t_submit"])
         rows = {
             "nodes": [

@@ -13,10 +13,11 @@ import numpy as np
 from ksched.common import nouns
 from ksched.objects.resources import shown
 from ksched.traces.check.finding import Finding, Severity, pod_row
+from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.load import lifetimes, missing_requests, requests
 from ksched.traces.schema import EndState, Quality
 from ksched.traces.times import cut_off
-from ksched.traces.trace import Array, Trace, column, valid
+from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 TAIL_SHARE = 0.5
 GAP_SHARE = 0.05
@@ -28,6 +29,7 @@ def duplicates(trace: Trace) -> Iterator[Finding]:
     """Find pods that repeat another's times and CPU, which suggests up-sampling or double recording."""
     pods = trace.pods
     start, end, known = lifetimes(trace)
+    known = known & ~has_rollouts(trace.workloads)[workload_rows(trace)]  # invented times coincide by chance
     if trace.manifest.time_quality == "none" or not known.any():
         return
     end = np.where(valid(pods, "t_end"), column(pods, "t_end"), end)

@@ -30,7 +30,8 @@ def with_rollouts(tables: Tables) -> Tables:
 
 def has_rollouts(workloads: pa.Table) -> Array:
     """Mark the services whose rollouts are invented."""
-    return np.asarray(pc.match_substring(workloads["source_meta"].cast(pa.utf8()), f'"{_MARK}"').fill_null(False))
+    meta = workloads["source_meta"].combine_chunks()
+    return np.asarray(pc.match_substring(meta.dictionary, f'"{_MARK}"').take(meta.indices).fill_null(False))
 
 
 def redrawn_rollouts(tables: Tables, draw: int) -> Change:

@@ -34,6 +34,7 @@ _MACHINE = re.compile(r"\d+\.csv")
 _FAST_STORAGE = "fastStorage"
 _UNNAMED = "vms"
 _LONGEST_S = 100 * 86_400
+_LATEST_S = 1e11
 _LARGEST_VALUE = 1e15
 
 
@@ -53,7 +54,7 @@ def _variants(data: Path) -> dict[str, Path]:
     """Find the months. A folder precedes an archive, which is slower to read."""
     if data.is_file():
         return _of_archive(data) if data.name.endswith(SUFFIXES) else {}
-    months = {}
+    months: dict[str, Path] = {}
     for archive in found_files(data, *archive_patterns("2013-?", "rnd", _FAST_STORAGE, "gwa[-_]t[-_]12*")):
         with suppress(InputError):  # a damaged archive hides no other trace
             months |= _of_archive(archive)
@@ -95,6 +96,8 @@ def _read(source: Path, variant: str) -> Trace:
         if not len(times_s):
             never_on += samples.shape[1]
             continue
+        if times_s.min() > _LATEST_S:  # a copy in which the header is right
+            times_s = times_s / 1000
         usage = np.column_stack([cores * percent * 10, used_kib * 1024]).astype(np.float32)
         machines.append(_Machine(path, round(cores.max() * 1000), round(size_kib.max() * 1024), times_s.copy(), usage))
     if not machines:

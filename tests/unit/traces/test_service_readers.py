@@ -59,8 +59,14 @@ def test_the_months_of_the_published_layout_stay_apart(tmp_path, packing):
 
 @pytest.mark.parametrize(
     "content",
-    [STEADY.replace(b";\t", b","), STEADY.replace(b".", b","), STEADY.decode().encode("utf-16"), gzip.compress(STEADY)],
-    ids=["commas", "decimal commas", "utf-16", "gzip"],
+    [
+        STEADY.replace(b";\t", b","),
+        STEADY.replace(b".", b","),
+        STEADY.decode().encode("utf-16"),
+        gzip.compress(STEADY),
+        STEADY.replace(b"04;", b"04000;"),
+    ],
+    ids=["commas", "decimal commas", "utf-16", "gzip", "milliseconds"],
 )
 def test_a_machine_that_was_saved_again_reads_the_same(tmp_path, content):
     trace = load_trace("bitbrains-vms", data=write_month(tmp_path / "2013-9", content))

@@ -95,9 +95,17 @@ def test_the_answer_says_what_is_invented_and_what_varies(data):
     result = evaluate(data, ["default", "FirstFit"], replicates=replicates)
     arrivals = result.table("pods").groupby(["seed", "policy"], observed=True).t_create_us.sum().tolist()
     assert arrivals[0] == arrivals[1] != arrivals[2] == arrivals[3]
-    assumptions = result.compare().answer.assumptions
+    assumptions = result.answer.assumptions
     assert "daily replacement" in assumptions.invented["google-jobs"]
     assert (assumptions.redraws_rollouts, assumptions.unmeasured_s, assumptions.request_factors) == (True, DAY_S, ())
+
+
+def test_a_bare_pod_that_a_kubelet_evicts_is_replaced(tmp_path):
+    data = write_google(tmp_path, {percent: [2] for percent in range(90, 95)})
+    trace = {"name": "google-overcommitted", "replay": {"expand": "pods", "horizon": "20m"}}
+    pods = ksched.evaluate(["FirstFit"], trace, data=data, usage={}, jobs=1, progress=False).table("pods")
+    assert pods.incarnation.max() > 0
+    assert pods[pods.t_end_us.isna()].job.nunique() == 5
 
 
 def check_published(name):

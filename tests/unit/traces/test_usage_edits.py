@@ -174,4 +174,4 @@ def test_the_answer_names_the_edits_of_the_command_and_of_the_experiment(tmp_pat
     trace = {"path": "less", "edit": {"requests": 0.5}}
     result = ksched.evaluate(["default", "FirstFit"], trace, jobs=1, progress=False)
     assert set(result.table("pods").cpu_milli) == {250}
-    assert "requests to 25% (CPU) and 50% (memory)" in str(result.compare().answer)
+    assert "requests to 25% (CPU) and 50% (memory)" in str(result.answer)
