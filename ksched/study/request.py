@@ -21,6 +21,7 @@ from ksched.study.facts import Purpose
 from ksched.study.metrics import experiment_metrics
 from ksched.study.policy_traits import PolicyTraits, policy_traits
 from ksched.traces.edit.prices import priced
+from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.load import capacities, requests
 from ksched.traces.replicates import own_cells, suggest_replicates
@@ -56,6 +57,7 @@ class GivenTrace:
                 _check_prices(source, self.keys.edit.located(experiment.folder).prices, experiment)
             raise
         self.is_generated = source.manifest.generator is not None
+        self.has_rollouts = bool(has_rollouts(source.workloads).any())
         modes = {variant.replay.mode or self.trace.manifest.replay_mode for variant in variants}
         self.mode = modes.pop() if len(modes) == 1 else ""
         if self.mode == "snapshot" and is_cluster(self.trace):

@@ -27,6 +27,7 @@ _REASONS = {
     "periods": "the periods of one replay can test waits",
     "separate_periods": "a placement outlasts its period, so each is replayed by itself",
     "draws": "each draw is another workload of the same kind",
+    "rollouts": "each draw replaces the pods at other times, which are invented",
     "windows": "the trace can be neither cut into periods nor resampled",
 }
 
@@ -81,7 +82,8 @@ def choose_replicates(request: Request, facts: Facts, question: Question, rival_
         yield WarningRecord("no-periods", f"{obstacle}. {consequence}")
 
     kind = next(iter(replicates))
-    yield Setting("trace.replicates", replicates, _REASONS[kind])
+    varied = "rollouts" if all(given.has_rollouts for given in request.traces) else kind
+    yield Setting("trace.replicates", replicates, _REASONS[varied])
     is_resampled = _is_resampled(request, replicates)
     if request.is_search and (is_resampled or kind == "separate_periods"):
         yield Setting("axes.seed", [RECORDED_SEED], "the trace itself gives the value")
@@ -108,13 +110,15 @@ def _shared_replicates(request: Request, method: str) -> dict[str, Any] | None:
         first, *others = [given.suggest_replicates(DRAWS, tried) for given in request.traces]
         if all(other == first for other in others):
             return first
+        if all(list(one or ()) == ["draws"] for one in (first, *others)):  # some need fewer
+            return {"draws": DRAWS}
     return None
 
 
 def _is_resampled(request: Request, replicates: dict[str, Any]) -> bool:
     if "resample" in replicates:
         return True
-    return "draws" in replicates and not any(given.is_generated for given in request.traces)
+    return "draws" in replicates and not any(given.is_generated or given.has_rollouts for given in request.traces)
 
 
 def _tests_waits(request: Request, question: Question) -> bool:

@@ -5,24 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import numpy as np
-import pandas as pd
-import pyarrow as pa
 
 from ksched.common import nouns
 from ksched.common.warning_record import Rank
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.trace import Array, Trace, column
+from ksched.traces.usage_windows import OF_POD, OF_REQUEST, pod_rows
 
-_OF_POD = 1
-_OF_REQUEST = 1
 _OF_NODE = 2
 _ROUNDING = 1 + 1e-6
 """Usage is stored with fewer digits than limits are."""
-
-
-def _pod_rows(trace: Trace, usage: pa.Table) -> Array:
-    """Return the row of ``pods`` with each window's ID; -1 if there is none."""
-    return np.asarray(pd.Index(column(trace.pods, "pod_id")).get_indexer(pd.Index(column(usage, "subject_id"))))
 
 
 def unmatched(trace: Trace) -> Iterator[Finding]:
@@ -33,8 +25,8 @@ def unmatched(trace: Trace) -> Iterator[Finding]:
             yield Finding(record.kind, "warning" if record.rank > Rank.NOTE else "info", record.text, numbers)
     if (usage := trace.table("usage")) is None:
         return
-    is_of_pod = column(usage, "subject") == _OF_POD
-    row = _pod_rows(trace, usage)
+    is_of_pod = column(usage, "subject") == OF_POD
+    row = pod_rows(usage, trace.pods)
     unknown = np.unique(column(usage, "subject_id")[is_of_pod & (row < 0)])
     if len(unknown):
         listed = nouns.first_of(list(map(str, unknown)), 5)
@@ -53,12 +45,12 @@ def implausible(trace: Trace) -> Iterator[Finding]:
     """Find usage that the source's cluster cannot have had, which suggests a wrong unit."""
     if (usage := trace.table("usage")) is None or not len(trace.pods):
         return
-    row = _pod_rows(trace, usage)
+    row = pod_rows(usage, trace.pods)
     unit = column(usage, "unit")
-    is_read = (column(usage, "subject") == _OF_POD) & (row >= 0) & (unit != _OF_NODE)
+    is_read = (row >= 0) & (unit != _OF_NODE)
 
     def peaks(values: Array, request: str) -> Array:
-        amounts = np.where(unit == _OF_REQUEST, values * column(trace.pods, request)[row], values)
+        amounts = np.where(unit == OF_REQUEST, values * column(trace.pods, request)[row], values)
         largest = np.zeros(len(trace.pods))
         np.maximum.at(largest, row[is_read], amounts[is_read])
         return largest / _ROUNDING

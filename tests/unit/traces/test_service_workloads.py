@@ -108,6 +108,13 @@ def test_a_bare_pod_that_a_kubelet_evicts_is_replaced(tmp_path):
     assert pods[pods.t_end_us.isna()].job.nunique() == 5
 
 
+def test_a_search_averages_over_the_draws_of_a_comparison(data):
+    trace = {"name": "google-jobs", "edit": {"where": "name == job-1-day1"}}
+    with ksched.Objective(trace, data=data, defaults="auto") as objective:
+        result = objective("FirstFit")
+    assert (result.value, len(result.values)) == (1, 8)
+
+
 def check_published(name):
     workload = NAMED_WORKLOADS[name]
     folder = os.environ.get("KSCHED_DATA")
