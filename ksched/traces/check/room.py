@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
+import pyarrow as pa
 
 from ksched.objects import PodSpec
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
@@ -67,10 +68,17 @@ def stays(trace: Trace) -> tuple[Array, Array, Array]:
     service = services(trace)[workload]
     until = np.where(has_run, start + run, FOREVER)
     until = np.where(has_end & (service | ~has_run), np.maximum(end, start), until)
+    rows, start, until = _over_attempts(pods, workload, start, until)
     if service.any():
-        longest = np.zeros(trace.workloads.num_rows, dtype=np.int64)
-        np.maximum.at(longest, workload, until)
-        until = np.where(service, longest[workload], until)
+        # A replay deletes the replicas of a service together if they arrived together.
+        arrival = np.unique(np.column_stack([workload[rows], start]), axis=0, return_inverse=True)[1].ravel()
+        longest = np.zeros(len(rows), dtype=np.int64)
+        np.maximum.at(longest, arrival, until)
+        until = np.where(service[rows], longest[arrival], until)
+    return rows, start, until
+
+
+def _over_attempts(pods: pa.Table, workload: Array, start: Array, until: Array) -> tuple[Array, Array, Array]:
     if not column(pods, "attempt").any():
         return np.arange(pods.num_rows), start, until
     order = np.lexsort((column(pods, "attempt"), column(pods, "index"), workload))

@@ -62,7 +62,10 @@ class RequestFactors(Options):
         if "=" not in str(given):
             return dict.fromkeys(_COLUMNS, _factor(given))
         pairs = (part.partition("=") for part in str(given).split(","))
-        return {name.strip().lower(): factor for name, _, factor in pairs}
+        texts = {name.strip().lower(): text for name, _, text in pairs}
+        if not texts.keys() <= _COLUMNS.keys():
+            raise ValueError(f"expected factors of cpu and memory, such as cpu=0.5,memory=80%, found {given!r}")
+        return {resource: _factor(text) for resource, text in texts.items()}
 
     @property
     def changed(self) -> dict[str, float]:

@@ -11,6 +11,7 @@ from ksched.errors import InputError
 from ksched.inspection.feasibility import schedulable
 from ksched.traces import write_trace
 from ksched.traces.check import check
+from ksched.traces.check.room import room
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.formats import trace_format
 from ksched.traces.named_workloads import DAY_S, NAMED_WORKLOADS
@@ -110,9 +111,12 @@ def test_a_bare_pod_that_a_kubelet_evicts_is_replaced(tmp_path):
 
 def test_a_search_averages_over_the_draws_of_a_comparison(data):
     trace = {"name": "google-jobs", "edit": {"where": "name == job-1-day1"}}
-    with ksched.Objective(trace, data=data, defaults="auto") as objective:
-        result = objective("FirstFit")
-    assert (result.value, len(result.values)) == (1, 8)
+    with ksched.Objective(trace, data=data, defaults="auto", isolate=False) as objective:
+        assert objective.seeds == list(range(1, 9))
+
+
+def test_the_check_knows_that_replaced_pods_leave(data):
+    assert room(edit_trace(ksched.load_trace("google-jobs", data=data), TraceEdits(nodes="2"))).row is None
 
 
 def check_published(name):

@@ -161,7 +161,7 @@ def test_each_container_of_a_kubernetes_pod_is_scaled(tmp_path):
 @pytest.mark.parametrize("text", ["0", "50", "half", "1/0", "nan", "gpu=0.5", "cpu=", "0,5"])
 def test_the_command_refuses_a_wrong_factor(text, tmp_path):
     arguments = ["traces", "edit", "quickstart", "-o", str(tmp_path / "out"), "--requests", text]
-    with pytest.raises(InputError, match="requests"):
+    with pytest.raises(InputError, match="requests: expected"):
         CliRunner().invoke(app, arguments, catch_exceptions=False)
     assert not list(tmp_path.iterdir())
 
