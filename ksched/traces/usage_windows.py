@@ -22,7 +22,9 @@ OF_REQUEST = 1
 """Values of ``unit``."""
 MEANS = {"cpu_mean": "cpu_milli", "mem_mean": "memory_b"}
 """The columns that a replay reads, each with the request in ``pods`` that it may be a share of."""
-_REQUESTS = MEANS | {"cpu_max": "cpu_milli", "mem_max": "memory_b"}
+PEAKS = {"cpu_mean": "cpu_max", "mem_mean": "mem_max"}
+"""What it reads where a mean is unknown."""
+_REQUESTS = MEANS | {PEAKS[mean]: request for mean, request in MEANS.items()}
 
 
 def rounded_down(amounts: Array) -> Array:

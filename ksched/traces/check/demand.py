@@ -10,10 +10,12 @@ from ksched.objects import Node, PodSpec
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.kinds import default, violations
 from ksched.objects.resources import shown
+from ksched.question import MEAN_WAIT
 from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster, obstacle, wanted_labels
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.check.room import Room, room, stays
 from ksched.traces.load import RESOURCES, Curve, Intervals, capacities, offered_load, requests
+from ksched.traces.named_workloads import named_workload_of
 from ksched.traces.nodes import cluster_nodes, later_nodes, node_changes
 from ksched.traces.specs import priority_classes
 from ksched.traces.trace import Trace, column
@@ -49,7 +51,10 @@ def offered(trace: Trace) -> Iterator[Finding]:
     levels = ", ".join(f"{_amount(r, curves[r].peak)} ({peaks[r]:.1%})" for r in RESOURCES if r in peaks)
     text = f"replayed by timestamp at most {_amount('pods', curves['pods'].peak)} run at once, requesting {levels}"
     found = room(trace)
-    if found.always:
+    named = named_workload_of(trace)
+    if found.always and named is not None and named.metric != MEAN_WAIT:  # its question needs no waits
+        yield Finding("offered-load", "info", text, numbers)
+    elif found.always:
         factor = max(ENOUGH / max(peaks[scarce], 0.001), 1.5)
         percent = float(f"{100 * peaks[scarce]:.2g}")
         who = "no pod" if feasible.all() else "no pod that fits a node"

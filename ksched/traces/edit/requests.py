@@ -22,6 +22,7 @@ from ksched.traces.trace import Array, column, valid, with_column
 from ksched.traces.usage_windows import (
     ABSOLUTE,
     MEANS,
+    PEAKS,
     concatenated,
     in_absolute_units,
     pod_rows,
@@ -176,7 +177,8 @@ def _former_requests(usage: pa.Table, pods: pa.Table, changes: Mapping[str, Arra
     lacks = {}
     for name, request in MEANS.items():
         has_series = np.zeros(pods.num_rows, dtype=np.bool_)
-        has_series[rows[is_replayed & valid(usage, name)]] = True
+        is_known = valid(usage, name) | valid(usage, PEAKS[name])
+        has_series[rows[is_replayed & is_known]] = True
         lacks[name] = changes[request] & ~np.isin(replicas, replicas[has_series])
     chosen = np.flatnonzero(np.logical_or.reduce(list(lacks.values())))
     if not len(chosen):

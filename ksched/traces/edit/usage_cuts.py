@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
-from ksched.traces.usage_windows import MEANS, in_absolute_units, pod_rows, selected
+from ksched.traces.usage_windows import PEAKS, in_absolute_units, pod_rows, selected
 
 _NEVER = np.iinfo(np.int64).max
 
@@ -65,11 +65,12 @@ def resumed(usage: pa.Table, pods: pa.Table, progress_us: Array) -> pa.Table:
     is_past = (rows >= 0) & (progress_us[rows] > 0) & (begins <= resumes)
     is_kept = ~is_past
     # CPU and memory may have been sampled at different times.
-    for name in MEANS:
-        has_value = valid(usage, name)
+    for mean, peak in PEAKS.items():
+        has_value = valid(usage, mean) | valid(usage, peak)
         _, latest = _extents(begins[is_past & has_value], rows[is_past & has_value], pods.num_rows)
         has_value = has_value & (~is_past | (begins == latest[rows]))
-        usage = with_column(usage, name, pa.array(column(usage, name), mask=~has_value))
+        for name in (mean, peak):
+            usage = with_column(usage, name, pa.array(column(usage, name), mask=~(has_value & valid(usage, name))))
         is_kept |= has_value
     is_kept |= column(usage, "t1") > resumes
     for name in ("t0", "t1"):

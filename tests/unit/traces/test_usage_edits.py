@@ -120,6 +120,14 @@ def test_scaled_requests_keep_limits_and_absolute_usage():
     assert edited(trace, requests=2).pods["cpu_milli"].to_pylist() == [1500, 2000]
 
 
+def test_peaks_are_a_series_where_means_are_unknown():
+    trace = traced([("a", 0, 50)], [(0, 0, None, None), (0, 10, None, None)])
+    usage = with_column(trace.table("usage"), "cpu_max", [3, 4])
+    trace = Trace.from_tables(trace.manifest, trace.tables() | {"usage": usage}, "test")
+    scaled = edited(trace, begin="30", requests=0.5)
+    assert (series(scaled), series(scaled, "cpu_max")) == ({}, {("a", 0): [(0, 4)]})
+
+
 def test_percentiles_of_the_request_become_absolute():
     trace = traced([("a", 0, 50)], [(0, 0, 0.5, 1), (0, 10, 0.5, 1)], unit=1)
     usage = with_column(trace.table("usage"), "pct", [None, [0.25, 1]])
