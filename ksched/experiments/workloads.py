@@ -42,7 +42,8 @@ from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
-from ksched.traces.traits import has_pod_usage, question_traits
+from ksched.traces.traits import question_traits
+from ksched.traces.usage_windows import has_pod_usage
 
 
 class TraceFragment(Options):

@@ -504,6 +504,9 @@ class _Submissions:
             raise InputError(text, where=f"{work.trace.where}: pods", hint="see `ksched traces check`")
         keys: tuple[Array, ...] = (submit, work.workload_row[rows], work.shapes.code[rows])
         keys += ((run >= 0) + 2 * censored[rows],)
+        if self._has_usage:
+            # A replica that outlived its series would have invented usage.
+            keys += (np.where(work.service[work.workload_row[rows]] & has_end, end, -1),)
         if work.origins is not None:
             # A recorded replica keeps its own deletion, as it is no part of a Deployment that would replace it.
             alone = np.where(work.service[work.workload_row[rows]] & (work.origins.code[rows] >= 0), rows, -1)

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import numpy as np
-import pyarrow as pa
-
 from ksched.question import TraceTraits
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named_workloads import named_workload_of
 from ksched.traces.nodes import VM_SLOTS
 from ksched.traces.pools import SIZE_TOLERANCE
-from ksched.traces.trace import Array, Trace, column, valid
+from ksched.traces.trace import Trace, column
 
-_OF_PODS = 1
-_OF_NODE = 2
 _SIZES = {"gpu": "gpu_count", "cpu": "cpu_milli", "memory": "memory_b"}
 
 
@@ -40,17 +35,3 @@ def _unequal_resources(trace: Trace) -> tuple[str, ...]:
 def has_virtual_machines(trace: Trace) -> bool:
     """Return whether a trace's jobs are virtual machines, whose hosts have no limit on their number."""
     return bool(trace.nodes.num_rows) and bool((column(trace.nodes, "max_pods") == VM_SLOTS).all())
-
-
-def has_pod_usage(trace: Trace) -> bool:
-    """Return whether a trace has the measured CPU or memory of some pod."""
-    usage = trace.table("usage") if trace.manifest.rows.get("usage") else None
-    if usage is None:
-        return False
-    is_known = np.logical_or.reduce([valid(usage, name) for name in ("cpu_mean", "cpu_max", "mem_mean", "mem_max")])
-    return bool((is_known & is_pod_usage(usage)).any())
-
-
-def is_pod_usage(usage: pa.Table) -> Array:
-    """Mark the rows of the table ``usage`` that a replay can use: those of pods, in a unit that needs no node."""
-    return np.asarray((column(usage, "subject") == _OF_PODS) & (column(usage, "unit") != _OF_NODE))

@@ -12,13 +12,14 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.traces.schema import USAGE
-from ksched.traces.trace import Array, column, valid, with_column, with_empty_columns, without_empty_columns
+from ksched.traces.trace import Array, Trace, column, valid, with_column, with_empty_columns, without_empty_columns
 
 OF_NODE = 0
 OF_POD = 1
 """Values of ``subject``."""
 ABSOLUTE = 0
 OF_REQUEST = 1
+OF_CAPACITY = 2
 """Values of ``unit``."""
 MEANS = {"cpu_mean": "cpu_milli", "mem_mean": "memory_b"}
 """The columns that a replay reads, each with the request in ``pods`` that it may be a share of."""
@@ -49,6 +50,20 @@ def pod_rows(usage: pa.Table, pods: pa.Table) -> Array:
     """Return each window's row in ``pods``; -1 if it belongs to none of them."""
     rows = pc.index_in(usage["subject_id"], value_set=pods["pod_id"].combine_chunks())
     return np.where(column(usage, "subject") == OF_POD, rows.fill_null(-1).to_numpy(), -1)
+
+
+def is_pod_usage(usage: pa.Table) -> Array:
+    """Mark the windows that a replay can use: those of pods, in a unit that needs no node."""
+    return np.asarray((column(usage, "subject") == OF_POD) & (column(usage, "unit") != OF_CAPACITY))
+
+
+def has_pod_usage(trace: Trace) -> bool:
+    """Return whether a trace has the measured CPU or memory of some pod."""
+    usage = trace.table("usage") if trace.manifest.rows.get("usage") else None
+    if usage is None:
+        return False
+    is_of_pod = is_pod_usage(usage)
+    return any((valid(usage, name) & is_of_pod).any() for name in _REQUESTS)
 
 
 def selected(usage: pa.Table, is_kept: Array) -> pa.Table:

@@ -22,6 +22,7 @@ from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.protection import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES
 from ksched.scaler_options.karpenter import KarpenterOptions
 from ksched.sim.streams import Streams
+from ksched.tables.node_table import Metrics
 
 
 class Autoscaling:
@@ -47,12 +48,14 @@ class Autoscaling:
         self.cloud = Cloud(clock.kernel, connect("cloud-controller-manager"), streams, fleet.groups, fleet.shapes)
         self.scaler: ClusterAutoscaler | Karpenter | None = None
         self.warnings: dict[str, None] = {}
+        self._snapshots: list[ClusterSnapshot] = []
         if fleet.scaler is not None:
             kind = fleet.scaler.kind
             port = connect(kind)
             snapshot = ClusterSnapshot(
                 port, configuration, seed=streams.seed, on_change=self._changed, required_labels=required_labels
             )
+            self._snapshots.append(snapshot)
             snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(ignored_annotations(pod, kind))))
             if any(plugin.job_stage == "topology" for plugin in configuration.declarations):
                 snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(unplanned_levels(pod))))
@@ -65,7 +68,14 @@ class Autoscaling:
         if descheduler is not None:
             port = connect("descheduler")
             snapshot = ClusterSnapshot(port, configuration, seed=streams.seed, required_labels=required_labels)
+            self._snapshots.append(snapshot)
             self.descheduler = Descheduler(clock, port, snapshot, descheduler, strategies)
+
+    def show_usage(self, metrics: Metrics | None) -> None:
+        """Let plugins read here what they read in the scheduler. A node that is only simulated has no usage."""
+        for snapshot in self._snapshots:
+            snapshot.table.metrics = metrics
+            snapshot.actual.metrics = metrics
 
     def _changed(self) -> None:
         if self.scaler is not None:

@@ -196,6 +196,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         assert recorder.ledger is not None
         self._ledger = recorder.ledger
         self._ledger.explain_eviction = self._explain_eviction
+        self.components.show_usage(cluster.schedulers[0].cache.table.metrics)  # all features are attached by now
         if self._resumes:
             self._ledger.on_interrupted.append(self._keep_work)
 

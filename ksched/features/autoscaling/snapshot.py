@@ -364,8 +364,9 @@ class ClusterSnapshot(Trials):
 
     def apart(self) -> Trials:
         """Return the same filters over an empty table, for pods whose fit is independent of other nodes."""
-        features = self._configuration.kubernetes.features
-        return Trials(node_table(features), self._configuration, self.objects, self._seed)
+        table = node_table(self._configuration.kubernetes.features)
+        table.metrics = self.table.metrics
+        return Trials(table, self._configuration, self.objects, self._seed)
 
     def finished_pods(self) -> Collection[Pod]:
         """List the succeeded and failed pods that still exist."""

@@ -11,10 +11,9 @@ import pyarrow.compute as pc
 from ksched.objects import CPU, MEMORY
 from ksched.tables.arrays import Int64Array
 from ksched.traces.trace import Trace, column, per_trace, valid, workload_rows
-from ksched.traces.traits import is_pod_usage
+from ksched.traces.usage_windows import MEANS, OF_REQUEST, PEAKS, is_pod_usage, pod_rows
 
-_OF_REQUEST: Final = 1
-_COLUMNS: Final = {CPU: ("cpu_mean", "cpu_max", "cpu_milli"), MEMORY: ("mem_mean", "mem_max", "memory_b")}
+_COLUMNS: Final = {CPU: "cpu_mean", MEMORY: "mem_mean"}
 
 
 class Recorded(NamedTuple):
@@ -37,26 +36,25 @@ def recorded_series(trace: Trace) -> dict[str, Recorded]:
     usage = trace.table("usage")
     if usage is None:
         return {}
-    found = pc.index_in(usage["subject_id"], value_set=trace.pods["pod_id"].combine_chunks())
-    pod_rows = found.fill_null(-1).to_numpy()
+    owners = pod_rows(usage, trace.pods)
     unit = column(usage, "unit")
-    is_of_pod = (pod_rows >= 0) & is_pod_usage(usage)
+    is_of_pod = (owners >= 0) & is_pod_usage(usage)
     replicas = _replica_numbers(trace)
     series = {}
     sorted_for = layout = None
-    for resource, (mean, highest, request) in _COLUMNS.items():
+    for resource, mean in _COLUMNS.items():
         amounts = usage.select([mean])
         if usage[mean].null_count:
-            amounts = pa.table({mean: pc.coalesce(usage[mean], usage[highest])})
+            amounts = pa.table({mean: pc.coalesce(usage[mean], usage[PEAKS[mean]])})
         is_known = is_of_pod & valid(amounts, mean) & np.isfinite(column(amounts, mean))
         if not is_known.any():
             continue
         if layout is None or sorted_for is None or not np.array_equal(is_known, sorted_for):
-            layout = _lay_out(is_known.nonzero()[0], replicas[pod_rows], column(usage, "t0"))
+            layout = _lay_out(is_known.nonzero()[0], replicas[owners], column(usage, "t0"))
             sorted_for = is_known
         values = column(amounts, mean)
         if unit.any():
-            values = values * np.where(unit == _OF_REQUEST, column(trace.pods, request)[pod_rows], 1)
+            values = values * np.where(unit == OF_REQUEST, column(trace.pods, MEANS[mean])[owners], 1)
         values = np.rint(values[layout.rows]).clip(0).astype(np.int64)
         of_replicas = np.full((len(replicas), 4), -1)
         peaks = np.maximum.reduceat(values, layout.first)

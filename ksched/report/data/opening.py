@@ -70,6 +70,8 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
 
 def runs_placed_again(results: Results) -> list[Run]:
     """Open the finished replays from an empty cluster, each as the cell that it belongs to."""
+    if not (results.plan.get("placed_again") or results.plan.get(PLACED_AGAIN)):
+        return []
     # Releases up to 0.10 kept them in a directory of their own, which could outlast an edit of the policy.
     earlier = results.directory / "placed-again"
     if results.plan.get("placed_again") and any(earlier.glob("runs/*/run.json")):

@@ -19,7 +19,8 @@ from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.scaled_pools import recorded_autoscaler
 from ksched.traces.times import services
 from ksched.traces.trace import valid
-from ksched.traces.traits import has_pod_usage, has_virtual_machines
+from ksched.traces.traits import has_virtual_machines
+from ksched.traces.usage_windows import has_pod_usage
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
 """As in benchmark suite 3."""

@@ -9,10 +9,9 @@ import numpy as np
 from ksched.common import nouns
 from ksched.common.warning_record import Rank
 from ksched.traces.check.finding import Finding, pod_row
-from ksched.traces.trace import Array, Trace, column
-from ksched.traces.usage_windows import OF_POD, OF_REQUEST, pod_rows
+from ksched.traces.trace import Array, Trace, column, valid
+from ksched.traces.usage_windows import MEANS, OF_POD, OF_REQUEST, PEAKS, is_pod_usage, pod_rows
 
-_OF_NODE = 2
 _ROUNDING = 1 + 1e-6
 """Usage is stored with fewer digits than limits are."""
 
@@ -47,16 +46,17 @@ def implausible(trace: Trace) -> Iterator[Finding]:
         return
     row = pod_rows(usage, trace.pods)
     unit = column(usage, "unit")
-    is_read = (row >= 0) & (unit != _OF_NODE)
+    is_read = (row >= 0) & is_pod_usage(usage)
 
-    def peaks(values: Array, request: str) -> Array:
-        amounts = np.where(unit == OF_REQUEST, values * column(trace.pods, request)[row], values)
+    def peaks(mean: str) -> Array:
+        values = np.where(valid(usage, mean), column(usage, mean), column(usage, PEAKS[mean]))
+        amounts = np.where(unit == OF_REQUEST, values * column(trace.pods, MEANS[mean])[row], values)
         largest = np.zeros(len(trace.pods))
         np.maximum.at(largest, row[is_read], amounts[is_read])
         return largest / _ROUNDING
 
-    cpu = peaks(column(usage, "cpu_mean"), "cpu_milli")
-    memory = peaks(np.maximum(column(usage, "mem_mean"), column(usage, "mem_max")), "memory_b")
+    cpu = peaks("cpu_mean")
+    memory = peaks("mem_mean")
     bounds = (
         ("usage-above-nodes", "CPU than any node has", cpu, column(trace.nodes, "cpu_milli").max(initial=0)),
         ("usage-above-nodes", "memory than any node has", memory, column(trace.nodes, "memory_b").max(initial=0)),

@@ -115,11 +115,7 @@ def usage_table(
 
 def _means(jobs: JobRows) -> dict[str, Array]:
     """Return the usage in the job table's own rows, by pod."""
-    means = {name: jobs.measures[name][jobs.row] for name in USED if name in jobs.measures}
-    if "memory_peak" in means and "memory_used" in means and "memory_peak" not in jobs.chosen:
-        # A replay would hold the peak for the whole run.
-        means["memory_peak"] = np.where(np.isnan(means["memory_used"]), means["memory_peak"], np.nan)
-    return means
+    return {name: jobs.measures[name][jobs.row] for name in USED if name in jobs.measures}
 
 
 def _whole_runs(jobs: JobRows, pod: Array, means: Mapping[str, Array]) -> pd.DataFrame:

@@ -11,7 +11,7 @@ import pytest
 from ksched.report import Comparison, compare, open_results
 from ksched.report.data.results import RunTables
 from ksched.report.views import node_use
-from ksched.report.views.node_use import _held, _nodes, _size
+from ksched.report.views.node_use import _nodes, held_by_node, map_size
 
 from .fabricated import Effect, Plan, fabricate, small_run
 
@@ -29,13 +29,13 @@ def run_of(*, timed: bool) -> RunTables:
 
 
 def test_each_bin_is_the_mean_over_its_time() -> None:
-    held = _held(run_of(timed=True), "cpu", True, pd.Index(["a", "b"]), np.array([0.0, 20.0, 40.0]))
+    held = held_by_node(run_of(timed=True), "cpu", True, pd.Index(["a", "b"]), np.array([0.0, 20.0, 40.0]))
     assert held.tolist() == [[1000, 1000], [0, 4000]]
 
 
 def test_without_time_pods_stay_from_their_arrival_on() -> None:
     # Demand has reached 25%, 75% and 87.5% of 8 cores when the pods have arrived.
-    held = _held(run_of(timed=False), "cpu", False, pd.Index(["a", "b"]), np.array([0.0, 50.0, 100.0]))
+    held = held_by_node(run_of(timed=False), "cpu", False, pd.Index(["a", "b"]), np.array([0.0, 50.0, 100.0]))
     assert held.tolist() == [[1000, 2000], [0, 2000]]
 
 
@@ -49,10 +49,10 @@ def test_nodes_of_one_kind_stand_together_in_natural_order() -> None:
 
 
 def test_many_maps_get_coarser_and_too_many_are_left_out() -> None:
-    assert _size(6) == (node_use.MOST_ROWS, node_use.MOST_BINS)
-    rows, bins = _size(100)
+    assert map_size(6) == (node_use.MOST_ROWS, node_use.MOST_BINS)
+    rows, bins = map_size(100)
     assert node_use.FEWEST_CELLS <= rows * bins <= node_use.CELL_BUDGET // 100
-    assert _size(1000) is None
+    assert map_size(1000) is None
 
 
 @pytest.mark.slow

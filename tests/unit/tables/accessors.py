@@ -31,6 +31,7 @@ FPGA = "example.com/fpga"
 INCOMING = pod(labels={"app": "x", "tier": "x"})
 
 ARGUMENTS = {
+    "at": [None],
     "dtype": [object],
     "fn": [lambda value: repr(plain(value))],
     "key": [ZONE],

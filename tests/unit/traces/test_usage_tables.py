@@ -97,7 +97,7 @@ def test_unclear_usage_gets_a_warning_and_the_jobs_stay(header, cell, advice):
 def test_a_mean_is_noted_and_a_peak_does_not_replace_it():
     trace = imported({"memory": ["8Gi"], "memory_usage": 2048, "peak_memory": "7Gi"})
     assert series(trace, "mem_mean", GIB) == {0: [(0, 2)]}
-    assert column(trace.table("usage"), "mem_max") == [None]
+    assert column(trace.table("usage"), "mem_max") == [7 * GIB]
     assert noted(trace, "only one value")
 
 

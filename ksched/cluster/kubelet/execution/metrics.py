@@ -25,8 +25,11 @@ class Size(NamedTuple):
     memory: int
 
 
+_ABSENT = Size(0, 0, 0)
+
+
 class _Nodes(NamedTuple):
-    """Columns over the nodes that a scheduler knows."""
+    """Columns over the nodes of a table. Those that an autoscaler only simulates have the number -1."""
 
     names: StrArray
     numbers: Int64Array
@@ -101,9 +104,10 @@ class MetricsServer:
 
     def _columns(self, names: StrArray) -> _Nodes:
         listed = names.tolist()
-        _, cpu, memory = np.array([self.sizes[name][-1] for name in listed], np.int64).reshape(-1, 3).T
-        joined = np.where(cpu > 0, [self._joined[name] for name in listed], NEVER)
-        numbers = np.array([self._usage.numbers[name] for name in listed], np.int64)
+        sizes = [self.sizes[name][-1] if name in self.sizes else _ABSENT for name in listed]
+        _, cpu, memory = np.array(sizes, np.int64).reshape(-1, 3).T
+        joined = np.where(cpu > 0, [self._joined.get(name, NEVER) for name in listed], NEVER)
+        numbers = np.array([self._usage.numbers.get(name, -1) for name in listed], np.int64)
         return _Nodes(names, numbers, joined, {CPU: cpu, MEMORY: memory})
 
     def _compute(self, what: str, resource: str, last: int, nodes: _Nodes) -> None:
@@ -124,7 +128,7 @@ class MetricsServer:
         times = np.arange(begin, last + 1, self._interval)
         stays = self._usage.loads[resource].stays
         rows = self._stays_since(resource, begin)
-        allocatable = np.zeros(len(self._usage.numbers), np.int64)
+        allocatable = np.zeros(len(self._usage.numbers) + 1, np.int64)
         allocatable[nodes.numbers] = nodes.allocatable[resource]
         if resource == MEMORY:
             values = np.minimum(_before(stays, rows, times[1:], len(allocatable)), allocatable[:, None])
@@ -141,8 +145,8 @@ class MetricsServer:
         oldest = self.scraped_at - self._window * self._interval - _LONGEST_LAG
         if begin < oldest:
             return np.arange(stays.count)
-        rows, searched = self._recent[resource]
-        rows = np.concatenate([rows, np.arange(searched, stays.count)])
+        known, searched = self._recent[resource]
+        rows: Int64Array = np.concatenate([known, np.arange(searched, stays.count)])
         rows = rows[stays.end[rows] > oldest]
         self._recent[resource] = (rows, stays.count)
         return rows

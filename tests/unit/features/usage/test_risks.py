@@ -126,3 +126,24 @@ def test_trimaran_sees_a_burst_when_its_provider_would_show_it(provider, seconds
     policy = {"score": {name: 1}, "args": {name: {"metricProvider": {"type": provider}}}}
     nodes = replay(trace_of(steady, sudden, probe, nodes=2), policy).table("pods").set_index("job")["node"]
     assert nodes["probe"] == nodes[shares_with]
+
+
+def test_replicas_that_start_together_end_with_their_own_series():
+    trace = trace_of(Replica("web", {0: (1, 1)}, end=300), Replica("web", {0: (1, 1)}, end=900))
+    assert sorted(replay(trace).table("pods")["t_end_us"] / 1e6) == [300, 900]
+
+
+class OnlyIdle:
+    name = "OnlyIdle"
+
+    def filter(self, cycle, pod, nodes):
+        return ~(nodes.usage("cpu") > 2000)
+
+
+@pytest.mark.parametrize("kind", ["cluster-autoscaler", "karpenter"])
+def test_an_autoscaler_adds_a_node_for_a_pod_that_a_filter_on_usage_rejects(kind):
+    trace = trace_of(Replica("busy", {0: (3, 1)}), Replica("late", {100: (1, 1)}, submit=100))
+    groups = {"more": {"like": "n0", "max": 3, "price": 1}}
+    result = replay(trace, OnlyIdle, autoscaling={"groups": groups, "scaler": {"kind": kind}, "trace_nodes": True})
+    assert result.table("pods")["node"].nunique() == 2
+    assert "lacked_usage" not in result.results.finished[0].facts
