@@ -54,7 +54,7 @@ class _Curve(NamedTuple):
         level = self.level.astype(np.float64)
         totals = np.append(0.0, (level[:-1] * np.diff(self.time)).cumsum())
         steps = self.time.searchsorted(edges, "right") - 1
-        return np.diff(totals[steps] + level[steps] * (edges - self.time[steps]))
+        return np.asarray(np.diff(totals[steps] + level[steps] * (edges - self.time[steps])))
 
     def peaks(self, edges: Int64Array) -> Int64Array:
         """Return the highest value between successive edges."""

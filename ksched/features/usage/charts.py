@@ -39,7 +39,7 @@ def usage_by_node(comparison: Comparison, workload: str, resource: str) -> list[
     end_s = max(run.t_end_us for run in runs.values()) / 1e6
     edges = np.linspace(0, end_s, bins + 1)
     frames = []
-    names = {}
+    names: dict[str, list[str]] = {}
     for policy, run in runs.items():
         cells, nodes = _cells(comparison.tables(run).replay, resource, edges, most_rows)
         frames.append(cells.assign(panel=f"{policy}: " + cells["panel"]))
