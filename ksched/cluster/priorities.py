@@ -19,6 +19,9 @@ RECONCILE = 6
 PROXY = 8
 """kube-proxies' syncs: one for all that controllers wrote at an instant."""
 
+EVICT = 9
+"""Kubelets' checks for node pressure. Like all that ends a pod, they follow the syncs that are due."""
+
 END = 10
 """Containers that end, grace periods that run out, deletions by the experiment."""
 

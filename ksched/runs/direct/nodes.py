@@ -16,7 +16,6 @@ from ksched.objects.core.tolerations import NO_EXECUTE, tolerates
 from ksched.objects.ignored import ignored_fields
 from ksched.objects.wellknown import FAILED, RUNNING
 from ksched.runs.builder import AssembledCluster
-from ksched.runs.direct.memory import NodeMemory
 from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import PodStore, StoredPod, stored_name
@@ -49,8 +48,11 @@ class Nodes:
         self._warnings = cluster.kubelets.warnings
         self.doubtful: set[str] = set()
         """The nodes that are gone or have a NoExecute taint. Only the full model removes pods from those."""
-        usage = cluster.processes.usage
-        self.memory = None if usage is None else NodeMemory(cluster, usage, store, self)
+        self.memory = None
+        if (usage := cluster.processes.usage) is not None:
+            from ksched.runs.direct.memory import NodeMemory  # it loads parts of the kubelet
+
+            self.memory = NodeMemory(cluster, usage, store, self)
         self._failing: set[StoredPod] = set()
         """The pods that have been stopped, and whose status has yet to say so."""
         store.on_bound_pod = self._pod_changed

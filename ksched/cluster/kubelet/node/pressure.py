@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from ksched.cluster.apiserver.pod_resources import qos_class
 from ksched.cluster.kubelet.node.admission import needs_of
 from ksched.cluster.kubelet.node.status import MEMORY_PRESSURE
-from ksched.cluster.priorities import KUBELET
+from ksched.cluster.priorities import EVICT
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
@@ -125,7 +125,7 @@ class PressureMonitor(ABC):
 
     def _check_in(self, delay: int) -> None:
         self.stop()
-        self._next_check = self._kernel.call_later(delay, self._synchronize, priority=KUBELET)
+        self._next_check = self._kernel.call_later(delay, self._synchronize, priority=EVICT)
 
     def _synchronize(self) -> None:
         self._next_check = None
