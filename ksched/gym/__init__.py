@@ -40,6 +40,7 @@ def make(
     replay: Mapping[str, Any] | None = None,
     cluster: Mapping[str, Any] | None = None,
     data: Path | str | None = None,
+    defaults: str | None = None,
 ) -> SchedulingEnv | JobSchedulingEnv:
     """Create a Gymnasium environment in which each episode is one run.
 
@@ -58,6 +59,7 @@ def make(
         replay: Replay options for a workload.
         cluster: Cluster options for a workload.
         data: The folder of public traces (default: $KSCHED_DATA).
+        defaults: For a workload, "auto" makes the choices of ``ksched compare``, such as replaying measured usage.
 
     Returns:
         A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
@@ -81,6 +83,7 @@ def make(
     if (other := "window" if action == "node" else "candidates") in sizes:
         raise InputError(f"{other}= does not apply to action={action!r}", where=CALLER)
     keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
+    keys["defaults"] = defaults
     env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **sizes)
     return env  # type: ignore[no-any-return]
 

@@ -12,9 +12,10 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common.plugin_warnings import is_about_plugin, print_new
+from ksched.common.warning_record import print_warning
 from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
-from ksched.experiments.file import FILE
+from ksched.experiments.file import FILE, Experiment
 from ksched.experiments.identity import canonical_json
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
@@ -28,12 +29,15 @@ from ksched.runs.feature import Setup
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
+from ksched.study.facts import Purpose
 from ksched.study.loading import load_experiment
+from ksched.study.planner import Planner, run_in_scratch
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 from ksched.units import SECOND
 
 CALLER = "ksched.gym.make"
+_AGENT = "agent"
 _DRAWN_SEEDS = (2**32, 2**33)
 """The seed range of unseeded episodes, chosen to avoid the usual evaluation seeds."""
 _MAX_KEPT = 64
@@ -51,20 +55,20 @@ class Episodes:
     def __init__(
         self,
         source: Any,
+        keys: Mapping[str, Any],
         *,
         nodes: Any,
         only: Iterable[str],
         policy: Mapping[str, Any] | str | None,
-        replay: Mapping[str, Any] | None,
-        cluster: Mapping[str, Any] | None,
         data: Path | str | None,
     ) -> None:
         chosen = [*only]
+        given = {key: value for key, value in keys.items() if value}
         path = Path(source) if isinstance(source, str | Path) else None
         if path is not None and (path.is_file() or (path / FILE).is_file()):
-            if replay or cluster or nodes is not None or isinstance(policy, Mapping):
+            if given or nodes is not None or isinstance(policy, Mapping):
                 raise InputError(
-                    "an experiment file already defines the replay and the cluster",
+                    "an experiment file already defines the replay and the cluster, and its defaults",
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
@@ -74,10 +78,11 @@ class Episodes:
         else:
             if chosen:
                 raise InputError("only= chooses among the runs of an experiment file", where=str(source))
-            given = {"replay": replay, "cluster": cluster}
-            keys = {"name": "gym", **{key: value for key, value in given.items() if value}}
-            experiment = inline_experiment({"agent": policy}, source, nodes, (), Inputs(), keys, CALLER)
+            experiment = _workload_experiment(source, nodes, policy, given, data)
         plan = make_plan(experiment, only=chosen, only_draws=True, data=None if data is None else Path(data))
+        if plan.ignores_usage and experiment.defaults is None:
+            text = 'episodes ignore the measured usage: defaults="auto" replays it, and "fixed" ends this warning'
+            print_warning("fixed-defaults", text)
         self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
         if any(run.external for run in self.runs):
             raise InputError("an agent cannot act for an external scheduler", where=CALLER)
@@ -89,6 +94,23 @@ class Episodes:
         drawn = int(rng.integers(*_DRAWN_SEEDS))
         number = int(rng.integers(len(self.runs)))
         return number, replace(self.runs[number], seed=drawn if seed is None else seed)
+
+
+def _workload_experiment(
+    workload: Any, nodes: Any, policy: Any, keys: dict[str, Any], data: Path | str | None
+) -> Experiment:
+    keys = keys | {"name": "gym"}
+    if keys.get("defaults") != "auto":
+        return inline_experiment({_AGENT: policy}, workload, nodes, (), Inputs(), keys, CALLER)
+    # The agent stands in for the baseline, as the candidates of a search do.
+    policies = None
+    if policy is not None:
+        policies = {_AGENT: policy}
+        keys["baseline"] = _AGENT
+    given = inline_experiment(policies, workload, nodes, (), Inputs(), keys, CALLER)
+    planner = Planner(given, data=data, purpose=Purpose.SEARCH)
+    planner.settle(run_in_scratch)
+    return planner.experiment
 
 
 class PausedRun:

@@ -133,10 +133,12 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
         cluster: Mapping[str, Any] | None = None,
         data: Path | str | None = None,
         render_mode: str | None = None,
+        defaults: str | None = None,
     ) -> None:
         if candidates is not None and candidates < 1:
             raise InputError(f"candidates={candidates}: must be at least 1", where=CALLER)
-        episodes = Episodes(source, nodes=nodes, only=only, policy=policy, replay=replay, cluster=cluster, data=data)
+        keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
+        episodes = Episodes(source, keys, nodes=nodes, only=only, policy=policy, data=data)
         self._by_rank, slots = candidates is not None, candidates or episodes.nodes
         super().__init__(episodes, reward, slots, render_mode)
         self._set_shapes(nodes=(slots, len(NODE_COLUMNS)), pod=(len(POD_COLUMNS),), queue=(len(QUEUE_COLUMNS),))

@@ -119,10 +119,12 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         cluster: Mapping[str, Any] | None = None,
         data: Path | str | None = None,
         render_mode: str | None = None,
+        defaults: str | None = None,
     ) -> None:
         if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
-        episodes = Episodes(source, nodes=nodes, only=only, policy=policy, replay=replay, cluster=cluster, data=data)
+        keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
+        episodes = Episodes(source, keys, nodes=nodes, only=only, policy=policy, data=data)
         for run in episodes.runs:
             _check_run(run)
         super().__init__(episodes, reward, window + 1, render_mode)

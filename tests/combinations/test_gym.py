@@ -48,7 +48,7 @@ def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch)
         assert state in env.observation_space
     if action == "job":
         policy = {**policy, "plugins": [*policy.get("plugins", ()), f"{__name__}:Youngest"]}
-    (spec,) = Episodes(trace, nodes=None, only=(), policy=policy, replay=None, cluster=cluster, data=None).runs
+    (spec,) = Episodes(trace, {"cluster": cluster}, nodes=None, only=(), policy=policy, data=None).runs
     expected = simulate(replace(spec, seed=1), lambda done, total: None).tables
     for name in ("jobs", "replicas", "pods"):
         assert runs[-1].run.arrow(name).to_pydict() == expected[name].to_pydict(), name
