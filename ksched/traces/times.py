@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import numpy as np
 import pyarrow as pa
 
-from ksched.traces.schema import WorkloadKind
+from ksched.traces.schema import Manifest, WorkloadKind
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 
@@ -24,10 +24,16 @@ def last_time(pods: pa.Table) -> int:
     return int(max(ends.max(initial=0), column(pods, "t_end").max(initial=0)))
 
 
+def has_sampled_services(manifest: Manifest) -> bool:
+    """Return whether a trace was imported from a table of services with their usage."""
+    return "service" in manifest.columns and bool(manifest.rows.get("usage"))
+
+
 def observed_end(trace: Trace) -> int | None:
-    """Return until when a cluster's history was observed (us); None for any other trace."""
+    """Return until when a cluster's history or its services' usage was observed (us); None for any other trace."""
     manifest = trace.manifest
-    if manifest.replay_mode != "timestamp" or trace.pods["metadata"].null_count == trace.pods.num_rows:
+    is_history = trace.pods["metadata"].null_count < trace.pods.num_rows
+    if manifest.replay_mode != "timestamp" or not (is_history or has_sampled_services(manifest)):
         return None
     # At another load, the time after the last arrival has no recorded length.
     return None if manifest.applied.load != 1 else manifest.t_end_us

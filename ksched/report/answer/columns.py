@@ -127,9 +127,12 @@ def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
     has_window = comparison.metrics[answer_column(comparison).metric].covers == "arrivals"
     if not has_window or _restates(comparison, "moved_pods_in_window", "moved_pods"):
         unwanted.add("moved_pods_in_window")
-    of_features = [group for module in features.modules("report") for group in getattr(module, "COSTS", ())]
-    groups = ([(name, "") for name in group if name not in unwanted] for group in (*of_features, *COSTS))
+    groups = ([(name, "") for name in group if name not in unwanted] for group in (*_costs_of_features(), *COSTS))
     return [columns_of(comparison, keys) for keys in groups]
+
+
+def _costs_of_features() -> list[tuple[str, ...]]:
+    return [group for module in features.modules("report") for group in getattr(module, "COSTS", ())]
 
 
 def _restates(comparison: Comparison, metric: str, other: str) -> bool:
@@ -143,10 +146,11 @@ def key_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[Me
     keys += comparison.primary[:_MOST_DECLARED] if comparison.declared else keys_of(comparison.question.metrics)
     keys += keys_of(comparison.metrics[answer.metric].beside[:1])
     keys += [(cost.metric, cost.part) for cost in costs]
-    # Fewer evictions and shorter waits for new nodes may be what a higher bill buys.
+    # Less overload, fewer evictions and shorter waits for new nodes may be what a higher bill buys.
     is_scaled = any(has_node_groups(run.config) for run in comparison.results.finished)
     wait = MEAN_WAIT if _restates(comparison, "pending_mean", MEAN_WAIT) else "pending_mean"
-    for name in ("evicted_pods", wait) if is_scaled else ("evicted_pods",):
+    risks = [*(group[0] for group in _costs_of_features()), "evicted_pods"]
+    for name in (*risks, wait) if is_scaled else risks:
         if rows_of(comparison.per_replay, MetricColumn(name, "", ""))["value"].any():
             keys.append((name, ""))
     # Policies that serve preferences unequally do not play by the same rules.

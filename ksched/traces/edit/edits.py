@@ -21,7 +21,7 @@ from ksched.traces.edit.requests import RequestFactors, scaled_requests
 from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
-from ksched.traces.times import last_time
+from ksched.traces.times import has_sampled_services, last_time
 from ksched.traces.trace import Trace, column, workload_rows
 from ksched.traces.usage_windows import copied
 
@@ -240,7 +240,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     if not descriptions:
         return trace
     # The recording of a cluster goes on after its last pod event.
-    is_observed = "objects" in tables and edits.load == 1
+    is_observed = ("objects" in tables or has_sampled_services(manifest)) and edits.load == 1
     changed = {
         "edits": (*manifest.edits, *descriptions),
         "applied": applied,

@@ -147,3 +147,31 @@ def test_an_autoscaler_adds_a_node_for_a_pod_that_a_filter_on_usage_rejects(kind
     result = replay(trace, OnlyIdle, autoscaling={"groups": groups, "scaler": {"kind": kind}, "trace_nodes": True})
     assert result.table("pods")["node"].nunique() == 2
     assert "lacked_usage" not in result.results.finished[0].facts
+
+
+def test_an_answer_shows_the_risks_that_more_nodes_avoid():
+    trace = trace_of(*(Replica(name, {0: (3, 1)}, submit=60 * n) for n, name in enumerate("abc")), nodes=3)
+    result = ksched.evaluate(["MostAllocated", "default"], trace, baseline="MostAllocated", **AUTO)
+    shown = {column.metric for column in result.answer.key_columns}
+    assert "unserved_cpu" in shown and "oom_kills" not in shown
+
+
+def test_the_nodes_of_sampled_services_count_until_the_last_sample():
+    samples = [
+        {"time": time, "pod": f"{name}-0", "service": name, "cpu": 3, "mem_gb": 1, "cpu_usage_cores": 1 + time / 3000}
+        for name, begin in (("early", 0), ("late", 600))
+        for time in range(begin, 2400, 300)
+    ]
+    trace = ksched.traces.from_jobs(samples, [{"name": name, "cpu": 4, "mem_gb": 8} for name in "ab"])
+    assert values(replay(trace), "nodes_in_use_mean", "nodes_in_use_max") == [1.75, 2]
+
+
+@pytest.mark.parametrize("policy", [None, "BestFit"])
+def test_an_agent_is_rewarded_by_measured_usage(policy, capfd):
+    gym = pytest.importorskip("ksched.gym", exc_type=ImportError)
+    trace = trace_of(Replica("a", {0: (3, 1)}), Replica("b", {0: (2, 1)}), nodes=2)
+    with gym.make(trace, policy=policy, reward="unserved_cpu", defaults="auto") as env:
+        env.reset(seed=1)
+        assert [env.step(0)[1] for _ in "ab"] == pytest.approx([0, -20])
+    gym.make(trace).close()
+    assert capfd.readouterr().err.count("ignore the measured usage") == 1
