@@ -205,8 +205,8 @@ def recorded_value(comparison: Comparison, workload: str, column: MetricColumn) 
 
 def value_placed_again(comparison: Comparison, result: Difference) -> float:
     """Return a policy's value from an empty cluster, if the experiment has replayed that too; otherwise NaN."""
-    axes = comparison.cells[result.policy, result.workload].items()
-    runs = [run for run in runs_placed_again(comparison.results) if axes <= run.axes.items()]
+    cell = (result.policy, result.workload)
+    runs = [run for run in runs_placed_again(comparison.results) if comparison.cells[cell].items() <= run.axes.items()]
     if not runs:
         return math.nan
     if runs[0].is_window_of_replay:

@@ -98,7 +98,26 @@ def filled():
     return changed(run, trace={"mode": "inflate"}, experiment=ENERGY)
 
 
+@cache
+def overloaded():
+    """Two services want 100 and 900 core-seconds, and lose 20 and 30."""
+    hour = {"job": ["small", "large"], "t_from_us": [0, 0], "t_to_us": [HOUR, HOUR]}
+    return small_run(
+        [pod(name, "a", 0, None) for name in hour["job"]],
+        [{"node": "a"}],
+        end_us=HOUR,
+        usage={"t_us": [0, HOUR], "demand_core_s": [0.0, 1000.0]},
+        service_demand=hour | {"core_s": [100.0, 900.0]},
+        unserved=hour | {"core_s": [20.0, 30.0]},
+        memory_kills={"t_us": [1, 2, HOUR], "cause": ["oom_kill", "eviction", "oom_kill"]},
+    )
+
+
 BY_HAND = [
+    (overloaded, "unserved_cpu", 5),
+    (overloaded, "unserved_cpu_worst", 20),
+    (overloaded, "memory_evictions", 1),
+    (overloaded, "oom_kills", 2),
     (scaled, "nodes_in_use_mean", (1 + 3 + 1) / 4),
     (scaled, "nodes_in_use_max", 2),
     (scaled, "capacity_in_use.cpu", (1 * 4 + 3 * 8 + 1 * 16) / 4),
