@@ -59,7 +59,7 @@ NO_EXECUTE = {"taints": [{"key": "a", "value": "", "effect": "NoExecute"}]}
     [
         (TIMED, {"runtime": {"sigterm_exit_code": 0}}, {}, "runtime.sigterm_exit_code"),
         (TIMED, {"scheduler": {"decision": "1ms"}}, {}, "latencies"),
-        (TIMED, {"usage": {}}, {}, "usage"),
+        ({"mode": "snapshot"}, {"usage": {}}, {}, "usage"),
         ({"mode": "snapshot"}, {}, NO_EXECUTE, "NoExecute"),
     ],
 )
