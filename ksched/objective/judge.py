@@ -23,6 +23,7 @@ from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
+from ksched.policies.names import split_names
 from ksched.question import FEW_WAITING
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
@@ -262,5 +263,7 @@ def _unpack(candidate: Candidate, folder: Path) -> Any:
     policy = json.loads(json.dumps(candidate.policy).replace(sent, here))
     if isinstance(policy, dict | None):
         return policy
-    names = [name for given in ([policy] if isinstance(policy, str) else policy) for name in registry.plugins_in(given)]
+    if isinstance(policy, str):
+        policy = split_names(policy) if policy.endswith(".py") else [policy]
+    names = [name for given in policy for name in registry.plugins_in(given)]
     return names[0] if len(names) == 1 else names

@@ -146,10 +146,10 @@ class MetricsServer:
         if begin < oldest:
             return np.arange(stays.count)
         known, searched = self._recent[resource]
-        rows: Int64Array = np.concatenate([known, np.arange(searched, stays.count)])
+        rows = np.concatenate([known, np.arange(searched, stays.count)])
         rows = rows[stays.end[rows] > oldest]
         self._recent[resource] = (rows, stays.count)
-        return rows
+        return np.asarray(rows)
 
 
 def _before(stays: Stays, rows: Int64Array, times: Int64Array, nodes: int) -> FloatArray:
