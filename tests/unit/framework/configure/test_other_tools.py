@@ -24,8 +24,10 @@ def config_map(content):
 
 
 @pytest.mark.parametrize("name", ["TargetLoadPacking", "LoadVariationRiskBalancing", "LowRiskOverCommitment"])
-def test_trimarans_source_of_metrics_changes_nothing(name):
-    assert effective(name, metricProvider={"type": "Prometheus", "token": "t"}, watcherAddress="w") == effective(name)
+def test_trimaran_keeps_only_the_type_of_its_provider(name):
+    prometheus = effective(name, metricProvider={"type": "Prometheus"})
+    assert effective(name, metricProvider={"type": "Prometheus", "token": "t"}, watcherAddress="w") == prometheus
+    assert effective(name) != prometheus
 
 
 def test_target_load_packing_takes_upstreams_types():
