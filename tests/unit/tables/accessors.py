@@ -111,7 +111,8 @@ def default_readers(name):
     parameters = list(inspect.signature(member).parameters)[1:]
     assert set(parameters) <= set(ARGUMENTS), f"add values for the parameters of {name} to ARGUMENTS"
     for values in itertools.product(*(ARGUMENTS[parameter] for parameter in parameters)):
-        yield f"{name}{values}", lambda view, values=values: get(view)(*values)
+        arguments = dict(zip(parameters, values, strict=True))
+        yield f"{name}{values}", lambda view, arguments=arguments: get(view)(**arguments)
 
 
 class Reading(NamedTuple):
