@@ -292,8 +292,8 @@ def test_an_accessor_that_omits_a_flag_is_caught(monkeypatch, accessor, flag):
     correct = getattr(NodeView, accessor)
 
     @wraps(correct)
-    def faulty(view, argument):
-        value = correct(view, argument)
+    def faulty(view, *arguments, **keywords):
+        value = correct(view, *arguments, **keywords)
         view.reads &= ~flag
         return value
 
