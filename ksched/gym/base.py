@@ -102,7 +102,7 @@ def _workload_experiment(
     keys = keys | {"name": "gym"}
     if keys.get("defaults") != "auto":
         return inline_experiment({_AGENT: policy}, workload, nodes, (), Inputs(), keys, CALLER)
-    # The agent stands in for the baseline, as the candidates of a search do.
+    # Defaults are resolved as for a search, with the agent's policy as the baseline.
     policies = None
     if policy is not None:
         policies = {_AGENT: policy}

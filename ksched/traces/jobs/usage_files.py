@@ -86,7 +86,9 @@ def read_usage(table: InputTable, jobs: JobRows, names: Mapping[str, pa.Array]) 
     if not is_matched.all():
         _report_unmatched(table.rows, taken, series, ~is_matched, names)
         table.rows = table.rows.without(~is_matched, "samples that match no pod")
-        row, replica, series = row[is_matched], replica[is_matched], series[is_matched]
+        row = row[is_matched]
+        replica = replica[is_matched]
+        series = series[is_matched]
         times = None if times is None else times[is_matched]
 
     samples = pd.DataFrame(_values(table.rows, taken, jobs, row), copy=False)

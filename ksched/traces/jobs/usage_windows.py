@@ -203,7 +203,9 @@ def _within_lives(jobs: JobRows, windows: pd.DataFrame, notes: list[WarningRecor
             text += "--column usage.offset=COLUMN"
             rank = Rank.DECISIVE
         notes.append(WarningRecord("unmatched-usage", text, "usage", rank))
-        windows, row, begin = windows[~is_outside], row[~is_outside], begin[~is_outside]
+        windows = windows[~is_outside]
+        row = row[~is_outside]
+        begin = begin[~is_outside]
     is_moved = _begins_run(windows["pod"].to_numpy()) & (jobs.started & ~jobs.is_service)[row]
     t0 = np.where(is_moved, begin, np.maximum(windows["t0"], begin))
     return windows.assign(t0=t0, t1=np.maximum(windows["t1"], t0))

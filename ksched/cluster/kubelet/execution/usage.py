@@ -125,7 +125,7 @@ class Load:
     def value(self, node: str, row: int) -> int:
         """Return the present value of an open stay."""
         load = self._nodes[node]
-        # Whoever asks for one pod usually asks for its neighbours next.
+        # Callers usually read all pods of a node in turn.
         if load.measured != self.kernel.now or row not in load.values:
             values = self.stays.values_at(np.fromiter(load.rows, np.int64), self.kernel.now)
             load.values = dict(zip(load.rows, values.tolist(), strict=True))
@@ -298,7 +298,7 @@ class Usage:
         self._source = source
 
     def check_memory(self, node: str) -> None:
-        """Pass a node on to whoever evicts its pods."""
+        """Have a node checked for memory pressure."""
         self.on_pressure(node)
 
     def start(
