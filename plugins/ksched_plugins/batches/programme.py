@@ -96,7 +96,7 @@ class Programme:
         found = milp(
             -np.array(self._values),
             integrality=np.ones(len(self._values), dtype=np.int64),
-            bounds=Bounds(0, 1),
+            bounds=Bounds(0.0, 1.0),
             constraints=LinearConstraint(matrix, -np.inf, limits),
             # Free capacity counts for half a pod in all, so no plan within this gap places more pods.
             options={"node_limit": search_limit, "mip_rel_gap": 0.4 / len(self._pods)},
