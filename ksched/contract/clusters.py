@@ -20,7 +20,7 @@ from ksched.common.times import EPOCH
 from ksched.objects import Node, Pod
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.tables import NodeTable, PodView
-from ksched.tables.arrays import FloatArray, StrArray
+from ksched.tables.arrays import FloatArray, Int64Array, StrArray
 from ksched.tables.factories import make_node, make_pod, node_affinity, term
 
 
@@ -37,6 +37,12 @@ class SyntheticUsage:
         capacity = self._table.allocatable[self._table.resource_row(resource), : len(names)]
         factor = {"latest": 1, "mean": 0.9, "deviation": 0.1}[what]
         return factor * np.where(draws % 4 == 0, np.nan, capacity * (draws % 1001) / 1000)
+
+    def samples(self, resource: str, names: StrArray, times: Int64Array) -> FloatArray:
+        return np.outer(self.statistic("latest", resource, names), np.ones(len(times)))
+
+    def pod_samples(self, resource: str, pods: Sequence[PodView], times: Int64Array) -> FloatArray:
+        return np.outer([pod.requests.get(resource, np.nan) / 2 for pod in pods], np.ones(len(times)))
 
 
 T = TypeVar("T")

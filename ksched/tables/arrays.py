@@ -56,3 +56,15 @@ def add_count(counts: dict[Any, int], key: Any, amount: int) -> None:
         counts[key] = count
     else:
         counts.pop(key, None)
+
+
+def mean_of_known(values: FloatArray) -> FloatArray:
+    """Return each row's mean without its NaNs. Unlike ``np.nanmean``, it is silent about a row that has only these."""
+    is_known = ~np.isnan(values)
+    count = is_known.sum(axis=1)
+    return np.asarray(np.where(is_known, values, 0).sum(axis=1) / np.where(count, count, np.nan))
+
+
+def deviation_of_known(values: FloatArray) -> FloatArray:
+    """Return each row's standard deviation, likewise."""
+    return np.sqrt(mean_of_known((values - mean_of_known(values)[:, None]) ** 2))

@@ -130,6 +130,12 @@ class Metrics(Protocol):
     def statistic(self, what: str, resource: str, names: StrArray, at: int | None = None) -> FloatArray:
         """Return the "latest" usage, or its "mean" or "deviation" over the window, as known now or ``at`` a time."""
 
+    def samples(self, resource: str, names: StrArray, times: Int64Array) -> FloatArray:
+        """Return the latest usage as known at one or more times, float64[n, times]."""
+
+    def pod_samples(self, resource: str, pods: Sequence[PodView], times: Int64Array) -> FloatArray:
+        """Return the same for some pods, float64[pods, times]."""
+
 
 class NodeTable:
     """Columns over nodes. ``n`` rows; resources as int64 (cpu millicores, memory and storage bytes, else units).

@@ -33,6 +33,7 @@ from ksched.tables.node_table import (
     RESOURCES,
     SPECIFIC,
     USAGE,
+    Metrics,
     NodeTable,
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
@@ -418,6 +419,22 @@ class NodeView:
         """Return the standard deviation of :meth:`usage` over the same window, float64[n]."""
         return self._metric("deviation", resource, at)
 
+    def usage_samples(self, resource: str, times: Sequence[int] | Int64Array) -> FloatArray:
+        """Return what :meth:`usage` gave at several recent times, float64[n, times], to average it in another way."""
+        metrics = self._metrics_of(resource)
+        if metrics is None or not len(times):
+            return np.full((self.n, len(times)), np.nan)
+        return metrics.samples(resource, self._table.names(), np.asarray(times, np.int64))[self._select]
+
+    def pod_usage_samples(
+        self, pods: Sequence[PodView], resource: str, times: Sequence[int] | Int64Array
+    ) -> FloatArray:
+        """Return the same for some pods, float64[pods, times]: NaN until their second scrape, and in a real cluster."""
+        metrics = self._metrics_of(resource)
+        if metrics is None or not len(times):
+            return np.full((len(pods), len(times)), np.nan)
+        return metrics.pod_samples(resource, pods, np.asarray(times, np.int64))
+
     @property
     def usage_time(self) -> int | None:
         """The time of the last scrape on the clock of ``cycle.now`` (ns); None if there was none."""
@@ -426,12 +443,17 @@ class NodeView:
         return None if metrics is None else metrics.scraped_at
 
     def _metric(self, what: str, resource: str, at: int | None) -> FloatArray:
-        self.reads |= ELSEWHERE
-        metrics = self._table.metrics
-        if metrics is None or resource not in (CPU, MEMORY):
-            note("usage", resource)
+        metrics = self._metrics_of(resource)
+        if metrics is None:
             return np.full(self.n, np.nan)
         return metrics.statistic(what, resource, self._table.names(), at)[self._select]
+
+    def _metrics_of(self, resource: str) -> Metrics | None:
+        self.reads |= ELSEWHERE
+        if self._table.metrics is None or resource not in (CPU, MEMORY):
+            note("usage", resource)
+            return None
+        return self._table.metrics
 
     def _selected(self, amounts: Int64Array) -> Int64Array:
         """Return the part of int64[k, capacity] that belongs to this view's rows."""

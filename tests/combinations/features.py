@@ -724,6 +724,13 @@ def usage_score(s, rng):
     s.policy = merged(s.policy, {"score": {name: 1}, "args": {name: {"metricProvider": provider}}})
 
 
+@feature(0.3, needs="usage")
+def load_aware(s, rng):
+    # With these, each pod passes on an idle node that it fits.
+    args = {"usageThresholds": {"cpu": rng.choice([90, 100])}}
+    s.policy = merged(s.policy, {"score": {"LoadAware": 1}, "args": {"LoadAware": args}})
+
+
 @feature(0.18)
 def run_time_model(s, rng):
     model, s.speeds = rng.choice(

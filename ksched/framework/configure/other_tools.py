@@ -71,6 +71,8 @@ def foreign_plugin(name: str, installed: Collection[str]) -> Foreign | None:
         return Foreign("a plugin of scheduler-plugins that ksched does not have", _SCHEDULER_PLUGINS[name])
     if name in _RETIRED:
         return Foreign("a plugin that kube-scheduler no longer has", _RETIRED[name])
+    if name == "LoadAwareScheduling":
+        return Foreign("Koordinator's name for LoadAware", "write LoadAware")
     wrapped = name.removesuffix(_SIMULATOR_SUFFIX)
     if wrapped != name and wrapped in installed:
         return Foreign(f"kube-scheduler-simulator's name for {wrapped}", f"write {wrapped}")

@@ -52,7 +52,7 @@ class LoadVariationRiskBalancing:
             )
             for resource in (CPU, MEMORY)
         ]
-        whole: Int64Array = np.floor(np.nan_to_num(np.fmin(*scores)) + 0.5).astype(np.int64)
+        whole: Int64Array = np.floor(np.fmax(np.fmin(*scores), 0) + 0.5).astype(np.int64)
         return whole
 
 
@@ -61,11 +61,13 @@ def safety(
 ) -> FloatArray:
     """Return each node's safety from 0 to 100, float64[n]; NaN without metrics."""
     capacity = np.where(allocatable > 0, allocatable, np.nan)
-    mu = np.clip((np.clip(mean, 0, capacity) + request) / capacity, 0, 1)
-    sigma = np.clip(deviation / capacity, 0, 1)
-    if sensitivity > 0:
-        sigma = sigma ** (1 / sensitivity)
-    elif sensitivity == 0:
-        sigma = np.where(sigma < 1, 0.0, 1.0)  # to the power of infinity
-    found: FloatArray = (1 - (mu + np.clip(margin * sigma, 0, 1)) / 2) * 100
+    risk = np.minimum((np.maximum(mean, 0) + request) / capacity, 1)
+    if deviation.any():
+        sigma = np.minimum(np.maximum(deviation, 0) / capacity, 1)
+        if sensitivity > 0:
+            sigma = sigma ** (1 / sensitivity)
+        elif sensitivity == 0:
+            sigma = np.where(sigma < 1, 0.0, 1.0)  # to the power of infinity
+        risk += np.minimum(max(margin, 0) * sigma, 1)
+    found: FloatArray = (1 - risk / 2) * 100
     return np.where((allocatable <= 0) & ~np.isnan(mean), 0.0, found)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import warnings
 from typing import Any
 
+import numpy as np
 from pydantic import Field, field_validator
 
 from ksched.framework import Cycle
+from ksched.objects import ManifestWarning
 from ksched.tables import NodeView
 from ksched.tables.arrays import FloatArray
 from ksched.units import SECOND
@@ -38,7 +41,9 @@ class TrimaranArgs(PluginArgs):
         for known in _PROVIDERS:
             if known.casefold() == str(kind).casefold():
                 return {"type": known}
-        raise ValueError(f"the type {kind!r} is none of {', '.join(_PROVIDERS)}")
+        text = f"metricProvider: the type {kind!r} is none of {', '.join(_PROVIDERS)}; using {_METRICS_SERVER}"
+        warnings.warn(text, ManifestWarning, stacklevel=1)
+        return {"type": _METRICS_SERVER}
 
 
 class LoadWatcher:
@@ -62,4 +67,4 @@ class LoadWatcher:
         """Return the standard deviation, float64[n]; 0 if the provider has none."""
         if self._provider == _PROMETHEUS:
             return nodes.usage_deviation(resource, at=self.polled_at(cycle))
-        return 0 * self.mean(cycle, nodes, resource)
+        return np.zeros(len(nodes))

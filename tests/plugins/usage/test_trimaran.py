@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from ksched.framework import Cycle
-from ksched.objects import Pod, Quantity
+from ksched.objects import ManifestWarning, Pod, Quantity
 from ksched.tables import NodeView, PodView
 from ksched.testing import Cluster, check_plugin, make_node, make_pod, make_table
 from ksched_plugins.usage.load_variation_risk_balancing import LoadVariationRiskBalancing, safety
@@ -134,6 +134,11 @@ def test_the_risk_of_overcommitment_is_upstreams(
     amounts = (np.array([value]) for value in (request_, limit, request_before, limit_before, room))
     (found,) = risk(*amounts, np.array([percent / 100 * room]), np.array([0.0]), 0.5)
     assert found == expected
+
+
+def test_an_unknown_provider_warns_and_becomes_the_default():
+    with pytest.warns(ManifestWarning, match="'Thanos' is none of"):
+        assert TargetLoadPacking.Args(metricProvider={"type": "Thanos"}) == TargetLoadPacking.Args()
 
 
 def test_a_pod_counts_before_its_node_reports_it():

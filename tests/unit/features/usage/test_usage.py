@@ -11,7 +11,7 @@ from ksched.cluster.kubelet.execution.behavior import Used
 from ksched.features.usage.demand import Drawing
 from ksched.features.usage.options import Drawn
 from ksched.sim.kernel import HOUR, MINUTE, SECOND
-from ksched.tables import NodeView
+from ksched.tables import NodeView, PodView
 from ksched.testing import Cluster, make_node, make_pod
 from ksched.traces import from_jobs, write_trace
 from tests.unit.experiments.small import S, columns, make_trace, run_one
@@ -68,6 +68,29 @@ def test_mean_and_deviation_are_those_of_the_scrapes_in_the_window():
     cluster.run(51 * SECOND)
     assert seen(cluster, what="usage_mean") == [np.mean([2000, 3000, 4000, 2000])]
     assert seen(cluster, what="usage_deviation") == [pytest.approx(np.std([2000, 3000, 4000, 2000]))]
+
+
+def test_samples_are_the_values_of_their_times_and_never_the_future():
+    cluster = cluster_with({"scrape": "10s"})
+    cluster.apply(using("a", cpu="{0s: 1, 10s: 2, 20s: 3, 30s: 4}"))
+    cluster.run(35 * SECOND)
+    view = NodeView(cluster.scheduler.cache.table)
+    times = np.array([29, 10, 30, 99]) * SECOND
+    pods = [*view.pods(), PodView(make_pod("pending"))]
+    expected = [2000, np.nan, 3000, 3000]
+    np.testing.assert_equal(view.usage_samples("cpu", times), [expected])
+    np.testing.assert_equal(view.pod_usage_samples(pods, "cpu", times), [expected, [np.nan] * 4])
+    assert view.usage_samples("cpu", []).shape == (1, 0)
+    assert view.pod_usage_samples([], "cpu", times).shape == (0, 4)
+
+
+def test_pods_on_an_overloaded_node_report_the_cpu_that_they_get():
+    cluster = cluster_with({})
+    wants = {"ksched.dev/containers": "{c0: {cpu: 4}}"}
+    cluster.apply([make_pod(f"p{cores}", cpu=cores, annotations=wants) for cores in (1, 3)])
+    cluster.run(MINUTE)
+    view = NodeView(cluster.scheduler.cache.table)
+    assert view.pod_usage_samples(list(view.pods()), "cpu", [MINUTE]).tolist() == [[1000], [3000]]
 
 
 def test_no_node_uses_more_cpu_than_it_has():
