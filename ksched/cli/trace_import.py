@@ -203,6 +203,9 @@ def convert(
     select: Annotated[
         list[str] | None, _of_prometheus("--select", "LABEL=VALUE", "Choose one cluster of a shared store; repeatable.")
     ] = None,
+    no_usage: Annotated[
+        bool, typer.Option("--no-usage", help="Leave out what containers used.", rich_help_panel="Prometheus")
+    ] = False,
     header: Annotated[
         list[str] | None, _of_prometheus("--header", "'NAME: VALUE'", "Send this HTTP header; repeatable.")
     ] = None,
@@ -228,6 +231,8 @@ def convert(
     ):
         hint = "to cut a trace, use ksched traces edit"
         raise InputError("only prometheus takes a range, --select and credentials", where=source, hint=hint)
+    if source != PROMETHEUS and no_usage:
+        raise InputError("only prometheus takes --no-usage", where=source, hint="leave it out")
     console = Console(stderr=True, highlight=False, soft_wrap=True)
     with console.status(f"reading {source}") as status, keeping_annotations(keep_annotation or None):
         if source == PROMETHEUS:
@@ -245,6 +250,7 @@ def convert(
                 until=until,
                 selectors=select or (),
                 access=Access(header or (), token_file, user, password_file, ca_cert, cert, key),
+                usage=not no_usage,
                 name=variant or output.resolve().name,
                 progress=Progress(console.print, show_step),
             )

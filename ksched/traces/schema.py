@@ -395,7 +395,8 @@ CONTROLLERS = TableSchema(
 USAGE = TableSchema(
     "usage",
     "Actual usage of nodes, pods or the cluster, by time window. A pod's value holds until its next window. The "
-    "windows of a service follow the trace's clock, and may precede its pod. Those of a job count from the first.",
+    "windows of a service follow the trace's clock, and may precede its pod. Those of a job count from the first. "
+    "A DaemonSet has the means of its pods, and the peaks of the busiest.",
     (
         Column("t0", I64, "Start of the window; negative before the trace's zero.", "us", nullable=False),
         Column("t1", I64, "End of the window.", "us", nullable=False),
@@ -417,6 +418,7 @@ USAGE = TableSchema(
         ),
         Column("pct", pa.list_(F32), "Percentiles of CPU within the window."),
         Column("unit", U8, "0 absolute, 1 of the request, 2 of the node.", nullable=False, minimum=0, maximum=2),
+        Column("container", DICTIONARY, "The pod's container, which has a series of its own; null: the whole pod."),
     ),
     sorted_by="t0",
 )

@@ -340,8 +340,9 @@ def _publish(staging: Path, directory: Path, tables: Mapping[str, pa.Table]) -> 
 
 def _write_table(table: pa.Table, schema: TableSchema, path: Path) -> None:
     # Earlier releases reject unknown columns, so one that they lack is left out if it is empty.
-    if "price" in table.column_names and table["price"].null_count == len(table):
-        table = table.drop_columns("price")
+    for name in ("price", "container"):
+        if name in table.column_names and table[name].null_count == len(table):
+            table = table.drop_columns(name)
     integers = [c.name for c in schema.columns if c.type in (pa.int64(), pa.int32())]
     pq.write_table(
         table,
@@ -394,7 +395,8 @@ def _hash_array(digest: Any, array: pa.Array) -> None:
         _hash_array(digest, pc.list_flatten(array))
     elif pa.types.is_string(array.type):
         digest.update(pc.fill_null(pc.binary_length(array), 0).to_numpy().tobytes())
-        digest.update("".join(array.drop_null().to_pylist()).encode())
+        for first in range(0, len(array), _LONG_TABLE):
+            digest.update("".join(array.slice(first, _LONG_TABLE).drop_null().to_pylist()).encode())
     else:
         if array.null_count:
             array = array.fill_null(pa.scalar(0).cast(array.type))

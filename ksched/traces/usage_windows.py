@@ -35,7 +35,7 @@ def rounded_down(amounts: Array) -> Array:
 
 
 def pod_windows(pod_ids: Array, begins_us: Array, ends_us: Array, **amounts: Array | pa.Array) -> pa.Table:
-    """Build windows of pods from columns of absolute float32 amounts."""
+    """Build windows of pods from columns of absolute float32 amounts, and maybe their ``container``."""
     columns = {
         "t0": begins_us,
         "t1": ends_us,

@@ -89,6 +89,8 @@ def _cast(chunked: pa.ChunkedArray, target: pa.DataType, column: Column, where: 
         array = pa.concat_arrays(array.unify_dictionaries().chunks) if array.num_chunks else pa.nulls(0, array.type)
     if pa.types.is_null(array.type):
         return pa.nulls(len(array), target)
+    if array.type == target and array.null_count == len(array):
+        return array
     if not _castable(array.type, target):
         raise InputError(
             f"column {column.name} holds {array.type}, expected {_spoken(target)}"

@@ -10,11 +10,12 @@ from __future__ import annotations
 import heapq
 import math
 from collections import defaultdict
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
 
 from ksched.traces.kubernetes.cluster_record import RecordedPod
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
+from ksched.traces.kubernetes.measurements import Measured
 from ksched.traces.kubernetes.submissions import Links
 
 INTERRUPTED = ("evicted", "node_fail")
@@ -134,10 +135,12 @@ def attempts_of(replica: Replica) -> list[RecordedPod]:
     submit = replica[0].row.submit
     start = None
     done = 0.0
+    joined: list[RecordedPod] = []
     for position, pod in enumerate(replica):
         row = pod.row
         if row.start is None and pod is not replica[-1]:
             continue
+        joined.append(row)
         if row.start is None and start is not None:  # further work that never began: the row ends with what is known
             row = next(earlier.row for earlier in reversed(replica[:position]) if earlier.row.start is not None)
             row.run = done
@@ -153,6 +156,9 @@ def attempts_of(replica: Replica) -> list[RecordedPod]:
                 row.run = done + row.end - row.start
             if row.state == "node_fail" and is_replaced:  # it stopped working minutes before anyone noticed
                 row.run = math.nan
+        if len(joined) > 1:
+            row.measured = tuple(_without_pauses(joined))
+        joined = []
         row.start = start or row.start
         row.submit = min(submit, row.start or row.end or submit)
         row.attempt = len(attempts)
@@ -162,3 +168,14 @@ def attempts_of(replica: Replica) -> list[RecordedPod]:
             submit = min(submit, replica[position + 1].row.submit)
         start = None
     return attempts
+
+
+def _without_pauses(rows: Sequence[RecordedPod]) -> Iterator[Measured]:
+    """Move the usage of pods that become one row, so that each begins where the one before it ended."""
+    paused = 0.0
+    last_end = None
+    for row in rows:
+        if row.start is not None and last_end is not None:
+            paused += row.start - last_end
+        last_end = row.end
+        yield from (measured.moved(-paused) for measured in row.measured)

@@ -32,8 +32,18 @@ from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.budget_history import BudgetHistory
-from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
+from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, template_numbers, unpinned
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
+from ksched.traces.kubernetes.measurements import (
+    AUTOSCALED,
+    CRON_JOB,
+    Autoscaled,
+    Measured,
+    Windows,
+    averaged,
+    incidents,
+    usage_table,
+)
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
 from ksched.traces.kubernetes.pod_specs import SpecColumns, kubelet_warnings, queue_columns, spec_columns
 from ksched.traces.kubernetes.queue_configuration import QueueUse
@@ -135,6 +145,8 @@ class RecordedPod:
     """Its run time, if that is not from its start to its end; NaN if it is unknown."""
     is_older: bool = False
     """Whether it was submitted before the history began."""
+    measured: tuple[Measured, ...] = ()
+    """Of each pod that this row stands for."""
 
 
 class ClusterRecord:
@@ -155,6 +167,9 @@ class ClusterRecord:
         self.controllers: list[Json] = []
         self.never_admitted: set[str] = set()
         """The names of the jobs that a warning reports as never admitted."""
+        self.autoscaled = Autoscaled()
+        self.cron_jobs: dict[tuple[str, str], str] = {}
+        """By the namespace and name of a Job, the name of its CronJob."""
         self._keep_selectors = keep_selectors
         self._specs: dict[str, Json] = {}
 
@@ -331,7 +346,11 @@ class _Builder:
                 "end": max(ends) if len(ends) == len(pods) else None,
             }
             owner, placed = self._objects.get("DaemonSet", namespace, name), [(pod.node, pod.spec) for pod in pods]
-            templates = daemon_templates(f"{namespace}/{name}", placed, nodes, owner=owner, is_static=is_static)
+            templates = list(daemon_templates(f"{namespace}/{name}", placed, nodes, owner=owner, is_static=is_static))
+            numbers = template_numbers(templates)
+            measured: defaultdict[int, list[Measured]] = defaultdict(list)
+            for pod in pods:
+                measured[numbers.get(pod.node, 0)] += pod.measured
             for number, (spec, example, labels) in enumerate(templates):
                 for node, more in labels.items():
                     self._node_labels[node] |= more
@@ -344,7 +363,9 @@ class _Builder:
                     meta["variantOf"] = name
                 self._metadata[text := canonical(meta)] = meta
                 self._examples[text] = pods[example].name
-                yield replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)
+                row = replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)
+                row.measured = tuple(measured[number])
+                yield row
 
     def _job(self, pod: RecordedPod) -> str:
         """Name a pod's workload, and note its kind."""
@@ -470,7 +491,9 @@ class _Builder:
         )
         tables = trace.tables()
         tables |= self._pod_tables(tables["pods"], specs)
-        tables["workloads"] = self._workloads(tables["workloads"])
+        tables["workloads"] = self._workloads(tables["workloads"], jobs["job"])
+        if usage := self._usage():
+            tables["usage"] = usage_table(usage, trace.manifest.epoch_unix_us or 0)
         if self._nodes:
             tables["nodes"] = self._node_table(tables["nodes"], specs)
         if node_events:
@@ -555,12 +578,39 @@ class _Builder:
             "templates": table_of(TEMPLATES, {"spec_ref": range(len(templates)), "spec": [*templates]}),
         }
 
-    def _workloads(self, workloads: pa.Table) -> pa.Table:
+    def _usage(self) -> dict[int, list[Windows]]:
+        """Return the series of the measured pods, by their IDs."""
+        by_pod_id = {}
+        for pod_id, pod in enumerate(self._pods):
+            usage = [windows for measured in pod.measured for windows in measured.usage]
+            if usage and self._owner(pod) == "DaemonSet":
+                by_pod_id[pod_id] = list(averaged(usage))
+            elif usage:
+                by_pod_id[pod_id] = usage
+        return by_pod_id
+
+    def _sizing_facts(self, pods: Sequence[RecordedPod]) -> Json:
+        """Return the entries of ``source_meta`` that bear on the requests of a workload with these pods."""
+        facts = incidents([measured for pod in pods for measured in pod.measured])
+        meta = self._metadata[pods[0].metadata]
+        kind, name = self._objects.workload_of(meta, pods[0].name)
+        if kind == "Job" and (cron_job := self._record.cron_jobs.get((meta["namespace"], name))):
+            facts[CRON_JOB] = cron_job
+        resources = self._record.autoscaled.of(meta["namespace"], kind, name)
+        if resources is not None:
+            facts[AUTOSCALED] = sorted(resources)
+        return facts
+
+    def _workloads(self, workloads: pa.Table, jobs: Iterable[str]) -> pa.Table:
+        pods_of: defaultdict[str, list[RecordedPod]] = defaultdict(list)
+        for job, pod in zip(jobs, self._pods, strict=True):
+            pods_of[job].append(pod)
         roles = []
         texts = []
         for row in workloads.select(["name", "source_meta"]).to_pylist():
             kind, role = self._kinds[row["name"]]
             meta = {**json.loads(row["source_meta"] or "{}"), KUBERNETES_KIND: kind}
+            meta |= self._sizing_facts(pods_of[row["name"]])
             if row["name"] in self._record.never_admitted:
                 meta[NEVER_ADMITTED] = True
             roles.append(role.value)

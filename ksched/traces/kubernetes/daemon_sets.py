@@ -90,3 +90,8 @@ def daemon_templates(
         spec = with_requirement(usual, {"key": key, "operator": "DoesNotExist"}) if others or excluded else usual
         yield DaemonTemplate(spec, len(pods) - 1, excluded)
     yield from others.values()
+
+
+def template_numbers(templates: Sequence[DaemonTemplate]) -> dict[str | None, int]:
+    """Return the position of each labelled node's template. All other nodes have the first."""
+    return {node: number for number, template in enumerate(templates) for node in template.node_labels}

@@ -24,6 +24,7 @@ from ksched.traces.kubernetes.attempts import ObservedPod
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
 from ksched.traces.kubernetes.fixed_values import FixedValues, marks_of
 from ksched.traces.kubernetes.history_jobs import HistoryJobs
+from ksched.traces.kubernetes.measurements import Measured
 from ksched.traces.kubernetes.node_history import NodeHistory
 from ksched.traces.kubernetes.queue_lifetimes import TIMED_KINDS
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, NODE_POOL, SUBMISSIONS, GroupKind
@@ -145,6 +146,7 @@ class History:
             row.start, row.node = max(dated(time, bound_at(manifest)), row.submit), node
         if (requests := requests_of(manifest)) and hash(repr(requests)) != pod.requests:
             self._fixed.note("resized-pods", "/".join(_key(manifest)))
+            row.measured = (Measured(row.name, is_resized=True),)
         is_whole = "apiVersion" in manifest
         if is_whole and marks_of(manifest) != pod.marks:
             self._fixed.note("changed-pods", "/".join(_key(manifest)))

@@ -313,6 +313,7 @@ def _requeue(job: _Job, attempts: Attempts) -> None:
         end = None if request.ended is None else max(request.ended, last.end)
         waiting = replace(last, submit=last.end, start=None, end=end, run=None, node=None, state="pending")
         waiting.attempt += 1
+        waiting.measured = ()
         attempts.append(waiting)
 
 

@@ -31,7 +31,14 @@ from ksched.objects.daemons import DaemonNodes, daemon_tolerations
 from ksched.objects.kueue_labels import absences_of
 from ksched.objects.manifests import parse
 from ksched.objects.resources import PODS
-from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR_POD, RUNNING, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import (
+    COMPLETION_INDEX,
+    DEFAULT_NAMESPACE,
+    JOB_ANNOTATION,
+    MIRROR_POD,
+    RUNNING,
+    WORKLOAD_ANNOTATION,
+)
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
 from ksched.traces.kubernetes.queue_lifetimes import move_absences
 from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, KUEUE_CONFIGURATION, NODE_POOL, GroupKind
@@ -202,6 +209,11 @@ def recorded_node_pools(trace: Trace) -> list[dict[str, Any]]:
     return list({at(pool, "metadata.name"): pool for pool in pools}.values())
 
 
+def recorded_pod_autoscalers(trace: Trace) -> list[dict[str, Any]]:
+    """List the manifests of the HorizontalPodAutoscalers in a dump, or in the snapshot of a history."""
+    return [manifest for manifest, _ in _manifests(trace) if manifest.get("kind") == HorizontalPodAutoscaler.KIND]
+
+
 def _manifests(trace: Trace) -> Iterator[tuple[dict[str, Any], str]]:
     table = trace.table("objects")
     if table is not None:
@@ -299,6 +311,12 @@ class Daemon(NamedTuple):
     begin_ns: int
     end_ns: int | None
 
+    @property
+    def job(self) -> str:
+        """The job of its pods in a timed replay."""
+        annotations = self.daemon_set.spec.template.metadata.annotations
+        return annotations.get(JOB_ANNOTATION, f"daemonset/{self.daemon_set.name}")
+
 
 def daemons(trace: Trace, *, claims: bool = False) -> list[Daemon]:
     """Build the DaemonSets of a trace."""
@@ -313,6 +331,9 @@ def daemons(trace: Trace, *, claims: bool = False) -> list[Daemon]:
         own = object_name(workload["name"], workload["workload_id"])
         namespace, labels, annotations, owners = origins.of(row) or Origin(DEFAULT_NAMESPACE, {}, {}, ())
         name = owners[0].name if owners and owners[0].name and (namespace, owners[0].name) not in taken else own
+        if trace.manifest.rows.get("usage") and any(name == other for _, other in taken):
+            # Usage is found by the name of the job, which another namespace has already.
+            annotations = annotations | {JOB_ANNOTATION: own}
         taken.add((namespace, name))
         selected = {WORKLOAD_ANNOTATION: own}
         spec = shapes.spec(shapes.code.item(row), "Always", claims=claims)

@@ -19,16 +19,18 @@ from ksched.errors import InputError
 from ksched.objects.manifests import no_collections
 from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED, SUCCEEDED
 from ksched.traces.formats.raw_files import provenance
-from ksched.traces.kubernetes.cluster_record import NODE_BOUND, ClusterRecord
+from ksched.traces.kubernetes.cluster_record import NODE_BOUND, ClusterRecord, RecordedPod
 from ksched.traces.kubernetes.departures import EVICTED
 from ksched.traces.kubernetes.history import History, gap_warning
 from ksched.traces.kubernetes.initial_state import read_snapshot
 from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import RESOLUTION_S
+from ksched.traces.prometheus.autoscaler_series import AutoscalerSeries
 from ksched.traces.prometheus.client import Access, Client
 from ksched.traces.prometheus.coverage import Coverage, find_coverage
 from ksched.traces.prometheus.evictions import Disruption, Evictions, Life
 from ksched.traces.prometheus.losses import warn_of_metrics, warn_of_nodes, warn_of_pods, warn_of_types
+from ksched.traces.prometheus.measuring import Measuring
 from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.node_manifests import NodeManifests
 from ksched.traces.prometheus.node_series import NodeSeries
@@ -61,6 +63,7 @@ def read_prometheus(
     until: str | None = None,
     selectors: Sequence[str] = (),
     access: Access | None = None,
+    usage: bool = True,
     name: str = "history",
     progress: Progress | None = None,
 ) -> Trace:
@@ -80,11 +83,15 @@ def read_prometheus(
         progress.found(f"found {coverage}")
         pods = PodSeries(queries, coverage)
         nodes = NodeSeries(queries, coverage, names)
+        autoscalers = AutoscalerSeries(queries)
+        measuring = Measuring(queries, coverage, reads_usage=usage)
         pieces = coverage.span.pieces()
         for number, piece in enumerate(pieces, 1):
             with no_collections():
                 pods.read(piece)  # first, since they identify the answers that were kept
                 nodes.read(piece)
+                autoscalers.read(piece)
+                measuring.read(piece)
             counts = f"{nouns.count(len(pods.pods), 'pod', ',')}, {nouns.count(len(nodes.nodes), 'node', ',')}"
             progress.step(f"read {number} of {len(pieces)}, until {unix_timestamp(piece.end)}: {counts}")
         nodes.finish()
@@ -94,7 +101,8 @@ def read_prometheus(
     if REQUESTS not in pods.metrics and not snapshot:
         hint = "give a snapshot with --initial, or let Prometheus keep this metric"
         raise InputError(f"has no samples of {REQUESTS}", where=client.address, hint=hint)
-    history = _HistoryOfSeries(record, coverage, pods, nodes, snapshot, names).build()
+    record.autoscaled = autoscalers.autoscaled()
+    history = _HistoryOfSeries(record, coverage, pods, nodes, snapshot, names).build(measuring)
     if not record.pods:
         raise InputError("has no pod that ran or waited in this range", where=client.address)
     sources = provenance(__name__, *filter(None, [initial]))
@@ -136,8 +144,9 @@ class _HistoryOfSeries:
         self._node_manifests = NodeManifests(nodes, snapshot, names, coverage)
         self._job_of: dict[str, _Job] = {}
         """By the uid of a pod."""
+        self._rows: list[tuple[SeenPod, RecordedPod]] = []
 
-    def build(self) -> History:
+    def build(self, measuring: Measuring) -> History:
         """Add everything, and warn of what is missing."""
         record = self._history.record
         # A name is free for the next pod only when the last one has ended, so the order matters.
@@ -145,18 +154,22 @@ class _HistoryOfSeries:
         self._find_jobs(pods)
         lives = [(pod, self._life(pod)) for pod in pods]
         disruptions = Evictions(lives, self._nodes, self._coverage).find()
+        measuring.match(lives)
         kept = []
         unmatched = []
         for pod, life in lives:
             if life.end is not None and life.end <= self._coverage.begin:
                 continue
             kept.append(pod)
+            pod.containers = pod.containers or measuring.containers(pod)
             manifest, is_matched = self._pod_manifests.manifest(pod)
             if not is_matched:
                 unmatched.append(pod)
                 self._infer_tolerations(pod, manifest, life)
             with record.reading_pod(pod.namespace, pod.name):
                 self._add_pod(pod, manifest, life, disruptions.get(pod.uid))
+        for pod, row in self._rows:
+            measuring.attach(pod, row)
         self._add_owners(kept)
         self._node_manifests.add_to(self._history.nodes)
         warn_of_pods(record, kept, unmatched, has_snapshot=self._has_snapshot)
@@ -164,6 +177,7 @@ class _HistoryOfSeries:
             warn_of_nodes(record, self._node_manifests.guesses)
         warn_of_types(record, self._node_manifests.guesses)
         warn_of_metrics(record, self._metrics, kept, unmatched)
+        measuring.report(record)
         if gaps := self._coverage.gaps:
             record.warn("recording-gaps", gap_warning("the scrapes have", gaps), count=len(gaps))
         return self._history
@@ -268,6 +282,7 @@ class _HistoryOfSeries:
             history.create_pod(life.created, manifest)
         else:
             history.find_pod(history.begin, manifest)
+        self._rows.append((pod, history.record.pods[-1]))
         identity = {"metadata": {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}}
         if life.bound is not None:
             history.bind_pod(life.bound, identity, pod.node)
@@ -313,6 +328,9 @@ class _HistoryOfSeries:
                     }
                 )
         for job in dict.fromkeys(self._job_of.values()):
+            parent = self._pod_manifests.parent(job.owner)
+            if parent is not None and parent.kind == "CronJob":
+                self._history.record.cron_jobs[job.owner.namespace, job.owner.name] = parent.name
             if job.lives and job.owner in self._pods.parallelism:
                 self._add_job(job)
 

@@ -18,10 +18,11 @@ from ksched.objects.resources import is_native
 from ksched.objects.wellknown import COMPLETION_INDEX, JOB_ANNOTATION, TEMPLATE_HASH_LABEL, WORKLOAD_ANNOTATION
 from ksched.traces.kubernetes.cluster_record import NODE_BOUND
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
+from ksched.traces.kubernetes.measurements import SIZED
 from ksched.traces.kubernetes.reduction import CLAIM, Json, at, controller_of, namespace_of, picked
 from ksched.traces.kubernetes.submissions import LATE_LINKS
 from ksched.traces.prometheus.names import Names
-from ksched.traces.prometheus.pod_series import INIT_REQUESTS, REQUESTS, Owner, PodSeries, SeenPod
+from ksched.traces.prometheus.pod_series import INIT_LIMITS, INIT_REQUESTS, LIMITS, REQUESTS, Owner, PodSeries, SeenPod
 
 OWNER_LABEL = "ksched.dev/owner"
 """Replaces the unknown labels by which a controller selects its pods, so that they are spread by default."""
@@ -147,6 +148,7 @@ class PodManifests:
             metadata["ownerReferences"] = [self.reference(pod.owner)]
         spec = manifest["spec"]
         self._set_requests(spec, pod)
+        self._set_limits(spec, pod)
         if pod.priority_class and pod.priority_class != spec.get("priorityClassName"):
             spec["priorityClassName"] = pod.priority_class
             spec.pop("priority", None)
@@ -177,12 +179,37 @@ class PodManifests:
             if metric in self._series.metrics:
                 requests = {name: self._names.quantities(own) for name, own in amounts[field].items()}
                 spec[field] = _with_requests(spec.get(field) or (), requests)
+        _add_containers(spec, "initContainers", pod.init_containers)
+        _add_containers(spec, "containers", pod.containers)
         spec["containers"] = spec.get("containers") or [{"name": "main"}]
         for container in spec.get("initContainers") or ():
             if container.get("name") in pod.sidecars:
                 container["restartPolicy"] = "Always"
         if overhead := amounts["overhead"][""]:
             spec["overhead"] = self._names.quantities(overhead)
+
+    def _set_limits(self, spec: Json, pod: SeenPod) -> None:
+        """Replace the example's limits of CPU and memory, where the server has the metric."""
+        requests = {request[:3]: request.amount for request in pod.requests}
+        amounts: defaultdict[str, dict[str, float]] = defaultdict(dict)
+        for limit in pod.limits:
+            if limit[:3] in requests:  # or the limit would become the request
+                amounts[limit.container][limit.resource] = max(limit.amount, requests[limit[:3]])
+        for field, metrics in (("containers", {REQUESTS, LIMITS}), ("initContainers", {INIT_REQUESTS, INIT_LIMITS})):
+            if not metrics <= self._series.metrics:
+                continue
+            for container in spec.get(field) or ():
+                resources = container.get("resources") or {}
+                limits = {name: text for name, text in (resources.get("limits") or {}).items() if name not in SIZED}
+                limits |= self._names.quantities(amounts[container.get("name", "")])
+                container["resources"] = {**resources, "limits": limits}
+
+
+def _add_containers(spec: Json, field: str, names: Sequence[str]) -> None:
+    """Add the containers that a spec lacks, since they request nothing."""
+    known = {container.get("name") for own in ("containers", "initContainers") for container in spec.get(own) or ()}
+    if added := [{"name": name} for name in names if name not in known]:
+        spec[field] = [*(spec.get(field) or ()), *added]
 
 
 def _identity(manifest: Json) -> Owner:

@@ -20,6 +20,8 @@ T = TypeVar("T")
 Pairs = tuple[tuple[str, str], ...]
 REQUESTS = "kube_pod_container_resource_requests"
 INIT_REQUESTS = "kube_pod_init_container_resource_requests"
+LIMITS = "kube_pod_container_resource_limits"
+INIT_LIMITS = "kube_pod_init_container_resource_limits"
 DELETIONS = "kube_pod_deletion_timestamp"
 _NAMESPACE = "namespace,exported_namespace"
 _CONTAINER = "container,exported_container"
@@ -71,6 +73,7 @@ class SeenPod:
         completed: When a container ended, even one that restarted.
         deadline: The end of its grace period, if it was seen being deleted, first at ``first_seen_deleted``.
         phase: Succeeded or Failed, if it was seen so, first at ``first_seen_ended``.
+        requests: The greatest amounts, if it ``is_resized``. So are the ``limits``.
     """
 
     uid: str
@@ -93,6 +96,10 @@ class SeenPod:
     restart_policy: str = ""
     scheduler: str = ""
     requests: tuple[Request, ...] = ()
+    limits: tuple[Request, ...] = ()
+    is_resized: bool = False
+    containers: tuple[str, ...] = ()
+    init_containers: tuple[str, ...] = ()
     sidecars: tuple[str, ...] = ()
     tolerations: tuple[Pairs, ...] = ()
     labels: Pairs = ()
@@ -126,6 +133,7 @@ class PodSeries:
             return
         self._read_times(span, pods)
         self._read_requests(span)
+        self._read_containers(span)
         self._read_specs(span)
         self._read_owners(span)
 
@@ -212,18 +220,39 @@ class PodSeries:
         for metric, field in ((REQUESTS, "containers"), (INIT_REQUESTS, "initContainers")):
             for pod, labels, value in self._maxima(metric, span, f"{_CONTAINER},resource"):
                 self._add_request(pod, Request(field, own_label(labels, "container"), labels["resource"], value))
+            grouping = f"by (uid,{_CONTAINER},resource)"
+            samples = f"{metric}{{$selected}}[$range]"
+            changed = f"max {grouping} (max_over_time({samples})) > min {grouping} (min_over_time({samples}))"
+            for pod, _, _ in self._of_pods(metric, changed, span):
+                pod.is_resized = True
         for metric, resource in _OVERHEADS.items():
             for pod, _, value in self._maxima(metric, span):
                 self._add_request(pod, Request("overhead", "", resource, value))
-        only = 'restart_policy="Always",'
-        for pod, labels, _ in self._maxima("kube_pod_init_container_info", span, _CONTAINER, only):
-            pod.sidecars = self._share(tuple(sorted({*pod.sidecars, own_label(labels, "container")})))
 
     def _add_request(self, pod: SeenPod, request: Request) -> None:
-        """Keep the greatest amount, if the pod was resized."""
         if request not in pod.requests:
-            greatest = {known[:3]: known for known in sorted([*pod.requests, request])}
-            pod.requests = self._share(tuple(greatest.values()))
+            pod.is_resized |= any(known[:3] == request[:3] for known in pod.requests)
+            pod.requests = self._greatest(*pod.requests, request)
+
+    def _greatest(self, *amounts: Request) -> tuple[Request, ...]:
+        greatest = {amount[:3]: amount for amount in sorted(amounts)}
+        return self._share(tuple(greatest.values()))
+
+    def _read_containers(self, span: Span) -> None:
+        """Read their limits, and their names, since some request nothing."""
+        for metric, field in ((LIMITS, "containers"), (INIT_LIMITS, "initContainers")):
+            for pod, labels, value in self._maxima(metric, span, f"{_CONTAINER},resource", 'resource=~"cpu|memory",'):
+                limit = Request(field, own_label(labels, "container"), labels["resource"], value)
+                pod.limits = self._greatest(*pod.limits, limit)
+        for pod, labels, _ in self._maxima("kube_pod_container_info", span, _CONTAINER):
+            pod.containers = self._with_container(pod.containers, labels)
+        for pod, labels, _ in self._maxima("kube_pod_init_container_info", span, f"{_CONTAINER},restart_policy"):
+            pod.init_containers = self._with_container(pod.init_containers, labels)
+            if labels.get("restart_policy") == "Always":
+                pod.sidecars = self._with_container(pod.sidecars, labels)
+
+    def _with_container(self, names: tuple[str, ...], labels: Labels) -> tuple[str, ...]:
+        return self._share(tuple(sorted({*names, own_label(labels, "container")})))
 
     def _read_specs(self, span: Span) -> None:
         for pod, labels, _ in self._holding("kube_pod_restart_policy", span, "type"):

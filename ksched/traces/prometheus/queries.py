@@ -20,7 +20,7 @@ import shutil
 import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from string import Template
 from typing import Any, NamedTuple
 
@@ -116,6 +116,16 @@ class Queries:
         """Set the step. Before Prometheus 3, a range includes its start, so two windows could share a sample."""
         self.step_s = step_s
         self._has_closed_ranges = any(count == 3 for _, count in self.at("count_over_time(vector(1)[2s:1s])", 1000))
+
+    @contextmanager
+    def stepping(self, step_s: int) -> Iterator[None]:
+        """Use another step for some queries."""
+        usual = self.step_s
+        self.step_s = step_s
+        try:
+            yield
+        finally:
+            self.step_s = usual
 
     def keep_for(self, pods: Iterable[str]) -> None:
         """Keep the next answers for any attempt that finds these pods, or without pods for one with these credentials.

@@ -17,6 +17,7 @@ _API_WORDS = {
     "operator": ("Exists", "Equal", "Gt", "Lt"),
     "phase": ("Succeeded", "Failed"),
     "type": ("Always", "OnFailure", "Never"),
+    "restart_policy": ("Always",),
     "reason": (
         *("PreemptionByScheduler", "DeletionByTaintManager", "EvictionByEvictionAPI", "DeletionByPodGC"),
         *("TerminationByKubelet", "Evicted", "Shutdown", "NodeLost"),

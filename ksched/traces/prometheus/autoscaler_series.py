@@ -1,0 +1,48 @@
+"""Find the resources by which HorizontalPodAutoscalers scale their workloads."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from ksched.traces.kubernetes.measurements import SIZED, Autoscaled
+from ksched.traces.prometheus.queries import Labels, Queries, Span, own_label
+
+_Autoscaler = tuple[str, str]
+"""A namespace and a name."""
+
+
+class AutoscalerSeries:
+    """The autoscalers that a cluster had at any time, read one piece of time after the other."""
+
+    def __init__(self, queries: Queries) -> None:
+        self._queries = queries
+        self._targets: defaultdict[_Autoscaler, set[tuple[str, str]]] = defaultdict(set)
+        self._metrics: defaultdict[_Autoscaler, set[str]] = defaultdict(set)
+
+    def read(self, span: Span) -> None:
+        """Add a piece of time."""
+        for autoscaler, labels in self._series("info", "scaletargetref_kind,scaletargetref_name", span):
+            target = labels.get("scaletargetref_kind", ""), labels.get("scaletargetref_name", "")
+            self._targets[autoscaler].add(target)
+        for autoscaler, labels in self._series("spec_target_metric", "metric_name", span):
+            self._metrics[autoscaler].add(labels.get("metric_name", ""))
+
+    def _series(self, suffix: str, by: str, span: Span) -> Iterator[tuple[_Autoscaler, Labels]]:
+        grouping = f"namespace,exported_namespace,horizontalpodautoscaler,{by}"
+        query = f"count by ({grouping}) (count_over_time(kube_horizontalpodautoscaler_{suffix}{{$selected}}[$range]))"
+        for labels, _ in self._queries.over(query, span):
+            yield (own_label(labels, "namespace"), labels.get("horizontalpodautoscaler", "")), labels
+
+    def autoscaled(self) -> Autoscaled:
+        """Return what the series show."""
+        autoscaled = Autoscaled()
+        for (namespace, name), targets in self._targets.items():
+            # Older exporters leave out a metric of one container, which may be either resource.
+            metrics = self._metrics.get((namespace, name), SIZED)
+            for kind, target in targets:
+                autoscaled.add(namespace, kind, target, metrics)
+        for (namespace, name), metrics in self._metrics.items():
+            if (namespace, name) not in self._targets and metrics & SIZED:
+                autoscaled.unknown_namespaces.add(namespace)
+        return autoscaled
