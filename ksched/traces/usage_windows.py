@@ -52,6 +52,15 @@ def pod_rows(usage: pa.Table, pods: pa.Table) -> Array:
     return np.where(column(usage, "subject") == OF_POD, rows.fill_null(-1).to_numpy(), -1)
 
 
+def series_numbers(usage: pa.Table, rows: Array) -> Array:
+    """Number the series of pods and of their containers, given the windows' :func:`pod_rows`; -1 stays."""
+    if usage["container"].null_count == usage.num_rows:
+        return rows
+    names = usage["container"].unify_dictionaries().combine_chunks()
+    keys = rows.astype(np.int64) * (len(names.dictionary) + 1) + names.indices.fill_null(-1).to_numpy()
+    return np.where(rows < 0, -1, pa.array(keys).dictionary_encode().indices.to_numpy())
+
+
 def is_pod_usage(usage: pa.Table) -> Array:
     """Mark the windows that a replay can use: those of pods, in a unit that needs no node."""
     return np.asarray((column(usage, "subject") == OF_POD) & (column(usage, "unit") != OF_CAPACITY))

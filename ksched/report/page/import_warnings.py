@@ -46,6 +46,8 @@ def history_losses(comparison: Comparison) -> list[str]:
             "unmatched-nodes": f"{count(number, 'node', ',')} without a match",
             "guessed-instance-types": f"{count(number, 'node', ',')} of a guessed or unknown type",
             "missing-metrics": f"{count(number, 'missing metric')} ({first_of(warning.names, 2)})",
+            "missing-usage": f"{count(number, 'pod', ',')} without usage",
+            "usage-gaps": "gaps in usage",
             "recording-gaps": count(number, "gap", ","),
         }
         if warning.kind in phrases:

@@ -47,10 +47,14 @@ def implausible(trace: Trace) -> Iterator[Finding]:
     row = pod_rows(usage, trace.pods)
     unit = column(usage, "unit")
     is_read = (row >= 0) & is_pod_usage(usage)
+    of_container = is_read & valid(usage, "container")
+    _, moments = np.unique(column(usage, "t0")[of_container], return_inverse=True)
+    _, of_pod = np.unique(moments * len(trace.pods) + row[of_container], return_inverse=True)
 
     def peaks(mean: str) -> Array:
         values = np.where(valid(usage, mean), column(usage, mean), column(usage, PEAKS[mean]))
         amounts = np.where(unit == OF_REQUEST, values * column(trace.pods, MEANS[mean])[row], values)
+        amounts[of_container] = np.bincount(of_pod, amounts[of_container])[of_pod]
         largest = np.zeros(len(trace.pods))
         np.maximum.at(largest, row[is_read], amounts[is_read])
         return largest / _ROUNDING

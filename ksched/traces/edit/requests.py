@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Annotated, Any
 
 import numpy as np
@@ -14,6 +16,7 @@ from ksched.common.nouns import count
 from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.objects import PodSpec, pod_requests
+from ksched.objects.resources import lasting_containers
 from ksched.traces.edit.tables import Change, Tables
 from ksched.traces.kubernetes.reduction import Json, at, canonical
 from ksched.traces.nodes import whole_millicores
@@ -22,6 +25,7 @@ from ksched.traces.trace import Array, column, valid, with_column
 from ksched.traces.usage_windows import (
     ABSOLUTE,
     MEANS,
+    OF_POD,
     PEAKS,
     concatenated,
     in_absolute_units,
@@ -91,7 +95,8 @@ def scaled_requests(tables: Tables, factors: Mapping[str, float]) -> Change:
 
     usage = in_absolute_units(tables.get("usage", USAGE.arrow().empty_table()), before)
     steady = _former_requests(usage, before, changes)
-    result = tables | {"pods": pods, "usage": concatenated([usage, steady]) if steady.num_rows else usage}
+    added = [part for part in (steady, _former_container_requests(usage, before, changes)) if part.num_rows]
+    result = tables | {"pods": pods, "usage": concatenated([usage, *added]) if added else usage}
     if "controllers" in tables:  # they create the replacements of evicted pods
         manifests = [_scaled_controller(text, factors) for text in tables["controllers"]["manifest"].to_pylist()]
         result["controllers"] = with_column(tables["controllers"], "manifest", manifests)
@@ -177,7 +182,7 @@ def _former_requests(usage: pa.Table, pods: pa.Table, changes: Mapping[str, Arra
     lacks = {}
     for name, request in MEANS.items():
         has_series = np.zeros(pods.num_rows, dtype=np.bool_)
-        is_known = valid(usage, name) | valid(usage, PEAKS[name])
+        is_known = valid(usage, name) | valid(usage, PEAKS[name]) | valid(usage, "container")
         has_series[rows[is_replayed & is_known]] = True
         lacks[name] = changes[request] & ~np.isin(replicas, replicas[has_series])
     chosen = np.flatnonzero(np.logical_or.reduce(list(lacks.values())))
@@ -195,3 +200,41 @@ def _former_requests(usage: pa.Table, pods: pa.Table, changes: Mapping[str, Arra
         for name, request in MEANS.items()
     }
     return pod_windows(column(pods, "pod_id")[chosen], begins[chosen], ends[chosen], **amounts)
+
+
+def _former_container_requests(usage: pa.Table, pods: pa.Table, changes: Mapping[str, Array]) -> pa.Table:
+    """Do the same for the containers that lack a series, in pods that were measured by container."""
+    if usage["container"].null_count == usage.num_rows:
+        return usage.slice(0, 0)
+    rows = pod_rows(usage, pods)
+    series = pa.table({"row": rows, "container": usage["container"].cast(pa.utf8()), "t0": usage["t0"]})
+    for name in MEANS:
+        series = series.append_column(name, pa.array(valid(usage, name) | valid(usage, PEAKS[name])))
+    series = series.filter(pa.array((rows >= 0) & valid(usage, "container")))
+    groups = series.group_by(["row", "container"], use_threads=False)
+    by_row: defaultdict[int, list[Json]] = defaultdict(list)
+    for own in groups.aggregate([("t0", "min"), *((name, "any") for name in MEANS)]).to_pylist():
+        by_row[own["row"]].append(own)
+
+    windows = []
+    for row, measured in sorted(by_row.items()):
+        begin = min(own["t0_min"] for own in measured)
+        pod_id = pods["pod_id"][row].as_py()
+        window = {"t0": begin, "t1": begin, "subject": OF_POD, "subject_id": pod_id, "unit": ABSOLUTE}
+        for container, name, request in _container_requests(pods["containers"][row].as_py()):
+            has_series = any(own["container"] == container and own[f"{name}_any"] for own in measured)
+            if changes[MEANS[name]][row] and not has_series:
+                windows.append(window | {"container": container, name: float(rounded_down(np.array(request)))})
+    return pa.Table.from_pylist(windows, USAGE.arrow())
+
+
+@lru_cache(maxsize=1024)
+def _container_requests(text: str | None) -> list[tuple[str, str, int]]:
+    """List the requests of the lasting containers in a cell of ``containers``, each with its column of ``usage``."""
+    requests = []
+    for container in lasting_containers(PodSpec.model_validate_json(text or "{}")):
+        amounts = _amounts(dict(container.resources.requests))
+        for resource, name in zip(_COLUMNS, MEANS, strict=True):
+            if resource in amounts:
+                requests.append((container.name, name, amounts[resource]))
+    return requests

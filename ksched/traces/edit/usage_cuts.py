@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
-from ksched.traces.usage_windows import PEAKS, in_absolute_units, pod_rows, selected
+from ksched.traces.usage_windows import PEAKS, in_absolute_units, pod_rows, selected, series_numbers
 
 _NEVER = np.iinfo(np.int64).max
 
@@ -18,8 +18,8 @@ _NEVER = np.iinfo(np.int64).max
 def with_inherited_past(tables: Mapping[str, pa.Table], is_over: Array, is_kept: Array, begin_us: int) -> pa.Table:
     """Give the windows of each pod that ``is_over`` to one of the first pods of its service that are kept.
 
-    A pod inherits only windows that precede all of its own, so that it still has one series. If a service had more
-    replicas than are left, the past of the others is lost.
+    A pod inherits only what precedes its own windows, so that it still has one series: in a rollout, the two overlap.
+    If a service had more replicas than are left, the past of the others is lost.
     """
     usage = tables["usage"]
     pods = tables["pods"]
@@ -35,23 +35,30 @@ def with_inherited_past(tables: Mapping[str, pa.Table], is_over: Array, is_kept:
     ended = np.flatnonzero(is_over & (first < _NEVER))
 
     ids = column(pods, "pod_id").copy()
-    for pod, heir in _successions(ended, heirs, owners, first, last):
+    handovers = np.full(pods.num_rows + 1, _NEVER)  # the last is for the windows of no pod
+    for pod, heir, handover in _successions(ended, heirs, owners, first, last):
         ids[pod] = ids[heir]
+        handovers[pod] = handover
     usage = in_absolute_units(usage, pods)  # an heir may have another request
-    return with_column(usage, "subject_id", np.where(rows < 0, column(usage, "subject_id"), ids[rows]))
+    is_passed = (rows >= 0) & (column(usage, "t0") < handovers[rows])
+    ends = column(usage, "t1")
+    usage = with_column(usage, "t1", np.minimum(ends, handovers[rows], where=is_passed, out=ends.copy()))
+    return with_column(usage, "subject_id", np.where(is_passed, ids[rows], column(usage, "subject_id")))
 
 
-def _successions(ended: Array, heirs: Array, owners: Array, first: Array, last: Array) -> Iterator[tuple[int, int]]:
-    """Go back in time, and pair each pod that ended with the heir whose series begins latest."""
+def _successions(
+    ended: Array, heirs: Array, owners: Array, first: Array, last: Array
+) -> Iterator[tuple[int, int, int]]:
+    """Go back in time, and pair each pod that ended with the heir whose series begins latest, and that time."""
     heaps: dict[int, list[tuple[int, int]]] = defaultdict(list)
     for heir in heirs.tolist():
         heapq.heappush(heaps[owners[heir]], (-first[heir], heir))
     for pod in ended[np.argsort(-last[ended], kind="stable")].tolist():
         heap = heaps[owners[pod]]
-        if heap and last[pod] < -heap[0][0]:
-            heir = heap[0][1]
+        if heap and first[pod] < -heap[0][0]:
+            negated_begin, heir = heap[0]
             heapq.heapreplace(heap, (-first[pod], heir))
-            yield pod, heir
+            yield pod, heir, -negated_begin
 
 
 def resumed(usage: pa.Table, pods: pa.Table, progress_us: Array) -> pa.Table:
@@ -64,11 +71,12 @@ def resumed(usage: pa.Table, pods: pa.Table, progress_us: Array) -> pa.Table:
     resumes = first[rows] + progress_us[rows]
     is_past = (rows >= 0) & (progress_us[rows] > 0) & (begins <= resumes)
     is_kept = ~is_past
-    # CPU and memory may have been sampled at different times.
+    series = series_numbers(usage, rows)
+    # CPU and memory, and the containers of a pod, may have been sampled at different times.
     for mean, peak in PEAKS.items():
         has_value = valid(usage, mean) | valid(usage, peak)
-        _, latest = _extents(begins[is_past & has_value], rows[is_past & has_value], pods.num_rows)
-        has_value = has_value & (~is_past | (begins == latest[rows]))
+        _, latest = _extents(begins[is_past & has_value], series[is_past & has_value], int(series.max(initial=0)) + 1)
+        has_value = has_value & (~is_past | (begins == latest[series]))
         for name in (mean, peak):
             usage = with_column(usage, name, pa.array(column(usage, name), mask=~(has_value & valid(usage, name))))
         is_kept |= has_value

@@ -127,5 +127,6 @@ def raise_peak(windows: Windows, limit: float, since: float, until: float) -> No
     """Let a container that was killed between two times reach its limit, which scrapes rarely catch."""
     candidates = np.flatnonzero((windows.ends > since) & (windows.begins < until) & ~np.isnan(windows.mem_max))
     if len(candidates):
-        highest = candidates[windows.mem_max[candidates].argmax()]
+        latest_first = candidates[::-1]
+        highest = latest_first[windows.mem_max[latest_first].argmax()]
         windows.mem_max[highest] = np.maximum(windows.mem_max[highest], rounded_down(np.array(limit)))
