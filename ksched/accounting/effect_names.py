@@ -4,6 +4,7 @@ FILTER_EFFECTS = ("rejected_some", "rejected_all")
 SCORE_EFFECTS = ("tied", "decided", "outvoted", "truncated")
 OFFERING_EFFECTS = ("tied", "decided", "outvoted")
 RULE_EFFECTS = ("refused",)
-EFFECTS = (*FILTER_EFFECTS, *SCORE_EFFECTS, *RULE_EFFECTS)
+REQUEST_EFFECTS = ("lowered", "raised", "replaced")
+EFFECTS = (*FILTER_EFFECTS, *SCORE_EFFECTS, *RULE_EFFECTS, *REQUEST_EFFECTS)
 TIE_BREAK = "tie-break"
 """The name of the row that is no plugin."""

@@ -12,7 +12,14 @@ from typing import Any
 import pandas as pd
 from rich.table import Table
 
-from ksched.accounting.effect_names import FILTER_EFFECTS, OFFERING_EFFECTS, RULE_EFFECTS, SCORE_EFFECTS, TIE_BREAK
+from ksched.accounting.effect_names import (
+    FILTER_EFFECTS,
+    OFFERING_EFFECTS,
+    REQUEST_EFFECTS,
+    RULE_EFFECTS,
+    SCORE_EFFECTS,
+    TIE_BREAK,
+)
 from ksched.cli.explain_text import print_explanation
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table
@@ -31,6 +38,7 @@ from ksched.traces import load_trace
 
 _SHOWN_NODES = 3
 _TABLES = (
+    ("requests", ["requests"], REQUEST_EFFECTS),
     ("filter", ["filter"], FILTER_EFFECTS),
     ("score", ["score", TIE_BREAK], SCORE_EFFECTS),
     ("score for offerings", ["offeringScore"], OFFERING_EFFECTS),

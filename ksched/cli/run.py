@@ -261,8 +261,8 @@ def compare(
 
 def _metric_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Resolve the metrics for an experiment file, in which a reference has to work from any folder."""
+    from ksched.policies.names import absolute_reference
     from ksched.report.analysis.primary import is_reference, resolve_metrics
-    from ksched.study.policy_traits import absolute_reference
 
     names = []
     for text in texts:

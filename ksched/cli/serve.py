@@ -83,7 +83,7 @@ def serve(
     typer.echo(f"serving {url}\nexport KUBECONFIG={kubeconfig.resolve()}")
     with tempfile.TemporaryDirectory(prefix="ksched-") as folder, ExitStack() as stack:
         if trace is not None:
-            stack.enter_context(simulation.copy.resumed())
+            stack.enter_context(simulation.resumed())
         if controllers == "all":
             stack.enter_context(warning_after_decisions(cluster.scheduler, warn))
         app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)

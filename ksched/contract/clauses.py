@@ -21,13 +21,14 @@ import numpy as np
 
 from ksched.contract import clusters
 from ksched.contract.probe import NOW, Answer, CachedColumns, Probe, TakesTooLong, Watchdog, fitting, planned, waiting
+from ksched.contract.requests import request_decisions
 from ksched.contract.snapshots import kept_state, pod_state, table_state
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_watch import ScoreRange, final_score_method, has_nan, nan_rank_warning, watching_plugins
-from ksched.framework.protocols import SCALING_POINTS
+from ksched.framework.protocols import REQUESTS, SCALING_POINTS
 from ksched.framework.status import Status
 from ksched.tables import EndedPod, NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
 from ksched.tables.factories import make_table
@@ -472,6 +473,12 @@ def scaling(subject: Subject) -> Iterator[str]:
     yield from _repeatable(subject, scaling_decisions, "time, action, node")
 
 
+def requests(subject: Subject) -> Iterator[str]:
+    """A plugin that sets requests gives valid and repeatable answers, also for a workload without a past."""
+    if subject.found.record.implements(REQUESTS):
+        yield from _repeatable(subject, request_decisions, "pod, requests")
+
+
 def _repeatable(subject: Subject, simulate: Callable[..., list[tuple[Any, ...]]], fields: str) -> Iterator[str]:
     try:
         with Watchdog() as watchdog, watching_plugins() as watch:
@@ -506,6 +513,7 @@ CLAUSES: tuple[Clause, ...] = (
     plans,
     job_plans,
     scaling,
+    requests,
     arguments,
     pickling,
 )

@@ -24,6 +24,7 @@ NAMES = (
     "autoscaling",
     "run_time",
     "usage",
+    "right_sizing",
     "gangs",
     "topology",
     "job_policy",

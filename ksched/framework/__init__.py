@@ -34,6 +34,7 @@ from ksched.framework.normalizers import BestOnlyNormalizer, DefaultNormalizer, 
 from ksched.framework.protocols import Handle, PostFilterResult, PreFilterResult, Reject, Rejections
 from ksched.framework.queue import QueuedPod, QueueOptions, SchedulingQueue
 from ksched.framework.queue_view import Batch
+from ksched.framework.requests import RunningWorkload
 from ksched.framework.scaling import ConsolidationProposal, OfferingView
 from ksched.framework.status import Code, Status
 
@@ -71,6 +72,7 @@ __all__ = [
     "Reject",
     "Rejection",
     "Rejections",
+    "RunningWorkload",
     "SchedulerCache",
     "SchedulerConfiguration",
     "SchedulingQueue",

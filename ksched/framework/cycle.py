@@ -475,6 +475,7 @@ _refuse(
         *("name", "uid", "key", "pod", "annotations", "workload", "index", "owner", "job", "device_indices"),
         *("label_key", "terminating", "deadline_s", "requested_run_s", "estimated_run_s", "gang", "gang_min"),
         *("start_unit", "nominated_node", "node_name", "is_leaving", "plain_annotations", "model"),
+        *("usage_history", "usage_by_pod"),
     ),
     "its results are shared by all pods with the same signature",
 )

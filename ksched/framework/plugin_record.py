@@ -6,9 +6,11 @@ the plugin, or a *promise*, which lets a shortcut leave out calls. A subclass ma
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from functools import cached_property
+from numbers import Real
 from typing import Any, NamedTuple
 
 from ksched.errors import KschedError
@@ -57,6 +59,12 @@ def _stage(value: Any) -> str:
     if value not in JOB_STAGES:
         raise ValueError(f"one of {', '.join(JOB_STAGES)}")
     return str(value)
+
+
+def _interval(value: Any) -> float:
+    if not isinstance(value, Real) or not (value == 0 or 1 <= float(value) < math.inf):
+        raise ValueError("0, or a number of seconds from 1")
+    return float(value)
 
 
 def _normalizer(value: Any) -> Any:
@@ -118,6 +126,8 @@ class PluginRecord:
     """The plugins that a policy also gets, without their scores, if it is given by this plugin's name."""
     tie_breaker_plugin: str | None = _setting(None, str, hook="score", is_inherited=False)
     """The score that breaks its ties if it is named as a policy's only score. A subclass may tie differently."""
+    replace_every_s: float = _setting(300, _interval, hook="replace_pods")
+    """The time between its rounds; 0 for none."""
 
     job_stage: str = _setting("allocate", _stage, hook="plan_jobs", shapes_profile=True)
     """When it runs among the job policies."""

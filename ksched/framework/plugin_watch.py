@@ -13,7 +13,7 @@ from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
 from ksched.framework.mistakes import line_of, misspelt
 from ksched.framework.plugin_record import PluginRecord, changes_since
-from ksched.framework.protocols import SCALING_POINTS
+from ksched.framework.protocols import OUTER_POINTS
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import UnknownNames
@@ -91,7 +91,7 @@ class PluginWatch:
         """Return the points of each plugin at which an effect is expected."""
         points = {}
         for name, plugin in self._plugins.items():
-            own = [point for point in SCALING_POINTS if plugin.implements(point)]
+            own = [point for point in OUTER_POINTS if plugin.implements(point)]
             if plugin.hooks.isdisjoint(_OTHER_DECISIONS):
                 own += sorted(plugin.hooks & {"filter", "score"})
             if own:

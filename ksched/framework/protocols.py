@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from ksched.framework.jobs.plan import JobPlan
     from ksched.framework.jobs.table import JobTable
     from ksched.framework.queue_view import Batch
+    from ksched.framework.requests import RunningWorkload
     from ksched.framework.scaling import ConsolidationProposal, OfferingView
 
 Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
@@ -585,6 +586,30 @@ class ConsolidationPlugin(Protocol):
     def accept_consolidation(self, proposal: ConsolidationProposal, nodes: NodeView) -> bool: ...
 
 
+@runtime_checkable
+class RequestsPlugin(Protocol):
+    """Sets the requests of a new pod as it is admitted, before any scheduler sees it.
+
+    Return ``{"cpu": millicores, "memory": bytes}``, which the containers share in their given proportions, or such a
+    mapping for each container's name. None and NaN keep a request. Limits stay, a request is capped at its limit, and
+    the QoS class follows. Several plugins act in turn.
+    """
+
+    def set_requests(self, pod: PodView) -> Mapping[str, float | Mapping[str, float] | None] | None: ...
+
+
+@runtime_checkable
+class ReplacingPlugin(Protocol):
+    """Chooses the running pods of a workload that are to be evicted, so that their successors get new requests.
+
+    It is called for a plugin with ``set_requests``, every ``replace_every_s`` seconds (default 300; 0 for never).
+    Disruption budgets and protected pods are honoured, so a pod may stay.
+    """
+
+    def replace_pods(self, workload: RunningWorkload) -> Iterable[PodView] | None: ...
+
+
+REQUESTS = "requests"
 POINTS: dict[str, str] = {
     "jobs": "plan_jobs",
     "preEnqueue": "pre_enqueue",
@@ -604,10 +629,13 @@ POINTS: dict[str, str] = {
     "placementScore": "score_placement",
     "offeringScore": "score_offerings",
     "consolidation": "accept_consolidation",
+    REQUESTS: "set_requests",
 }
 """Extension points as KubeSchedulerConfiguration names them, in the order they run, and the method of each."""
 SCALING_POINTS = ("offeringScore", "consolidation")
 """The points that an autoscaler calls, and not the scheduler."""
+OUTER_POINTS = (*SCALING_POINTS, REQUESTS)
+"""Those, and the point that admission calls."""
 GROUP_POINTS = ("placementGenerate", "placementScore")
 """Points that kube-scheduler has since v1.36: a configuration shows them only where they have plugins."""
 
@@ -620,6 +648,8 @@ _LATER: dict[str, tuple[str, ...]] = {
     "placement_feasible": ("cycle", "group", "progress"),
     "score_offerings": ("pods", "offerings", "nodes"),
     "accept_consolidation": ("proposal", "nodes"),
+    "set_requests": ("pod",),
+    "replace_pods": ("workload",),
     "sign_pod": ("pod",),
     "retry_signature": ("cycle", "pod"),
     "pod_ended": ("pod", "node_name", "phase"),

@@ -285,17 +285,17 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero, setup.copy.resumed():
             simulation = Simulation(spec, lambda done, total: None, setup=setup, direct=direct, takes_samples=sampled)
-            with simulation.unknown_names:
+            with simulation.unknown_names, simulation.showing_history():
                 self._run = run = self._paused(simulation)
-            for action in self._taken:
-                run.advance(action)
+                for action in self._taken:
+                    run.advance(action)
         return run
 
     def _step(self, run: RunT, action: int) -> Transition:
         simulation, reward, invalid = run.simulation, 0.0, False
         if run.mask is not None:
             invalid = not is_valid(action, run.mask)
-            with simulation.copy.resumed():
+            with simulation.resumed():
                 elapsed, waited = run.advance(action)
             step = Step(
                 number=len(self._taken) + 1,
@@ -325,7 +325,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 return run.observe_at_horizon(), info
         if run.mask is None:
             return {name: np.zeros(shape, dtype=np.float32) for name, shape in self._shapes.items()}, info
-        state, more = run.observe()
+        with run.simulation.showing_history():
+            state, more = run.observe()
         return state, info | more
 
     def action_masks(self) -> BoolArray:

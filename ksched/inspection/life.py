@@ -142,7 +142,7 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -
     with rare_collections():
         simulation = Simulation(with_decisions(spec), lambda done, total: None)
         check_schedule = ScheduleCheck(run, simulation, stop_us) if run.omits_decisions else None
-        with closing(simulation.cluster) as cluster, simulation.copy.resumed():
+        with closing(simulation.cluster) as cluster, simulation.resumed():
             for scheduler in cluster.schedulers:
                 scheduler.on_decision.append(check)
             for retries in simulation.retry_in_bulk():

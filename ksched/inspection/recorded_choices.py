@@ -292,7 +292,7 @@ def recall(
 def _decisions(run: RecordedRun, spec: RunSpec, until_us: float, *, direct: bool) -> pa.Table:
     with rare_collections(), ignoring_division_by_zero:
         simulation = Simulation(spec, lambda done, total: None, direct=direct)
-        with closing(simulation.cluster), simulation.copy.resumed():
+        with closing(simulation.cluster), simulation.resumed():
             simulation.retry_in_bulk()
             recorder, check = simulation.recorder, ScheduleCheck(run, simulation, until_us)
             rows, is_over = 0, False

@@ -8,7 +8,6 @@ decisions.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -90,7 +89,7 @@ class RunSession:
         self._retries = self._simulation.retry_in_bulk()
         self._skip_failures_before(0)
         self._scheduler.on_decision.append(self._decided)
-        with self._simulation.copy.resumed(), self._simulation.unknown_names:
+        with self._simulation.resumed(), self._simulation.unknown_names:
             self._to_next_decision()
 
     def __repr__(self) -> str:
@@ -146,7 +145,7 @@ class RunSession:
         """
         self._held()
         position = self.position
-        with self._simulation.copy.resumed(), self._simulation.unknown_names:
+        with self._simulation.resumed(), self._simulation.unknown_names:
             self._stepper.decide()
             made = self.decision if self.position > position else None
             self._to_next_decision()  # which may pass a job policy's preemptions
@@ -213,7 +212,7 @@ class RunSession:
 
     def output(self) -> RunOutput:
         """Run to the end and return the simulation's output, with Arrow tables."""
-        with rare_collections(), self._simulation.copy.resumed():
+        with rare_collections(), self._simulation.resumed():
             while not self._over:
                 self.step()
         if self._output is None:
@@ -238,7 +237,7 @@ class RunSession:
             retries.until = number
 
     def _run_until(self, there: Callable[[], bool], missing: str) -> RunSession:
-        with rare_collections(), self._simulation.copy.resumed():
+        with rare_collections(), self._simulation.resumed():
             while not self._over and not there():
                 self.step()
         self._simulation.copy.print_warnings()
@@ -345,7 +344,7 @@ class RunSession:
         # A plugin that the query adds uses the caller's modules, and the run's own plugins use its copy.
         added = {plugin.cls for plugin in (profile or framework.profile).plugins()}
         added -= {plugin.cls for plugin in framework.profile.plugins()}
-        modules = self._simulation.copy.resumed() if all(map(is_shipped, added)) else nullcontext()
+        modules = self._simulation.resumed() if all(map(is_shipped, added)) else self._simulation.showing_history()
         # Two copies, because a stateful plugin may answer a second query differently.
         with modules, kept_generators(), framework.objects.plugin_values.paused():
             decider, pod, cycle = new_query()

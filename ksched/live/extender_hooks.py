@@ -17,6 +17,7 @@ _UNREACHABLE = {
     "placementScore": "kube-scheduler asks about one pod at a time",
     "offeringScore": "an autoscaler asks no extender",
     "consolidation": "an autoscaler asks no extender",
+    "requests": "a pod has its requests before it is scheduled",
     "queueSort": "kube-scheduler orders its own queue",
     "postFilter": "kube-scheduler does not report a pod that fits nowhere",
     "permit": "kube-scheduler binds a pod without asking",

@@ -36,6 +36,7 @@ _Amount = TypeVar("_Amount", int, Quantity)
 
 _allocatable: IdentityCache[NodeStatus, dict[str, int]] = IdentityCache()
 _requests: IdentityCache[PodSpec, dict[str, int]] = IdentityCache()
+_by_container: IdentityCache[PodSpec, dict[str, dict[str, int]]] = IdentityCache()
 _nonzero: IdentityCache[PodSpec, dict[str, int]] = IdentityCache()
 _nonzero_without_sidecars: IdentityCache[PodSpec, dict[str, int]] = IdentityCache()
 
@@ -284,3 +285,12 @@ def _raise_to(total: dict[str, _Amount], other: Mapping[str, _Amount]) -> None:
 def lasting_containers(spec: PodSpec) -> tuple[Container, ...]:
     """Return the containers that run for as long as their pod: its sidecars and its main containers."""
     return (*filter(is_sidecar, spec.init_containers), *spec.containers) if spec.init_containers else spec.containers
+
+
+def container_requests(spec: PodSpec) -> dict[str, dict[str, int]]:
+    """Return the requests of each of the :func:`lasting_containers`. Do not change the dicts: they are shared."""
+    cached = _by_container.get(spec)
+    if cached is None:
+        requests = {one.name or "": amounts(one.resources.requests) for one in lasting_containers(spec)}
+        cached = _by_container.put(spec, requests)
+    return cached

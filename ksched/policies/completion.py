@@ -47,8 +47,9 @@ class CompletedPolicy(NamedTuple):
         return self.source.load()
 
     def load_scheduler(self) -> SchedulerConfiguration:
-        """Return the configuration for a scheduler alone. Raise InputError if the policy needs an autoscaler."""
-        return self.load().without_autoscaler("only a simulation has one: use `ksched compare TRACE --autoscale`")
+        """Return the configuration for a scheduler alone. Raise InputError if the policy needs more."""
+        loaded = self.load().without_sizing()
+        return loaded.without_autoscaler("only a simulation has one: use `ksched compare TRACE --autoscale`")
 
 
 def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = None) -> CompletedPolicy:

@@ -12,7 +12,7 @@ from ksched.framework import load_configuration
 from ksched.framework.configure import configuration, registry
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.policies.fragment import PolicyFragment
-from ksched.policies.names import expand_profile_name, expand_strategy
+from ksched.policies.names import absolute_reference, expand_profile_name, expand_strategy, plugins_of
 from ksched.runs.run_spec import SchedulerSource
 
 
@@ -47,6 +47,9 @@ def scheduler_source(
     data = {**data, **fragment.configuration}
     if fragment.autoscaler:
         data["autoscaler"] = fragment.autoscaler
+    if fragment.requests:
+        references = [absolute_reference(one, folder) for name in fragment.requests for one in plugins_of(name, folder)]
+        data["profiles"] = [_with_requests(profile, references) for profile in data["profiles"]]
     if fragment.args:
         data["profiles"] = [_with_args(profile, fragment.args) for profile in data["profiles"]]
     return SchedulerSource(data, base, where, kubernetes)
@@ -116,6 +119,11 @@ def _profile_file(path: Path, where: str) -> dict[str, Any]:
     configuration.parse(document)
     written = {key: value for key, value in document.data.items() if value is not None}
     return {**written, "profiles": written.get("profiles") or [{}]}
+
+
+def _with_requests(profile: dict[str, Any], names: list[str]) -> dict[str, Any]:
+    plugins = (profile.get("plugins") or {}) | {"requests": {"enabled": [{"name": name} for name in names]}}
+    return profile | {"plugins": plugins}
 
 
 def _with_args(profile: dict[str, Any], args: dict[str, dict[str, Any]]) -> dict[str, Any]:

@@ -14,12 +14,12 @@ from typing import Any, Self
 from pydantic import ConfigDict, Field, NonNegativeInt, ValidationInfo, field_validator, model_validator
 
 from ksched.common.options import Options
-from ksched.framework.protocols import POINTS
+from ksched.framework.protocols import POINTS, REQUESTS
 from ksched.scaler_options.settings import MODELS, as_settings
 from ksched.sim.delays import Duration
 
 _SHORT_FORM = ("score", "filter", "place", "disable")
-_OTHER_POINTS = {"multiPoint", *POINTS, *POINTS.values()} - set(_SHORT_FORM)
+_OTHER_POINTS = {"multiPoint", *POINTS, *POINTS.values()} - {*_SHORT_FORM, REQUESTS}
 
 
 class PolicyFragment(Options):
@@ -50,6 +50,11 @@ class PolicyFragment(Options):
     )
     place: str | None = Field(None, description="a plugin that places pods in batches, replacing scoring")
     disable: list[str] | None = Field(None, description="plugins disabled at every extension point")
+    requests: list[str] | None = Field(
+        None,
+        description="plugins that only set requests, beside any other keys; `[]` keeps the given requests, even if the "
+        "baseline changes them",
+    )
     args: dict[str, dict[str, Any]] = Field({}, description="plugin -> arguments that override the profile's")
     configuration: dict[str, Any] = Field({}, description="top-level keys of the scheduler configuration")
     autoscaler: str | dict[str, Any] | None = Field(

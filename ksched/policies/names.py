@@ -81,6 +81,14 @@ def names_oracle(names: Iterable[str]) -> bool:
     return any(QUEUE_POLICIES[name].estimates == "run-time" for name in names if name in QUEUE_POLICIES)
 
 
+def absolute_reference(name: str, folder: Path | None = None) -> str:
+    """Make the path in ``file.py`` or ``file.py:Class`` absolute."""
+    file, suffix, rest = name.rpartition(".py")
+    if not suffix or rest[:1] not in ("", ":"):
+        return name
+    return f"{Path(folder or '', file + suffix).resolve()}{rest}"
+
+
 def is_profile_file(path: Path) -> bool:
     """Return whether a policy given as text is meant as a file, which need not exist."""
     return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -50,6 +50,7 @@ from ksched.runs.unobserved import message_observers, omitting_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables.known_names import KnownNames
+from ksched.tables.usage_history import showing
 from ksched.traces import Trace
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -173,13 +174,15 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     if not meters:
         warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
+    lacks_usage = simulation.lacks_usage
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
     records = (*watch.warnings(output.tables["nodes"].num_rows), *warnings, *output.records)
     records += tuple(of_kind("private-change", changes, Rank.NOTE))
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
-        "lacked_usage": any(("usage", resource) in simulation.unknown_names for resource in ("cpu", "memory")),
+        "lacked_usage": lacks_usage,
+        "sets_requests": simulation.sets_requests,
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(watch.warned | simulation.unknown_names.warned),
     }
@@ -190,7 +193,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
 class Simulation:
     """A run in progress, advanced by :meth:`step`. Its pods are in the api-server unless it is ``direct``.
 
-    Advance it within ``copy.resumed()``, so that plugins draw the run's own random numbers.
+    Advance it within :meth:`resumed`.
     """
 
     def __init__(
@@ -216,6 +219,7 @@ class Simulation:
         self.trace = setup.trace()
         options = spec.config["replay"]
         assert setup.scheduler is not None
+        self.sets_requests = setup.scheduler.sets_requests
         cluster_type = DirectCluster if direct else AssembledCluster
         self.cluster = cluster = cluster_type(setup, kernel)
         if spec.plugin_hashes:
@@ -266,12 +270,31 @@ class Simulation:
         self._driver = MODES[self._mode](cluster, client, self.recorder, source, options, progress)
         if spec.external is None:
             count_effects(frameworks, sampled_share(self.pods))
-        self._driver.begin()
+        with self.showing_history():
+            self._driver.begin()
+
+    def showing_history(self) -> AbstractContextManager[None]:
+        """Let plugins read this run's past usage."""
+        usage = self.cluster.processes.usage
+        return showing(None if usage is None else usage.history)
+
+    @contextmanager
+    def resumed(self) -> Iterator[None]:
+        """Give plugins the run's own modules, random numbers and past, for further steps."""
+        with self.copy.resumed(), self.showing_history():
+            yield
 
     @property
     def pods(self) -> int:
         """The number of pods that the replay creates."""
         return self._driver.replay.pods
+
+    @property
+    def lacks_usage(self) -> bool:
+        """Whether the replay has no usage, although a plugin has read it or has set requests at no risk."""
+        if self.sets_requests and self.cluster.processes.usage is None:
+            return True
+        return any(("usage", resource) in self.unknown_names for resource in ("cpu", "memory"))
 
     @property
     def is_over(self) -> bool:
@@ -304,7 +327,8 @@ class Simulation:
 
     def run(self) -> None:
         """Run to completion."""
-        self._driver.run()
+        with self.showing_history():
+            self._driver.run()
 
     def missing_input(self) -> list[WarningRecord]:
         """Describe what plugins have read within ``unknown_names`` since the last call, and the input lacks."""

@@ -30,6 +30,7 @@ from ksched.tables.pod_view import (
     normalized_image,
 )
 from ksched.tables.unknown_names import UnknownName, noting_unknown_names
+from ksched.tables.usage_history import UsageSamples
 
 __all__ = [
     "ALL_GROUPS",
@@ -66,6 +67,7 @@ __all__ = [
     "TermColumn",
     "TermKind",
     "UnknownName",
+    "UsageSamples",
     "compile_spec",
     "normalized_image",
     "noting_unknown_names",

@@ -39,6 +39,7 @@ from ksched.tables.node_table import (
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import HostPort, PodView
 from ksched.tables.unknown_names import note, watched_nodes
+from ksched.tables.usage_history import Unknown, history_of, query
 from ksched.tables.volumes import VolumeColumns
 
 _NONZERO_RESOURCES = (CPU, MEMORY)
@@ -434,6 +435,14 @@ class NodeView:
         if metrics is None or not len(times):
             return np.full((len(pods), len(times)), np.nan)
         return metrics.pod_samples(resource, pods, np.asarray(times, np.int64))
+
+    def usage_history(self, resource: str, *, days: float = 7, unknown: Unknown = "nan") -> FloatArray:
+        """Return the sum of ``pod.usage_history`` over the pods that are on each node now, float64[n, steps].
+
+        That is the load which the node would have had with these pods. By default, a sum is NaN if any term is.
+        """
+        self.reads |= ELSEWHERE
+        return history_of(resource).of_nodes(query(resource, days, unknown), self._table)[self._select]
 
     @property
     def usage_time(self) -> int | None:

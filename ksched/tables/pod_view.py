@@ -27,6 +27,7 @@ from ksched.objects.job_identity import gang_name, job_name
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.selectors import requirement_matches
 from ksched.objects.resources import (
+    container_requests,
     held_nonzero_requests,
     held_nonzero_without_sidecars,
     is_sidecar,
@@ -49,9 +50,11 @@ from ksched.objects.wellknown import (
     WORKLOAD_ANNOTATION,
 )
 from ksched.tables import unknown_names
+from ksched.tables.arrays import FloatArray
 from ksched.tables.known_names import preferred_labels
 from ksched.tables.memo import Memo
 from ksched.tables.unknown_names import note, note_optional, note_present, note_run_time, watched
+from ksched.tables.usage_history import Unknown, UsageSamples, history_of, query
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
 
 _SPEC_CACHE_SIZE = 1 << 16
@@ -473,6 +476,40 @@ class PodView:
             return 0
         note_present("limit", (resource,))
         return amount
+
+    @property
+    def container_requests(self) -> Mapping[str, Mapping[str, int]]:
+        """The requests of each container and sidecar by its name, in the units of :attr:`requests`."""
+        return container_requests(self.info.spec)
+
+    def usage_history(
+        self, resource: str, *, days: float = 7, unknown: Unknown = "nan", container: str | None = None
+    ) -> FloatArray:
+        """Return what one pod of this pod's workload has used, in steps of five minutes up to now, float64[steps].
+
+        A sample is the mean CPU demand (millicores) of the replicas, or the highest memory (bytes) of any.
+
+        Args:
+            resource: "cpu" or "memory".
+            days: How far back to go.
+            unknown: What stands for a sample in which no replica was measured: "nan", "zero" or the "request".
+            container: One of :attr:`container_requests`; by default their sum.
+        """
+        if container is not None:
+            self._check_container(container)
+        return history_of(resource).of_pod(query(resource, days, unknown), self, container)
+
+    def usage_by_pod(self, resource: str, container: str, *, days: float = 7, after: int | None = None) -> UsageSamples:
+        """Return the samples behind :meth:`usage_history`, for each present and former pod of the workload.
+
+        ``after`` leaves out those up to a ``time`` that an earlier call has returned.
+        """
+        self._check_container(container)
+        return history_of(resource).samples(query(resource, days), self, container, after)
+
+    def _check_container(self, name: str) -> None:
+        if name not in self.container_requests:
+            raise ValueError(f"the pod has no container {name!r}, but {', '.join(self.container_requests)}")
 
     def __repr__(self) -> str:
         return f"PodView({self.key})"

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from functools import partial
 from statistics import NormalDist
 from typing import NamedTuple
+
+import numpy as np
 
 from ksched.cluster.kubelet.execution.series import NEVER, Series, SeriesTable
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, memory_limit
 from ksched.common.randomness import keyed_uniform
 from ksched.features.usage.options import Drawn, UsageOptions
-from ksched.features.usage.recorded import recorded_series
+from ksched.features.usage.recorded import measured_pods, recorded_series
 from ksched.objects import CPU, MEMORY, Container, PodSpec
 from ksched.objects.resources import amount, lasting_containers
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
@@ -23,6 +26,7 @@ from ksched.traces.times import first_submission
 from ksched.units import HOUR
 
 _DAY = 24 * HOUR
+_AS_REQUESTED = Drawn()
 _NORMAL = NormalDist()
 _SHORTEST_PIECE = 4
 _LONGEST_PIECE = 256
@@ -41,13 +45,19 @@ class Demands:
 
     Attributes:
         ledger: Numbers the replicas of Deployments, whose pods have no index.
+        is_measured: Marks the pods of the trace that have a series.
     """
 
-    def __init__(self, setup: Setup, options: UsageOptions) -> None:
+    def __init__(self, setup: Setup, options: UsageOptions, submitted_specs: Mapping[str, PodSpec]) -> None:
         self.ledger: JobLedger | None = None
         self._seed = setup.seed
         self._options = options
-        self._recorded = recorded_series(setup.trace()) if options.trace and setup.replay is not None else {}
+        self._submitted_specs = submitted_specs
+        self._recorded = {}
+        self.is_measured = np.zeros(0, np.bool_)
+        if options.trace and setup.replay is not None:
+            self._recorded = recorded_series(setup.trace(), options.memory_peaks)
+            self.is_measured = measured_pods(setup.trace(), self._recorded)
         self._origin_us = first_submission(setup.trace()) if setup.is_timed else None
         self._pod_rows: dict[tuple[str, int], int] = {}
         self.tables = {CPU: SeriesTable(), MEMORY: SeriesTable()}
@@ -71,21 +81,44 @@ class Demands:
             workload = f"{workload}/{node}"
         return Replica(workload, number, pod.job, pod.key, pod.uid, pod.info.spec)
 
+    def is_unmeasured(self, pod: PodView) -> bool:
+        if not self._recorded or self._options.draws:
+            return False
+        row = self._pod_rows.get((pod.workload, pod.index))
+        return row is None or not self.is_measured[row]
+
     def demand(self, replica: Replica, container: Container, resource: str, now: int, work_done: int) -> Demand:
+        recorded = self.recorded(replica, container, resource, now, work_done)
+        return recorded or self._from_request(replica, container, resource, now)
+
+    def recorded(
+        self, replica: Replica, container: Container, resource: str, now: int, work_done: int
+    ) -> Demand | None:
+        """Return a container's demand if the trace has a series for it."""
         row = self._pod_rows.get((replica.workload, replica.number))
         if row is None or resource not in self._recorded:
-            return self._from_request(replica, container, resource, now)
-        first, last, peak, start_us = self._recorded[resource].of_pods[row].tolist()
-        if first < 0:
-            return self._from_request(replica, container, resource, now)
-        if container.name != replica.spec.containers[0].name:  # the series is the whole pod's
-            return Demand(self.tables[resource].constant(0))
-        limit = _pod_memory_limit(replica.spec) if resource == MEMORY else NEVER
+            return None
+        name = container.name or ""
+        own = self._recorded[resource].find(row, name)
+        span = own or self._recorded[resource].find(row)
+        if span is None:
+            return None
+        series = Series(span.first, span.last, span.peak)
+        if own is None and name != replica.spec.containers[0].name:  # the first one has the whole pod's series
+            series = self.tables[resource].constant(0)
+        limit = NEVER
+        if resource == MEMORY:
+            limit = memory_limit(replica.spec, container) if own else _pod_memory_limit(replica.spec)
+            limit += int(limit * _FLOAT32_ERROR)
         if is_service(replica.spec) and self._origin_us is not None:
-            return Demand(Series(first, last, peak), now + 1000 * (self._origin_us - start_us), limit)
-        return Demand(Series(first, last, peak), work_done, limit, follows_work=True)
+            return Demand(series, now + 1000 * (self._origin_us - span.start_us), limit, container=name)
+        return Demand(series, work_done, limit, follows_work=True, container=name)
 
     def _from_request(self, replica: Replica, container: Container, resource: str, now: int) -> Demand:
+        # A policy changes a pod's requests, and not its demand.
+        if submitted := self._submitted_specs.get(replica.uid):
+            containers = (*submitted.init_containers, *submitted.containers)
+            container = next(one for one in containers if one.name == container.name)
         options = self._options
         drawn = options.cpu if resource == CPU else options.memory
         asked = container.resources.requests.get(resource)
@@ -95,23 +128,24 @@ class Demands:
         key = f"{self._seed}/usage/{resource}/{replica.workload}/{replica.number}/{container.name}"
         drawing = Drawing(drawn, request, most, key, now, options.step, options.peak)
         fatal = memory_limit(replica.spec, container) if resource == MEMORY else NEVER
+        name = "" if drawn == _AS_REQUESTED else container.name or ""
         if not (request and (drawn.varies or drawn.daily)):
-            return Demand(self.tables[resource].constant(*drawing.amounts(range(1))), limit=fatal)
-        return _piece(self.tables[resource], drawing, fatal, 0)
+            return Demand(self.tables[resource].constant(*drawing.amounts(range(1))), limit=fatal, container=name)
+        return _piece(self.tables[resource], drawing, fatal, name, 0)
 
 
 def _pod_memory_limit(spec: PodSpec) -> int:
     limit = sum(memory_limit(spec, container) for container in lasting_containers(spec))
     if spec.resources is not None and MEMORY in spec.resources.limits:
         limit = min(limit, spec.resources.limits[MEMORY].value() or NEVER)
-    return limit + int(limit * _FLOAT32_ERROR)
+    return limit
 
 
-def _piece(table: SeriesTable, drawing: Drawing, limit: int, first: int) -> Demand:
+def _piece(table: SeriesTable, drawing: Drawing, limit: int, container: str, first: int) -> Demand:
     end = first + min(max(first, _SHORTEST_PIECE), _LONGEST_PIECE)
     series = table.add(drawing.amounts(range(first, end)), drawing.step)
-    sequel = (drawing.started + end * drawing.step, partial(_piece, table, drawing, limit, end))
-    return Demand(series, limit=limit, sequel=sequel)
+    sequel = (drawing.started + end * drawing.step, partial(_piece, table, drawing, limit, container, end))
+    return Demand(series, limit=limit, sequel=sequel, container=container)
 
 
 class Drawing(NamedTuple):

@@ -16,10 +16,11 @@ from ksched.cluster.kubelet.node.pressure import usable_memory
 from ksched.common.warning_record import WarningRecord
 from ksched.features.usage.accounts import Accounts, Wanted
 from ksched.features.usage.demand import Demands, is_service
-from ksched.features.usage.options import Drawn, UsageOptions
-from ksched.features.usage.recorded import recorded_series
+from ksched.features.usage.history import UsageHistory
+from ksched.features.usage.options import UsageOptions
 from ksched.objects import CPU, MEMORY, Node, allocatable_amounts
 from ksched.objects.job_identity import job_name
+from ksched.objects.resources import lasting_containers
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
@@ -39,9 +40,11 @@ class UsageFeature(Feature[UsageOptions]):
     def attach(self, cluster: Cluster) -> None:
         options = self.options
         self._cluster = cluster
-        self._demands = Demands(self.setup, options)
+        self._demands = Demands(self.setup, options, cluster.api.admission.submitted_specs)
         self._usage = cluster.processes.usage = Usage(cluster.kernel, self._demands)
         self._metrics = MetricsServer(self._usage, options.scrape, options.window, is_warm=options.warm_start)
+        self._history = self._usage.history = UsageHistory(self._usage)
+        self._first_submissions: dict[str, int] = {}
         self._samples: list[int] = []
         self._wanted: list[Wanted] = []
         for scheduler in cluster.schedulers:
@@ -84,18 +87,24 @@ class UsageFeature(Feature[UsageOptions]):
             end += now - arrival.time_ns
         job = job_name(template)
         for number in arrival.indexes:
-            self._wanted.append(Wanted(Replica(arrival.workload, number, job, "", "", template.spec), now, end))
+            replica = Replica(arrival.workload, number, job, "", "", template.spec)
+            self._wanted.append(Wanted(replica, now, end))
+            # From then on, the past is what the replay has seen.
+            if self._first_submissions.setdefault(job, now) == now:
+                self._add_earlier_samples(replica, now)
+
+    def _add_earlier_samples(self, replica: Replica, now: int) -> None:
+        for container in lasting_containers(replica.spec):
+            for resource in (CPU, MEMORY):
+                if demand := self._demands.recorded(replica, container, resource, now, 0):
+                    self._history.add_earlier(resource, replica, demand)
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
-        options = self.options
-        if not options.trace or options.cpu != Drawn() or options.memory != Drawn():
+        is_measured = self._demands.is_measured
+        if self.options.draws or is_measured.all():
             return ()
-        trace = self.setup.trace()
-        has_series = [recorded.of_pods[:, 0] >= 0 for recorded in recorded_series(trace).values()]
-        missing = trace.pods.num_rows - int(np.logical_or.reduce(has_series).sum())
-        if not missing:
-            return ()
-        text = f"{missing:,} of {trace.pods.num_rows:,} pods have no measured usage, and use all of their requests"
+        missing = np.count_nonzero(~is_measured)
+        text = f"{missing:,} of {len(is_measured):,} pods have no measured usage, and use all of their requests"
         return [WarningRecord("unmeasured-usage", text)]
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:

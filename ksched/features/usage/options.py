@@ -47,6 +47,14 @@ class UsageOptions(Options):
         description="whether the first nodes have metrics from the start, as in a cluster that was empty until then; "
         "otherwise `nodes.usage` is NaN for two scrapes",
     )
+    memory_peaks: bool = Field(
+        False, description="replay the highest memory of each recorded window, where the trace has it beside the mean"
+    )
+
+    @property
+    def draws(self) -> bool:
+        """Whether a pod without a series uses anything but its requests."""
+        return self.cpu != Drawn() or self.memory != Drawn()
 
     @model_validator(mode="after")
     def _window_holds_scrapes(self) -> UsageOptions:

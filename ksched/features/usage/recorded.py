@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -9,11 +10,20 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.objects import CPU, MEMORY
-from ksched.tables.arrays import Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.traces.trace import Trace, column, per_trace, valid, workload_rows
 from ksched.traces.usage_windows import MEANS, OF_REQUEST, PEAKS, is_pod_usage, pod_rows
 
 _COLUMNS: Final = {CPU: "cpu_mean", MEMORY: "mem_mean"}
+
+
+class Span(NamedTuple):
+    """The ``first`` and ``last`` window of a series, its highest value, and its start on the trace's clock."""
+
+    first: int
+    last: int
+    peak: int
+    start_us: int
 
 
 class Recorded(NamedTuple):
@@ -21,17 +31,31 @@ class Recorded(NamedTuple):
 
     Attributes:
         keys: With ``values``, the arrays of a ``SeriesTable``.
-        of_pods: For each row of ``pods``: the first and last window of its replica's series, the peak, and the start
-            on the trace's clock (us). All are -1 if it has none.
+        first_numbers: For each row of ``pods``, the number of its replica's series as a whole.
+        containers: What to add to that for the series of a container; 0 for "".
+        numbers: The series that exist, ascending. ``spans`` has a :class:`Span` for each.
     """
 
     keys: Int64Array
     values: Int64Array
-    of_pods: Int64Array
+    first_numbers: Int64Array
+    containers: dict[str, int]
+    numbers: Int64Array
+    spans: Int64Array
+
+    def find(self, row: int, container: str = "") -> Span | None:
+        """Return the series of a pod as a whole, or of one of its containers."""
+        if container not in self.containers:
+            return None
+        number = self.first_numbers.item(row) + self.containers[container]
+        place = int(self.numbers.searchsorted(number))
+        if place == len(self.numbers) or self.numbers.item(place) != number:
+            return None
+        return Span(*self.spans[place].tolist())
 
 
 @per_trace
-def recorded_series(trace: Trace) -> dict[str, Recorded]:
+def recorded_series(trace: Trace, memory_peaks: bool = False) -> dict[str, Recorded]:
     """Return the series of the resources that were measured. The attempts of a replica share one."""
     usage = trace.table("usage")
     if usage is None:
@@ -39,35 +63,54 @@ def recorded_series(trace: Trace) -> dict[str, Recorded]:
     owners = pod_rows(usage, trace.pods)
     unit = column(usage, "unit")
     is_of_pod = (owners >= 0) & is_pod_usage(usage)
-    replicas = _replica_numbers(trace)
+    containers, codes = _containers(usage)
+    first_numbers = _replica_numbers(trace) * len(containers)
+    # NumPy sorts short integers in linear time.
+    numbers = first_numbers.astype(np.min_scalar_type(len(first_numbers) * len(containers)))[owners] + codes
     series = {}
     sorted_for = layout = None
     for resource, mean in _COLUMNS.items():
-        amounts = usage.select([mean])
-        if usage[mean].null_count:
-            amounts = pa.table({mean: pc.coalesce(usage[mean], usage[PEAKS[mean]])})
+        choices = [usage[mean], usage[PEAKS[mean]]]
+        if memory_peaks and resource == MEMORY:
+            choices.reverse()
+        amounts = pa.table({mean: pc.coalesce(*choices) if choices[0].null_count else choices[0]})
         is_known = is_of_pod & valid(amounts, mean) & np.isfinite(column(amounts, mean))
         if not is_known.any():
             continue
         if layout is None or sorted_for is None or not np.array_equal(is_known, sorted_for):
-            layout = _lay_out(is_known.nonzero()[0], replicas[owners], column(usage, "t0"))
+            layout = _lay_out(is_known.nonzero()[0], numbers, column(usage, "t0"))
             sorted_for = is_known
         values = column(amounts, mean)
         if unit.any():
             values = values * np.where(unit == OF_REQUEST, column(trace.pods, MEANS[mean])[owners], 1)
         values = np.rint(values[layout.rows]).clip(0).astype(np.int64)
-        of_replicas = np.full((len(replicas), 4), -1)
         peaks = np.maximum.reduceat(values, layout.first)
-        of_replicas[layout.replicas] = np.column_stack([layout.first, layout.last, peaks, layout.starts])
-        series[resource] = Recorded(layout.keys, values, of_replicas[replicas])
+        spans = np.column_stack([layout.first, layout.last, peaks, layout.starts])
+        series[resource] = Recorded(layout.keys, values, first_numbers, containers, layout.numbers, spans)
     return series
 
 
+def measured_pods(trace: Trace, series: Mapping[str, Recorded]) -> BoolArray:
+    """Mark the rows of ``pods`` that have any of a trace's series."""
+    is_measured = np.zeros(trace.pods.num_rows, np.bool_)
+    for recorded in series.values():
+        is_measured |= np.isin(recorded.first_numbers, recorded.numbers - recorded.numbers % len(recorded.containers))
+    return is_measured
+
+
+def _containers(usage: pa.Table) -> tuple[dict[str, int], Int64Array | int]:
+    """Number the names of containers from 1, and return each window's number."""
+    if "container" not in usage.column_names or usage["container"].null_count == usage.num_rows:
+        return {"": 0}, 0
+    names = usage["container"].combine_chunks()
+    containers = {name: code for code, name in enumerate(["", *names.dictionary.to_pylist()])}
+    return containers, names.indices.cast(pa.int32()).fill_null(-1).to_numpy() + 1
+
+
 def _replica_numbers(trace: Trace) -> Int64Array:
-    """Number the replicas, in the smallest type: NumPy sorts short integers in linear time."""
     index = column(trace.pods, "index").astype(np.int64)
     _, numbers = np.unique(workload_rows(trace) * (index.max(initial=0) + 1) + index, return_inverse=True)
-    return numbers.astype(np.min_scalar_type(len(numbers)))
+    return numbers.astype(np.int64)
 
 
 class _Layout(NamedTuple):
@@ -75,15 +118,15 @@ class _Layout(NamedTuple):
 
     rows: Int64Array
     keys: Int64Array
-    replicas: Int64Array
+    numbers: Int64Array
     first: Int64Array
     last: Int64Array
     starts: Int64Array
 
 
-def _lay_out(rows: Int64Array, replicas: Int64Array, times: Int64Array) -> _Layout:
-    rows = rows[replicas[rows].argsort(kind="stable")]
-    owners = replicas[rows]
+def _lay_out(rows: Int64Array, numbers: Int64Array, times: Int64Array) -> _Layout:
+    rows = rows[numbers[rows].argsort(kind="stable")]
+    owners = numbers[rows]
     keys = times[rows]
     is_same = owners[1:] == owners[:-1]
     if (is_same & (keys[1:] < keys[:-1])).any():
@@ -94,4 +137,4 @@ def _lay_out(rows: Int64Array, replicas: Int64Array, times: Int64Array) -> _Layo
     starts = keys[first]
     spans = keys[last] - starts + 1
     keys += (spans.cumsum() - spans - starts).repeat(last - first + 1)
-    return _Layout(rows, keys, owners[first], first, last, starts)
+    return _Layout(rows, keys, owners[first].astype(np.int64), first, last, starts)

@@ -61,10 +61,15 @@ def _time_mean(run: RunTables, column: str) -> float:
     return 100 * float(np.average(values, weights=weights)) if weights.any() else math.nan
 
 
+def _few_pods(run: RunTables) -> float:
+    """Return a hundredth of the submitted pods, and at least one."""
+    return max(len(run.replay.replicas) // 100, 1)
+
+
 _risk = partial(metric, better="lower", topic="overload", needs=(_NEED, TIMED))
 
 
-@_risk("unserved_cpu", title="Unserved CPU demand", unit="%", covers="run")
+@_risk("unserved_cpu", title="Unserved CPU demand", unit="%", covers="run", allowance=lambda run: 1)
 def unserved_cpu(run: RunTables) -> float:
     """Share of the CPU demand that no node served: what exceeded a node, and all that a service wanted while its pod
     was not running. Requires `usage`."""
@@ -77,7 +82,9 @@ def unserved_cpu(run: RunTables) -> float:
     return min(100 * float(unserved.sum() / demand), 100) if demand else 0.0
 
 
-@_risk("unserved_cpu_worst", title="Unserved CPU of the worst service", unit="%", covers="run")
+@_risk(
+    "unserved_cpu_worst", title="Unserved CPU of the worst service", unit="%", covers="run", allowance=lambda run: 25
+)
 def unserved_cpu_worst(run: RunTables) -> float:
     """The highest share of its own CPU demand that any service did not get. Requires `usage` and services."""
     unserved = _core_seconds(run, "unserved")
@@ -88,13 +95,13 @@ def unserved_cpu_worst(run: RunTables) -> float:
     return 100 * float(shares.clip(upper=1).to_numpy().max(initial=0))
 
 
-@_risk("memory_evictions", title="Memory evictions", unit="pods", covers="total")
+@_risk("memory_evictions", title="Memory evictions", unit="pods", covers="total", allowance=_few_pods)
 def memory_evictions(run: RunTables) -> float:
     """Pods that a kubelet evicted because their node ran out of memory. Requires `usage`."""
     return _kills(run, "eviction")
 
 
-@_risk("oom_kills", title="OOM kills", unit="pods", covers="total")
+@_risk("oom_kills", title="OOM kills", unit="pods", covers="total", allowance=_few_pods)
 def oom_kills(run: RunTables) -> float:
     """Times that a container was killed for exceeding its memory limit. Requires `usage`."""
     return _kills(run, "oom_kill")

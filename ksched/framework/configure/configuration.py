@@ -58,7 +58,7 @@ class Plugins(CamelOptions):
 
     ``place``, for a plugin that places several pods at once, is ksched's own; kube-scheduler does not know it.
     ``placementGenerate`` and ``placementScore`` apply to pod groups.
-    ``offeringScore`` and ``consolidation``, which an autoscaler calls, are ksched's own too.
+    ``offeringScore`` and ``consolidation``, which an autoscaler calls, are ksched's own too, as is ``requests``.
     ``podGroupPostFilter``: accepted and ignored.
     """
 
@@ -81,6 +81,7 @@ class Plugins(CamelOptions):
     placement_score: PluginSet = PluginSet()
     offering_score: PluginSet = PluginSet()
     consolidation: PluginSet = PluginSet()
+    requests: PluginSet = PluginSet()
     pod_group_post_filter: PluginSet = PluginSet()
 
     def at(self, point: str) -> PluginSet:

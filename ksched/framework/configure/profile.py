@@ -33,7 +33,7 @@ from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
 from ksched.framework.plugin_record import PluginRecord, read_plugin
-from ksched.framework.protocols import GROUP_POINTS, POINTS, SCALING_POINTS
+from ksched.framework.protocols import GROUP_POINTS, OUTER_POINTS, POINTS, REQUESTS, SCALING_POINTS
 from ksched.objects.machinery.base import camel
 from ksched.objects.manifests import ManifestWarning
 
@@ -111,7 +111,7 @@ class Profile:
         """
         plugins: dict[str, Any] = {}
         for point, entries in (self.listed or self.points).items():
-            if point in (*GROUP_POINTS, *SCALING_POINTS, "place", "jobs") and not entries:
+            if point in (*GROUP_POINTS, *OUTER_POINTS, "place", "jobs") and not entries:
                 continue
             enabled = [
                 {"name": entry.plugin.reference} | ({"weight": entry.weight} if point in _SCORING else {})
@@ -165,6 +165,22 @@ class SchedulerConfiguration:
                 for entry in profile.points.get(point, ()):
                     problem = f"plugin {entry.plugin.name}: only an autoscaler calls {POINTS[point]}, but none runs"
                     raise InputError(problem, where=profile.where, hint=hint)
+        return self
+
+    @property
+    def sets_requests(self) -> bool:
+        """Whether a plugin sets the requests of pods."""
+        return any(profile.points.get(REQUESTS) for profile in self.profiles)
+
+    def without_sizing(self) -> SchedulerConfiguration:
+        """Return the configuration for a runner that cannot change requests. Raise InputError if it has to."""
+        for profile in self.profiles:
+            for entry in profile.points.get(REQUESTS, ()):
+                problem = f"plugin {entry.plugin.name} sets requests, which only the timed replay of a trace can do"
+                hint = (
+                    "find the requests with `ksched compare HISTORY --policy POLICY`, and put them into your manifests"
+                )
+                raise InputError(problem, where=profile.where, hint=hint)
         return self
 
     @property

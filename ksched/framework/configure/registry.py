@@ -24,7 +24,7 @@ from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.kubernetes.version import DEFAULT, Features
 from ksched.framework.mistakes import check_methods, meant_methods
 from ksched.framework.plugin_record import PluginRecord, read_plugin
-from ksched.framework.protocols import POINTS, SCALING_POINTS, has_method, weak_cache
+from ksched.framework.protocols import OUTER_POINTS, POINTS, has_method, weak_cache
 
 
 class Family(NamedTuple):
@@ -297,7 +297,7 @@ def _checked_name(cls: type, reference: str, where: str | None, family: Family) 
     if args is not None and not (isinstance(args, type) and issubclass(args, BaseModel)):
         raise InputError(f"Args of plugin {name} ({reference}) is not a pydantic model", where=where)
     # For a scheduler's hook with other parameter names, earlier releases have only warned.
-    hooks = (hook for point, hook in family.points.items() if point not in SCALING_POINTS or has_method(cls, hook))
+    hooks = (hook for point, hook in family.points.items() if point not in OUTER_POINTS or has_method(cls, hook))
     if not any(callable(getattr(cls, hook, None)) for hook in hooks):
         suggestion = meant_methods(cls) if family is PLUGINS else None
         raise InputError(

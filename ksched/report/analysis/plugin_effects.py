@@ -8,7 +8,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.accounting.effect_names import EFFECTS, TIE_BREAK
+from ksched.accounting.effect_names import EFFECTS, REQUEST_EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
 from ksched.report.data.results import Results, Run
@@ -22,6 +22,9 @@ HEADINGS = {
     "outvoted": "outvoted",
     "truncated": "truncated",
     "refused": "refused",
+    "lowered": "lowered a request",
+    "raised": "raised one",
+    "replaced": "replaced",
 }
 _EFFECTS = list(EFFECTS)
 _FEWEST_DECISIONS = 10
@@ -30,14 +33,16 @@ _UNASKED = {
     "offeringScore": "the autoscaler never had a choice of machines; give Karpenter a table with --price FILE, or "
     "the cluster-autoscaler several groups",
     "consolidation": "the autoscaler proposed no consolidation; the workload may be too short, or may never shrink",
+    "requests": "no pod with measured usage was created, so it set no requests",
 }
-"""An autoscaler's decisions are all counted, so it is certain that a plugin was not asked."""
+"""These decisions are all counted, so it is certain that a plugin was not asked."""
 _OFTEN = 0.01
 """A small share matters: one pod on an empty node keeps it in use, and draws others to it."""
 
 
 def shares_of(counts: pd.DataFrame) -> pd.DataFrame:
     """Sum rows of the table by plugin and point, and divide each count by that of the decisions."""
+    counts = counts.reindex(columns=["plugin", "point", "decisions", *_EFFECTS])  # earlier releases had fewer
     summed = counts.groupby(["plugin", "point"], sort=False, observed=True)[["decisions", *_EFFECTS]].sum(min_count=1)
     decisions = summed["decisions"].astype(int)
     shares = summed[_EFFECTS].astype(float).div(decisions, axis=0)
@@ -60,7 +65,7 @@ def effect_shares(runs_by_policy: Mapping[str, Iterable[Run]]) -> pd.DataFrame:
 def telling(shares: pd.DataFrame, own: Collection[str]) -> pd.DataFrame:
     """Select the rows of the user's ``own`` plugins, of the tie-break, and of the others that did anything."""
     has_acted = (shares["rejected_some"] > 0) | (shares["tied"] < 1) | (shares["truncated"] > 0)
-    has_acted |= shares["refused"] > 0
+    has_acted |= (shares["refused"] > 0) | (shares["point"] == "requests")
     return shares[has_acted | shares["plugin"].isin(list(own)) | (shares["point"] == TIE_BREAK)]
 
 
@@ -106,7 +111,7 @@ def warnings_of(
             warnings[name, row["point"]] = about_plugin(name, _UNASKED[row["point"]])
         if row["decisions"] < _FEWEST_DECISIONS:
             continue
-        had_effect = row["rejected_some"] > 0 or row["decided"] > 0 or row["refused"] > 0
+        had_effect = any(row[effect] > 0 for effect in ("rejected_some", "decided", "refused", *REQUEST_EFFECTS))
         if name in explained and not had_effect:
             continue
         if row["truncated"] >= _OFTEN:
@@ -128,6 +133,8 @@ def _truncation(row: Mapping[Any, Any]) -> str:
 
 
 def _no_effect(row: Mapping[Any, Any]) -> str:
+    if row["point"] == "requests":
+        return f"it changed the requests of none of {row['decisions']:,} pods; NaN keeps a request, and a limit caps it"
     if row["point"] == "consolidation":
         return f"it accepted all {row['decisions']:,} proposals; check the units of its limit: a saving is per hour"
     if row["point"] == "offeringScore":

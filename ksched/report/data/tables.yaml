@@ -223,7 +223,7 @@ optional:
     columns:
       profile: [text, "The profile's `schedulerName`."]
       plugin: [text, "The plugin, or `tie-break`."]
-      point: [text, "`filter`, which includes PreFilter; `score`; `tie-break`; or an autoscaler's `offeringScore` or `consolidation`, whose decisions are all counted."]
+      point: [text, "`filter`, which includes PreFilter; `score`; `tie-break`; or `requests`, and an autoscaler's `offeringScore` or `consolidation`, whose decisions are all counted."]
       decisions: [integer, "The sampled decisions; for a score and the tie-break, those with several feasible nodes."]
       rejected_some: [integer, "The filter rejected a node that the filters before it had kept."]
       rejected_all: [integer, "It rejected all of these, so the pod found no node."]
@@ -232,6 +232,9 @@ optional:
       outvoted: [integer, "The score preferred another node to the chosen one."]
       truncated: [integer, "The chosen node would have lost if the score had not been cut to a whole number."]
       refused: [integer, "The rule refused a consolidation."]
+      lowered: [integer, "The plugin lowered a request of the pod."]
+      raised: [integer, "It raised one."]
+      replaced: [integer, "Running pods that were evicted at its wish."]
 
   plugin_values:
     row: "One row per call of `record` by a plugin, if there was any. Each keyword adds a column, which is empty where a
@@ -468,7 +471,7 @@ report:
       workload: [text, "The workload."]
       policy: [text, "The policy."]
       plugin: [text, "The plugin, or `tie-break`."]
-      point: [text, "`filter`, `score`, `tie-break`, `offeringScore` or `consolidation`."]
+      point: [text, "`filter`, `score`, `tie-break`, `requests`, `offeringScore` or `consolidation`."]
       decisions: [integer, "The sampled decisions."]
       rejected_some: [number, "The share in which the filter rejected a node."]
       rejected_all: [number, "The share in which it left none."]
@@ -477,6 +480,9 @@ report:
       outvoted: [number, "The share in which the score preferred another node."]
       truncated: [number, "The share in which its exact values would have chosen another node."]
       refused: [number, "The share of the proposed consolidations that the rule refused."]
+      lowered: [number, "The share of the new pods of which the plugin lowered a request."]
+      raised: [number, "The share of which it raised one."]
+      replaced: [number, "The pods that were evicted at its wish, as a share of the new ones."]
 
   sparse_nodes:
     row: "One row per policy and group of pods, where the question is nodes in use."

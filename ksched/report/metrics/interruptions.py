@@ -27,10 +27,10 @@ def lost_pods(run: RunTables) -> float:
 
 @metric("evicted_pods", title="Evicted pods", unit="pods", better="lower", needs=(TIMED,))
 def evicted_pods(run: RunTables) -> float:
-    """Interrupted pods that an autoscaler or the descheduler evicted."""
+    """Interrupted pods that an autoscaler or the descheduler evicted, or that were replaced for new requests."""
     if not run.run.pending_time_meaningful:
         return math.nan
-    is_evicted = run.pods["reason"].isin((states.NODE_SCALE_DOWN, states.DESCHEDULED))
+    is_evicted = run.pods["reason"].isin(states.MOVES)
     return float((_is_interrupted(run) & is_evicted).sum())
 
 

@@ -97,6 +97,7 @@ class Metric:
     bound: Bound | None = field(default=None, repr=False)
     recorded: Function | None = field(default=None, repr=False)
     part_units: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
+    allowance: Callable[[RunTables], float] | None = field(default=None, repr=False)
 
     def __post_init__(self) -> None:
         for name, kind in {"covers": Covers, "better": Better, "topic": TopicName, "tested_by": Replicates}.items():
@@ -177,6 +178,7 @@ def metric(
     needs: tuple[Need, ...] = (),
     bound: Bound | None = None,
     recorded: Function | None = None,
+    allowance: Callable[[RunTables], float] | None = None,
 ) -> Callable[[Function], Metric]:
     """Declare a function of one run's tables as a :class:`Metric`, without registering it globally.
 
@@ -198,9 +200,10 @@ def metric(
             their rate of false verdicts has been measured for it.
         is_plural: Whether a share is of countable things, so that a policy has "fewer" of them.
         beside: The metrics that the main table has next to it.
-        needs: What an experiment needs for it to have a value. Shipped metrics use this and the next two.
+        needs: What an experiment needs for it to have a value. Shipped metrics use this and the next three.
         bound: A value that no policy can beat.
         recorded: The function that measures it in the cluster's own record.
+        allowance: For a risk: by how much a policy may exceed the baseline's run and still win.
 
     Returns:
         A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.
@@ -236,6 +239,7 @@ def metric(
             needs=needs,
             bound=bound,
             recorded=recorded,
+            allowance=allowance,
         )
 
     return decorate

@@ -183,6 +183,8 @@ class DirectCluster(AssembledCluster):
             return None
         if self._source.node_changes:  # a drain follows the pods of its node in the ledger
             return None
+        if self.api.admission.set_requests is not None:  # one admission stands for all rows of a spec
+            return None
         if ledger is None:
             return LastingRows(self, self._pods, self._nodes, self._jobs, recorder)
         return Rows(self, self._pods, self._nodes, self._jobs, ledger, recorder)

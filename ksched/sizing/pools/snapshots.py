@@ -57,7 +57,7 @@ def profiles_of(spec: RunSpec, copy: PrivateCopy | None = None) -> tuple[Profile
     """Load the profiles of a run's policy, with a new copy of the user's plugins."""
     assert spec.scheduler is not None
     with (copy or PrivateCopy()).active():
-        return spec.scheduler.load().profiles
+        return spec.scheduler.load().without_sizing().profiles
 
 
 def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str, kind: str | None) -> str | None:

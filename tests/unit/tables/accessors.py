@@ -32,6 +32,8 @@ INCOMING = pod(labels={"app": "x", "tier": "x"})
 
 ARGUMENTS = {
     "at": [None],
+    "days": [0.01],
+    "unknown": ["nan", "request"],
     "dtype": [object],
     "fn": [lambda value: repr(plain(value))],
     "key": [ZONE],

@@ -104,6 +104,10 @@ class Admission:
         """The resources whose changes call for :meth:`forget`."""
         self.assign_node: Callable[[Pod, ObjectMeta], str | None] | None = None
         """A mutating webhook that may give a new pod its node."""
+        self.set_requests: Callable[[Pod], PodSpec] | None = None
+        """A mutating webhook that may give an otherwise complete pod other requests."""
+        self.submitted_specs: dict[str, PodSpec] = {}
+        """The specs that it has replaced, by the pod's uid."""
         self._features = features
         self._merging = features.merged_label_keys
         self._merged: IdentityCache[PodSpec, dict[tuple[str | None, ...], PodSpec]] = IdentityCache()
@@ -142,8 +146,21 @@ class Admission:
                 status = gated_since(status.qos_class, self._around.clock.timestamp())
             if keys:
                 spec = self._with_own_labels(obj.replaced(metadata=metadata, spec=spec), keys)
-            return obj.replaced(metadata=metadata, spec=spec, status=status)
+            pod = obj.replaced(metadata=metadata, spec=spec, status=status)
+            return pod if self.set_requests is None else self._resized(pod, self.set_requests(pod))
         return self._admit_one(obj, metadata)
+
+    def _resized(self, pod: Pod, spec: PodSpec) -> Pod:
+        if spec is pod.spec:
+            return pod
+        self.submitted_specs[pod.metadata.uid or ""] = pod.spec
+        status = initial_status(spec)
+        if status.conditions:
+            status = gated_since(status.qos_class, self._around.clock.timestamp())
+        pod = pod.replaced(spec=spec, status=status)
+        for refuse in self._check[Pod]:
+            refuse(pod, None)
+        return pod
 
     def ignores_metadata(self, spec: PodSpec) -> bool:
         """Return whether all pods of a spec that has been admitted get the same spec and keep their metadata."""

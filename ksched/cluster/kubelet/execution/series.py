@@ -16,6 +16,7 @@ from ksched.tables.arrays import FloatArray, Int64Array, grown
 
 NEVER: Final = 1 << 62
 _NS_PER_US: Final = 1000
+_MANY_STAYS: Final = 200
 
 
 class Series(NamedTuple):
@@ -112,8 +113,19 @@ class Stays:
             positions += np.ceil(elapsed * (self._pace[rows] - 1)).astype(np.int64)
         keys = self.table.keys
         first = self._first[rows]
-        windows = keys.searchsorted(keys[first] + positions // _NS_PER_US, "right") - 1
-        return np.asarray(np.minimum(np.maximum(windows, first), self._last[rows]))
+        last = self._last[rows]
+        origins = keys[first]
+        offsets = np.maximum(positions // _NS_PER_US, 0)
+        wanted = origins + offsets
+        if len(rows) < _MANY_STAYS:
+            return np.asarray(np.minimum(keys.searchsorted(wanted, "right") - 1, last))
+        # A search of millions of keys waits for the memory at each probe. Most series have windows of one length.
+        lengths = np.maximum(keys[np.minimum(first + 1, last)] - origins, 1)
+        windows = np.minimum(first + offsets // lengths, last)
+        is_past = (windows < last) & (keys[np.minimum(windows + 1, last)] <= wanted)
+        missed = (is_past | (keys[windows] > wanted)).nonzero()[0]
+        windows[missed] = keys.searchsorted(wanted[missed], "right") - 1
+        return np.asarray(np.minimum(windows, last))
 
     def starts_of(self, rows: Int64Array, windows: Int64Array) -> Int64Array:
         """Return when each stay reaches a window of its series; NEVER for one beyond the last."""
@@ -134,6 +146,29 @@ class Stays:
     def values_at(self, rows: Int64Array, times: Int64Array | int) -> Int64Array:
         """Return the value of each stay, as if it had not ended."""
         return self.table.values[self.windows_at(rows, times)]
+
+    def pieces(self, rows: Int64Array, begin: int, end: int) -> tuple[Int64Array, Int64Array, Int64Array, Int64Array]:
+        """Cut some stays into their windows between two times: each one's place in ``rows``, begin, end and value."""
+        begins = np.maximum(self.begin[rows], begin)
+        ends = np.minimum(self.end[rows], end)
+        places = (begins < ends).nonzero()[0]
+        rows = rows[places]
+        begins = begins[places]
+        ends = ends[places]
+        first = self.windows_at(rows, begins)
+        if (self.starts_of(rows, first + 1) >= ends).all():
+            return places, begins, ends, self.table.values[first]
+
+        counts = self.windows_at(rows, ends - 1) - first + 1
+        closing = counts.cumsum() - 1
+        opening = closing - counts + 1
+        windows = np.arange(closing[-1] + 1) + (first - opening).repeat(counts)
+        starts = self._starts(rows, windows, counts)
+        starts[opening] = begins
+        stops = np.append(starts[1:], 0)
+        stops[closing] = ends
+        kept = starts < stops
+        return places.repeat(counts)[kept], starts[kept], stops[kept], self.table.values[windows[kept]]
 
     def sums(self, rows: Int64Array, begin: int, end: int, groups: Int64Array | None = None) -> Steps:
         """Add up some stays from ``begin`` to ``end``, together or by group. Each sum is 0 outside that interval."""

@@ -19,6 +19,7 @@ from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.resources import CPU, MEMORY
 from ksched.sim.kernel import Kernel, Timer
 from ksched.tables.pod_view import PodView
+from ksched.tables.usage_history import History
 
 _LOOK_AHEAD = 512
 """The most windows of a series that one search for a crossing covers, which bounds the cost of a start."""
@@ -43,6 +44,7 @@ class Demand(NamedTuple):
         limit: The value above which it is killed.
         follows_work: Whether the series advances with the pod's work, instead of with time.
         sequel: For a series that is made in pieces: when the next one begins, and the function that makes it.
+        container: The container's name, unless its demand is merely taken to be its request.
     """
 
     series: Series
@@ -50,6 +52,7 @@ class Demand(NamedTuple):
     limit: int = NEVER
     follows_work: bool = False
     sequel: tuple[int, Callable[[], Demand]] | None = None
+    container: str = ""
 
 
 class DemandSource(Protocol):
@@ -59,6 +62,9 @@ class DemandSource(Protocol):
 
     def replica(self, pod: PodView, node: str) -> Replica:
         """Identify the replica that a pod runs."""
+
+    def is_unmeasured(self, pod: PodView) -> bool:
+        """Return whether a pod lacks the series that others have, and is taken to use its requests."""
 
     def demand(self, replica: Replica, container: Container, resource: str, now: int, work_done: int) -> Demand:
         """Return the demand of a container that starts ``now``, after earlier attempts have saved some work (ns)."""
@@ -82,13 +88,15 @@ class Load:
     """The demand for one resource on all nodes.
 
     Attributes:
-        stays: Its log. ``replicas`` has the owner of each stay, and ``numbers`` the number of each node.
+        stays: Its log. ``replicas`` and ``containers`` have the owner of each stay.
+        numbers: The number of each node.
     """
 
     def __init__(self, kernel: Kernel, table: SeriesTable, numbers: dict[str, int]) -> None:
         self.kernel = kernel
         self.stays = Stays(table)
         self.replicas: list[Replica] = []
+        self.containers: list[str] = []
         self.numbers = numbers
         self._nodes: defaultdict[str, _NodeLoad] = defaultdict(_NodeLoad)
         self._due: set[str] = set()
@@ -109,6 +117,7 @@ class Load:
         number = self.numbers.setdefault(node, len(self.numbers))
         row = self.stays.add(demand.series, demand.position, number, self.kernel.now, pace=pace)
         self.replicas.append(replica)
+        self.containers.append(demand.container)
         load = self._nodes[node]
         load.rows[row] = None
         load.peak += demand.series.peak
@@ -205,7 +214,7 @@ class _Stream:
             time, make = demand.sequel
             self.timers.append(kernel.call_at(time, self._continue, make, priority=END))
         if demand.series.peak > demand.limit and (time := self._first_above_limit()) < NEVER:
-            self.timers.append(kernel.call_at(time, consumer.exceed_limit, priority=OUT_OF_MEMORY))
+            self.timers.append(kernel.call_at(time, consumer.exceed_limit, demand.container, priority=OUT_OF_MEMORY))
 
     def _first_above_limit(self) -> int:
         stays = self.load.stays
@@ -265,9 +274,9 @@ class Consumer:
             for stream in self._streams:
                 stream.follow_pace()
 
-    def exceed_limit(self) -> None:
-        """Have the containers killed for their memory."""
-        self._usage.kills.append(Kill(self._usage.kernel.now, self.node, self.replica, "oom_kill"))
+    def exceed_limit(self, container: str = "") -> None:
+        """Have the containers killed for the memory of one."""
+        self._usage.kills.append(Kill(self._usage.kernel.now, self.node, self.replica, "oom_kill", container))
         self._kill()
 
     def stop(self) -> None:
@@ -277,12 +286,13 @@ class Consumer:
 
 
 class Kill(NamedTuple):
-    """A pod that lost its process for lack of memory, by an ``eviction`` or an ``oom_kill``."""
+    """A pod that lost its process for lack of memory, by an ``eviction`` or the ``oom_kill`` of a container."""
 
     time: int
     node: str
     replica: Replica
     cause: str
+    container: str = ""
 
 
 class Usage:
@@ -295,7 +305,9 @@ class Usage:
         self.kills: list[Kill] = []
         self.on_pressure: Callable[[str], object] = lambda node: None
         """Gets a node whose pods may be using more memory than it has."""
-        self._source = source
+        self.history: History | None = None
+        """The past as plugins see it."""
+        self.source = source
 
     def check_memory(self, node: str) -> None:
         """Have a node checked for memory pressure."""
@@ -305,11 +317,11 @@ class Usage:
         self, pod: PodView, containers: Sequence[Container], node: str, work_done: int, kill: Callable[[], object]
     ) -> Consumer:
         """Let containers demand their series. ``kill`` is called if one exceeds its memory limit."""
-        replica = self._source.replica(pod, node)
+        replica = self.source.replica(pod, node)
         consumer = Consumer(self, replica, node, kill)
         for container in containers:
             for resource in self.loads:
-                consumer.add(resource, self._source.demand(replica, container, resource, self.kernel.now, work_done))
+                consumer.add(resource, self.source.demand(replica, container, resource, self.kernel.now, work_done))
         return consumer
 
     def declare(self, consumer: Consumer, cpu: int, memory: int) -> None:
@@ -317,11 +329,11 @@ class Usage:
         consumer.stop()
         for resource, amount in ((CPU, cpu), (MEMORY, memory)):
             if amount:
-                consumer.add(resource, Demand(self._source.tables[resource].constant(amount)))
+                consumer.add(resource, Demand(self.source.tables[resource].constant(amount)))
 
     def evicted(self, pod: PodView, node: str) -> None:
         """Note that a kubelet evicts a pod for its node's memory."""
-        self.kills.append(Kill(self.kernel.now, node, self._source.replica(pod, node), "eviction"))
+        self.kills.append(Kill(self.kernel.now, node, self.source.replica(pod, node), "eviction"))
 
 
 def memory_limit(spec: PodSpec, container: Container) -> int:

@@ -1,0 +1,148 @@
+"""Turn the log of stays into samples of five minutes, for the containers that plugins ask about.
+
+Nothing here reads beyond the last sample that has ended.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.cluster.kubelet.execution.series import Stays
+from ksched.cluster.kubelet.execution.usage import Demand, Load, Replica
+from ksched.tables.arrays import FloatArray, Int64Array, grown
+from ksched.tables.usage_history import STEP
+
+Subject = tuple[str, str]
+"""A job and the name of one of its containers."""
+_FIRST_EARLIER_POD = -(1 << 31)
+
+
+class Cells(NamedTuple):
+    """Stretches of one ``value`` within one ``step``, each with its duration (ns) and the ``label`` of its stay."""
+
+    label: Int64Array
+    step: Int64Array
+    value: Int64Array
+    duration: Int64Array
+
+
+def _cells(stays: Stays, rows: Int64Array, labels: Int64Array, steps: range) -> Cells:
+    stay, begins, ends, values = stays.pieces(rows, steps.start * STEP, steps.stop * STEP)
+    step = begins // STEP
+    counts = (ends - 1) // STEP - step + 1
+    if counts.sum() > len(counts):
+        piece = np.arange(len(counts)).repeat(counts)
+        step = np.arange(len(piece)) + (step - counts.cumsum() + counts)[piece]
+        begins = np.maximum(begins[piece], step * STEP)
+        ends = np.minimum(ends[piece], (step + 1) * STEP)
+        stay = stay[piece]
+        values = values[piece]
+    return Cells(labels[stay], step, values, ends - begins)
+
+
+class Sampler:
+    """The samples of one resource: the highest value in each step if ``takes_peaks``, and otherwise the mean.
+
+    Attributes:
+        subjects: The number of each subject that has been seen.
+        pods: The number of each pod, by uid.
+        revised: The subjects that have got a past from before their first pod, in that order.
+    """
+
+    def __init__(self, load: Load, *, takes_peaks: bool) -> None:
+        self.subjects: dict[Subject, int] = {}
+        self.pods: dict[str, int] = {}
+        self.revised: list[int] = []
+        self._load = load
+        self._takes_peaks = takes_peaks
+        self._earlier = Stays(load.stays.table)
+        self._earlier_rows: defaultdict[int, list[int]] = defaultdict(list)
+        self._rows: defaultdict[int, list[int]] = defaultdict(list)
+        self._owners = np.zeros((2, 64), np.int64)
+        """The subject and the pod of each stay that has been read."""
+        self._read = 0
+
+    @property
+    def present(self) -> int:
+        """The number of the sample that has not ended."""
+        return self._load.kernel.now // STEP
+
+    def number(self, subject: Subject) -> int:
+        """Return the number of a subject."""
+        return self.subjects.setdefault(subject, len(self.subjects))
+
+    def add_earlier(self, replica: Replica, demand: Demand) -> None:
+        """Note the part of a replica's series that precedes its submission, which is now."""
+        now = self._load.kernel.now
+        subject = self.number((replica.job, demand.container))
+        self._earlier_rows[subject].append(self._earlier.add(demand.series, 0, -1, now - demand.position, now))
+        self.revised.append(subject)
+
+    def _read_log(self) -> None:
+        load = self._load
+        count = len(load.containers)
+        if count > self._owners.shape[1]:
+            self._owners = grown(self._owners, 2 * count)
+        for row in range(self._read, count):
+            replica = load.replicas[row]
+            subject = self.number((replica.job, load.containers[row]))
+            self._owners[:, row] = (subject, self.pods.setdefault(replica.uid, len(self.pods)))
+            self._rows[subject].append(row)
+        self._read = count
+
+    def _of_subject(self, subject: int, steps: range) -> Cells:
+        """Return a subject's cells, labelled by pod. The pods from before the replay have negative numbers."""
+        self._read_log()
+        rows = np.array(self._rows[subject], np.int64)
+        cells = _cells(self._load.stays, rows, self._owners[1, rows], steps)
+        rows = np.array(self._earlier_rows[subject], np.int64)
+        if not len(rows) or self._earlier.end[rows[-1]] <= steps.start * STEP:
+            return cells
+        earlier = _cells(self._earlier, rows, _FIRST_EARLIER_POD + rows, steps)
+        return Cells(*map(np.concatenate, zip(earlier, cells, strict=True)))
+
+    def _reduced(self, cells: Cells, places: Int64Array, size: int) -> FloatArray:
+        """Combine the cells of each place. Whole numbers make later sums exact in any order."""
+        if self._takes_peaks:
+            peaks = np.full(size, -1)
+            np.maximum.at(peaks, places, cells.value)
+            return np.where(peaks < 0, np.nan, peaks)
+        durations = np.bincount(places, cells.duration, size)
+        totals = np.bincount(places, cells.duration * cells.value.astype(np.float64), size)
+        return np.asarray(np.rint(totals / np.where(durations, durations, np.nan)))
+
+    def of_subject(self, subject: int, steps: range) -> FloatArray:
+        """Return a subject's samples over all its pods, float64[steps]; NaN where none ran."""
+        cells = self._of_subject(subject, steps)
+        return self._reduced(cells, cells.step - steps.start, len(steps))
+
+    def by_pod(self, subject: int, steps: range) -> tuple[Int64Array, Int64Array, FloatArray]:
+        """Return the pod, the step and the value of each known sample of a subject."""
+        cells = self._of_subject(subject, steps)
+        width = max(len(steps), 1)
+        keys = cells.label * width + cells.step - steps.start
+        if (keys[1:] > keys[:-1]).all():
+            return cells.label, cells.step, cells.value.astype(np.float64)
+        keys, places = np.unique(keys, return_inverse=True)
+        return keys // width, keys % width + steps.start, self._reduced(cells, places, len(keys))
+
+    def stays_from(self, step: int, known: Int64Array, searched: int) -> tuple[Int64Array, int]:
+        """Return the stays that reach into a step or beyond, given those among the first ``searched`` that may."""
+        self._read_log()
+        rows = np.concatenate([known, np.arange(searched, self._read)])
+        return rows[self._load.stays.end[rows] > step * STEP], self._read
+
+    def of_many(self, rows: Int64Array, slots: Int64Array, count: int, steps: range) -> FloatArray:
+        """Return the samples of some stays, float64[count, steps]. ``slots`` has the row of each subject."""
+        cells = _cells(self._load.stays, rows, slots[self._owners[0, rows]], steps)
+        # A series from before its pod ends within a step, in which it still counts.
+        ends = self._earlier.end[: self._earlier.count]
+        first = int(ends.searchsorted(steps.start * STEP, "right"))
+        if first < len(ends):
+            earlier = _cells(self._earlier, np.arange(first, len(ends)), slots[self.revised[first:]], steps)
+            cells = Cells(*map(np.concatenate, zip(earlier, cells, strict=True)))
+        places = cells.label * len(steps) + cells.step - steps.start
+        return self._reduced(cells, places, count * len(steps)).reshape(count, -1)
