@@ -731,6 +731,13 @@ def load_aware(s, rng):
     s.policy = merged(s.policy, {"score": {"LoadAware": 1}, "args": {"LoadAware": args}})
 
 
+@feature(0.4, needs="usage")
+def set_requests(s, rng):
+    name = rng.choice(["Overcommit", "KRR", "VerticalPodAutoscaler", "SummedPeak"])
+    s.enable(name, **{"KRR": {"pointsRequired": 1}, "VerticalPodAutoscaler": {"minReplicas": 1}}.get(name, {}))
+    s.may_thrash = True
+
+
 @feature(0.18)
 def run_time_model(s, rng):
     model, s.speeds = rng.choice(

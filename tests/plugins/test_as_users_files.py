@@ -88,7 +88,7 @@ def experiment(name, reference, traces):
     if ".scaling." in cls.__module__:
         groups = {f"like-{node['name']}": {"like": node["name"], "max": 5, "price": node["cpu"]} for node in NODES}
         keys["autoscaling"] = {"groups": groups, "scaler": "karpenter"}
-    return keys | ({"usage": {"cpu": {"share": 0.5}}} if ".usage." in cls.__module__ else {})
+    return keys | ({"usage": {"cpu": {"share": 0.5}}} if folder_of(cls) in ("usage", "requests") else {})
 
 
 def tables(keys, folder):

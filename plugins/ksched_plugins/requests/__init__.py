@@ -1,0 +1,1 @@
+"""Plugins that set the requests of pods."""
