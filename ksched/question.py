@@ -21,6 +21,8 @@ SUGGESTED_CELLS = 8
 """What an answer advises where separate periods miss most of a change."""
 
 TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "other"]
+RiskName = Literal["unserved_cpu", "unserved_cpu_worst", "memory_evictions", "oom_kills"]
+"""The metrics that declare an allowance."""
 Replicates = Literal["periods", "separate_periods", "draws"]
 
 

@@ -30,7 +30,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field, create_model
+from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, create_model
 
 from ksched.accounting.rule_names import RULES
 from ksched.common import limits
@@ -42,6 +42,7 @@ from ksched.errors import InputError, nearest
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.policies.names import WITH_PREFERENCES
 from ksched.power import EnergyOptions
+from ksched.question import RiskName
 from ksched.result_directory.axes import check_axis, check_value
 from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
@@ -165,6 +166,11 @@ class ExperimentKeys(Options):
     )
     studies: list[str] = Field(
         [], description="the rules that a policy may break and still win: " + ", ".join(f"`{rule}`" for rule in RULES)
+    )
+    risk_limits: dict[RiskName, NonNegativeFloat | None] | None = Field(
+        None,
+        description="by how much a policy may exceed the baseline in a risk and still win, in the metric's unit; null "
+        "lifts one limit. `{}` and automatic defaults give the [usual ones](../guides/usage.md#risk-has-a-limit)",
     )
     prices: Prices = Field(
         {}, description="a price table, or the hourly price of a node by instance type or pool: `{general: 0.38}`"

@@ -72,9 +72,9 @@ class Episode:
         if ledger is None or ledger.log.all_completed or did_all_work(self.tables.run, only_services=only_services):
             return False
         meter = WorkMeter()
-        meter.add("agent", self.tables)
         meter.add("reference", self.reference)
-        own, other = meter.measure().values()
+        meter.add("agent", self.tables)
+        other, own = meter.measure().values()
         return own.has_less_uptime(other) if only_services else shortfall({"": own}, {"": other}) is not None
 
 

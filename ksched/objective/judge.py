@@ -29,17 +29,17 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, question_of, resolve_metrics
+from ksched.report.analysis.risks import has_limits
 from ksched.report.analysis.rules import (
     DIFFERENT_MOVES,
     USAGE_ADVICE,
-    Violation,
     combined,
     difference_in_rules,
     has_rule_tables,
     lacked_usage,
     rules_of,
 )
-from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
+from ksched.report.analysis.work import Shortfall, did_all_work, first_shortfall, rules_by_seed
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
 from ksched.report.metrics.outcomes import waiting_share
@@ -148,12 +148,12 @@ class Judge:
         if (baseline := self._problem.baseline) is not None:
             given = self._inputs.experiment(keys | {"defaults": "auto"}, _CANDIDATE)
             traits = traits_in(self._default_plan, expand_first_seed(given)[0].policy)
-            fragment, _ = baseline.complete(given.axes["policy"].values[0].value, traits.keys, traits.lacks_scores)
+            fragment, _ = baseline.complete(given.axes["policy"].values[0].value, traits.own_keys, traits.lacks_scores)
             keys = self._keys_with(_CANDIDATE, fragment)
         plan = self._plan(self._inputs.experiment(keys, _CANDIDATE))
         grid = self._measured(plan, _CANDIDATE)
         if baseline is not None and any(map(lacked_usage, _runs_of(grid))):
-            raise InputError("the candidate reads usage, which this replay lacks", hint=USAGE_ADVICE)
+            raise InputError("the candidate needs usage, which this replay lacks", hint=USAGE_ADVICE)
         if has_baseline_scores and plan.experiment.defaults is None and unscored_policies(plan):
             self._warnings[warning_of([default_scores(["a candidate without a score"])])] = None
         return grid
@@ -192,7 +192,7 @@ class Judge:
         self._load_metrics()
         stored, self._rules, has_rules, scores = pickle.loads(baseline)
         grid = self._measured_candidate(_unpack(candidate, folder), bool(scores))
-        needs_work = has_rules or any(has_rule_tables(run) or not did_all_work(run) for run in _runs_of(grid))
+        needs_work = has_rules or any(map(_may_be_barred, _runs_of(grid)))
         measured: Values = stored.with_metrics(self._metrics)
         measured.add(grid, per_window=[self._metric], work=needs_work)
         self._check_fairness(grid, measured if needs_work else None)
@@ -229,7 +229,7 @@ class Judge:
             raise InputError(
                 f"the candidate {gap.against('the baseline')}: {gap}",
                 where=workload if len(grid.workloads) > 1 else None,
-                hint=None if isinstance(gap, Violation) else hint,
+                hint=hint if isinstance(gap, Shortfall) else None,
             )
         for workload, other in self._rules.items():
             if not other.victims and other.splits_gpu_shares is not False and other.handover_s is None:
@@ -247,6 +247,10 @@ class Judge:
                     where=where,
                     hint="add the plugin GpuShare to the candidate",
                 )
+
+
+def _may_be_barred(run: Run) -> bool:
+    return has_rule_tables(run) or has_limits(run) or not did_all_work(run)
 
 
 def _runs_of(grid: Grid, workloads: Iterable[str] = ()) -> list[Run]:

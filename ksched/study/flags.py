@@ -14,11 +14,10 @@ from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
 from ksched.framework.configure import registry
 from ksched.policies import names_of
-from ksched.policies.names import WITH_PREFERENCES, fragment_of_names, implied_estimates
+from ksched.policies.names import WITH_PREFERENCES, absolute_reference, fragment_of_names, implied_estimates
 from ksched.policies.recorded_queues import KUEUE, quota_policy
 from ksched.result_directory.layout import RUN_COLUMNS
 from ksched.study.arguments import parse_arguments, targets_of
-from ksched.study.policy_traits import absolute_reference
 from ksched.traces import Trace, load_trace
 from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -11,10 +11,11 @@ from ksched.experiments.expand import Fragment
 from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.protocols import SCALING_POINTS
+from ksched.framework.configure.profile import Profile
+from ksched.framework.protocols import REQUESTS, SCALING_POINTS
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
-from ksched.policies.names import DEFAULT, expand_profile_name, plugins_of
+from ksched.policies.names import DEFAULT, absolute_reference, expand_profile_name, plugins_of
 from ksched.runs.recording.preferences import Preferences, soft_taints
 from ksched.runs.source import expected_pods
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -37,6 +38,7 @@ class PolicyTraits(NamedTuple):
         scores: The keys that give its scores to another policy; none for the default scores.
         lacks_scores: Whether it adds plugins, and has the default scores without having asked for them.
         is_deployed: Whether pods of the trace name one of its profiles as their second scheduler.
+        sizing: The keys that give its requests to another policy.
     """
 
     points: frozenset[str]
@@ -45,6 +47,12 @@ class PolicyTraits(NamedTuple):
     scores: dict[str, Any]
     lacks_scores: bool
     is_deployed: bool = False
+    sizing: Mapping[str, Any] = {}
+
+    @property
+    def own_keys(self) -> set[str]:
+        """The keys that it sets, or that its plugins stand for."""
+        return {*self.keys, *self.sizing}
 
     @property
     def orders_jobs(self) -> bool:
@@ -101,6 +109,7 @@ def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kube
         _score_keys(completed),
         _lacks_scores(policy, points),
         is_deployed=not second_schedulers.isdisjoint(cluster.scheduler_names or ()),
+        sizing=_sizing_keys(loaded.profiles[0], completed.source.base),
     )
 
 
@@ -136,13 +145,23 @@ def _score_keys(completed: CompletedPolicy) -> dict[str, Any]:
     return keys
 
 
+def _sizing_keys(profile: Profile, folder: Path | None) -> dict[str, Any]:
+    keys: dict[str, Any] = {}
+    for entry in profile.listed[REQUESTS]:
+        keys.setdefault(REQUESTS, []).append(absolute_reference(entry.plugin.reference, folder))
+        if args := profile.args.get(entry.plugin.name):
+            keys.setdefault("args", {})[entry.plugin.name] = dict(args)
+    return keys
+
+
 class Baseline(NamedTuple):
-    """A study's baseline: its label, and its ``keys``, ``scores`` and ``autoscaler`` as in :class:`PolicyTraits`."""
+    """A study's baseline: its label, and some of its :class:`PolicyTraits`."""
 
     label: str
     keys: dict[str, Any]
     scores: dict[str, Any]
     autoscaler: dict[str, Any]
+    sizing: Mapping[str, Any]
 
     def complete(
         self, fragment: dict[str, Any], keys: Collection[str], lacks_scores: bool
@@ -153,7 +172,7 @@ class Baseline(NamedTuple):
 
         Args:
             fragment: The policy as it was written.
-            keys: Its keys, with names expanded.
+            keys: As ``PolicyTraits.own_keys``.
             lacks_scores: As in :class:`PolicyTraits`.
 
         Returns:
@@ -168,15 +187,11 @@ class Baseline(NamedTuple):
         if self.autoscaler and {_SETTINGS, "command"}.isdisjoint(keys):
             fragment = fragment | {_SETTINGS: self.autoscaler}
             reasons[_SETTINGS] = "it has no settings for the autoscaler, so it gets the baseline's"
+        # Requests move the result far more than any score does.
+        if self.sizing and {REQUESTS, "command"}.isdisjoint(keys):
+            fragment = fragment | dict(merge(self.sizing, fragment))
+            reasons[REQUESTS] = "it sets no requests, so it gets the baseline's"
         return fragment, reasons
-
-
-def absolute_reference(name: str, folder: Path | None = None) -> str:
-    """Make the path in ``file.py`` or ``file.py:Class`` absolute."""
-    file, suffix, rest = name.rpartition(".py")
-    if not suffix or rest[:1] not in ("", ":"):
-        return name
-    return f"{Path(folder or '', file + suffix).resolve()}{rest}"
 
 
 def orders_jobs(name: str, where: str) -> bool:

@@ -25,6 +25,7 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Values
 from ksched.report.analysis.primary import Key
+from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import first_shortfall
 from ksched.report.answer.sentences import mismatch
@@ -329,6 +330,9 @@ class _Tuning:
             gap = gap or next((shortfall for _, shortfall in filter(None, idled)), None)
             violation = gap if isinstance(gap, Violation) else None
             breach = first_breach(measured, name, baseline, self.limits)
+            if isinstance(gap, Risk):
+                breach = breach or str(gap)
+                gap = None
             found.append(Trial(number, values, differences, gap is not None, work[name], violation, breach))
         return found
 

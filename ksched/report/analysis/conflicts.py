@@ -23,7 +23,7 @@ _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart",
 def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
     """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
     if blind := _without_usage(comparison, workloads):
-        return f"this replay has no usage for {listed(blind)} to read: {USAGE_ADVICE}."
+        return f"this replay has no usage for {listed(blind)} to read or to be judged by: {USAGE_ADVICE}."
     if conflict := _preemption_conflict(comparison, workloads):
         return f"{conflict}. Set {KEY}."
     return _move_conflict(comparison, workloads) or _handover_conflict(comparison, workloads)

@@ -21,8 +21,8 @@ from ksched.report.analysis.work import PACE, Shortfall
 from ksched.report.data.batches import batch_end_us
 from ksched.report.data.measurements import kept
 from ksched.report.data.nodes_in_use import arrival_periods, time_within, workload_stays
-from ksched.report.data.occupancy import REQUEST
-from ksched.report.data.results import RunTables
+from ksched.report.data.occupancy import REQUEST, is_daemon
+from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Covers, Metric
 from ksched.result_directory.layout import SEPARATE_PERIOD
@@ -35,7 +35,9 @@ _MEASURES = (*REQUEST.values(), "pods")
 
 
 class _Load(NamedTuple):
-    """The requests and the number of the placed pods, summed over an interval that is the same for every policy.
+    """The work of the placed pods, summed over an interval that is the same for every policy.
+
+    It is measured as the trace asked for it, so smaller requests and a higher speed do not make it less.
 
     Attributes:
         held: Of all pods.
@@ -48,6 +50,23 @@ class _Load(NamedTuple):
     duration_us: int
 
 
+@once_a_run
+def _work_rates(replay: RunTables) -> Floats:
+    """Return the submitted requests of each stay times its mean speed, float64[stays, measures]."""
+    stays = workload_stays(replay)
+    amounts = stays[list(_MEASURES)].to_numpy(dtype=np.float64, copy=True)
+    rows = replay.replica_rows[replay.held_node & ~is_daemon(replay)]
+    replicas = replay.replicas.iloc[rows[rows >= 0]]
+    amounts[rows >= 0, :-1] = replicas[list(REQUEST.values())].to_numpy(dtype=np.float64)
+
+    work_s = (stays["useful_s"] + stays["wasted_s"]).to_numpy(dtype=np.float64, na_value=0)
+    held_s = (stays["end"] - stays["begin"]).to_numpy() / 1e6
+    has_speed = (rows >= 0) & (work_s > 0) & (held_s > 0)
+    has_speed[rows >= 0] &= replicas["nominal_s"].notna().to_numpy()  # a service's work is its time
+    amounts[has_speed] *= (work_s[has_speed] / held_s[has_speed])[:, None]
+    return amounts
+
+
 def _load(run: RunTables, covers: Covers) -> _Load:
     stays = workload_stays(run.replay)
     periods = run.periods_us
@@ -56,7 +75,7 @@ def _load(run: RunTables, covers: Covers) -> _Load:
         periods = arrival_periods(run) or periods
     covered = run.periods_us if covers == "run" else periods
     times = time_within(periods, stays["begin"].to_numpy(), stays["end"].to_numpy())
-    amounts = stays[list(_MEASURES)].to_numpy(dtype=np.float64)
+    amounts = _work_rates(run.replay)
     is_useful = ~stays["outcome"].isin(INTERRUPTED).to_numpy()
     return _Load(times @ amounts, (times * is_useful) @ amounts, sum(end - begin for begin, end in covered))
 

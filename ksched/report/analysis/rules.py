@@ -59,8 +59,13 @@ class Violation(NamedTuple):
         """Say what the policy did, compared with another."""
         return f"{self.fault} that {other} kept"
 
+    @property
+    def advice(self) -> str:
+        """The key that lets the policy win."""
+        return f"`studies: [{self.rule}]` allows that"
+
     def __str__(self) -> str:
-        return f"{self.evidence}; `studies: [{self.rule}]` allows that"
+        return f"{self.evidence}; {self.advice}"
 
 
 class Quotas(NamedTuple):
@@ -226,7 +231,7 @@ def _moves(run: RunTables) -> Moves:
     planned = _fate(preempted[_stopped_by_job_policy(run, preempted, ["migrate"])], overhead_s)
     if not any(map(autoscaling.get, ("scaler", "recorded", "descheduler"))):  # a recorded scale-down is input
         return Moves(settings, planned)
-    evicted = pods[pods["reason"].isin([states.NODE_SCALE_DOWN, states.DESCHEDULED])]
+    evicted = pods[pods["reason"].isin(states.MOVES)]
     return Moves(settings, planned, _fate(evicted, overhead_s))
 
 

@@ -1,4 +1,4 @@
-"""Decide whether a policy may win against another: it did no less work, and broke no rule that the other kept.
+"""Decide whether a policy may win against another: it did no less work, and kept the rules and the limits on risks.
 
 Reports, objectives, searches and scorecards all apply that through :func:`shortfall` (docs/background/statistics.md).
 """
@@ -17,11 +17,13 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.accounting.arrays import floats, ints, is_in
+from ksched.report.analysis.risks import Risk, exceeded_risk, has_limits, limits_of, risks_of
 from ksched.report.analysis.rules import Moves, Quotas, Rules, Violation, broken_rule, combined, quotas_of, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import REPLICA_KEY, Run, RunTables, last_attempts
+from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import Scale
 
@@ -59,6 +61,7 @@ class Work(NamedTuple):
         never_ran: Resource-seconds for jobs that never ran in the trace, which no other measure counts.
         rules: The rules under which it was done.
         uptime: The resource-seconds for which services had nodes.
+        risks: What it risked, if that is limited.
     """
 
     jobs: float
@@ -70,6 +73,7 @@ class Work(NamedTuple):
     never_ran: float = 0.0
     rules: Rules = Rules()
     uptime: float = 1.0
+    risks: tuple[Risk, ...] = ()
 
     def has_less_uptime(self, other: Work) -> bool:
         """Return whether its services were clearly without nodes for longer."""
@@ -101,18 +105,29 @@ class Shortfall(NamedTuple):
         return f"{shown.value(self.share)} vs {shown.value(self.other_share)} of the {_MEASURES[self.measure]}"
 
 
-Gap = Shortfall | Violation
+Gap = Shortfall | Violation | Risk
 """A reason why a policy cannot win against another."""
 
 
 def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Gap | None:
-    """Return a rule that only this policy broke, or how it did less work on average over the common seeds, or None."""
+    """Return a rule or limit that only this policy broke, or how it did less work on the common seeds, or None."""
     seeds = [seed for seed in mine if seed in other]
     if not seeds:
         return None
     if violation := broken_rule(rules_by_seed(mine), rules_by_seed(other)):
         return violation
-    a, b = (_mean([side[seed] for seed in seeds]) for side in (mine, other))
+    if less := _less_work(*(_mean([side[seed] for seed in seeds]) for side in (mine, other))):
+        return less
+    return None if _exceeded(other) else _exceeded(mine)
+
+
+def _exceeded(work: WorkBySeed) -> Risk | None:
+    # The values of an answer are those of the trace itself, if that was replayed.
+    runs = [work[ALL_WINDOWS]] if ALL_WINDOWS in work else work.values()
+    return exceeded_risk(run.risks for run in runs)
+
+
+def _less_work(a: Work, b: Work) -> Shortfall | None:
     if a.volume < b.volume * (1 - TOLERANCE):
         return Shortfall(a.resource or "work", a.volume, b.volume)
     if a.resource and a.volume > b.volume + _EPSILON:
@@ -129,10 +144,11 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Gap | None:
 def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed]) -> dict[str, Gap]:
     """Return a policy's :func:`shortfall` against each of the policies, of which the first is the baseline.
 
-    Nobody has to match the work of a policy that broke one of the baseline's rules.
+    Nobody has to match the work of a policy that broke one of the baseline's rules, or a limit.
     """
     rules = rules_by_seed(next(iter(work.values())))
     rivals = [other for other in work if not broken_rule(rules_by_seed(work[other]), rules)]
+    rivals = [other for other in rivals if not _exceeded(work[other])]
     return {other: gap for other in rivals if (gap := shortfall(work.get(policy, {}), work[other]))}
 
 
@@ -209,7 +225,7 @@ def _replica_numbers(run: RunTables) -> pd.DataFrame:
 class WorkMeter:
     """Measures the runs of one workload and seed together, so that a replica weighs the same under every policy.
 
-    The first run is the baseline's. Its quotas apply to all.
+    The first run is the baseline's. Its quotas apply to all, and its risks set the limits.
     """
 
     def __init__(self) -> None:
@@ -217,11 +233,18 @@ class WorkMeter:
         self._rules: dict[str, Rules] = {}
         self._quotas: Quotas | None = None
         self._capacity: dict[str, float] = {}
+        self._limits: dict[str, float] = {}
+        self._risks: dict[str, tuple[Risk, ...]] = {}
 
     def add(self, policy: str, run: RunTables) -> None:
         """Keep a few numbers for each replica of a policy's run."""
         if not self._runs:
             self._quotas = quotas_of(run)
+            self._limits = limits_of(run)
+        risks = risks_of(run) if self._limits and has_limits(run.run) else {}
+        self._risks[policy] = tuple(
+            Risk(name, risks[name], most) for name, most in self._limits.items() if name in risks
+        )
         self._runs[policy] = _MeteredRun(run)
         baseline = next(iter(self._runs.values())).run
         rules = Rules(*kept(run.run, ("rules", baseline), partial(rules_of, run, self._quotas)))
@@ -250,7 +273,9 @@ class WorkMeter:
                 work[policy] = Work(*kept(one.run, ("work", sorted(distinct), self._capacity), partial(delivered, one)))
             else:
                 work[policy] = _placed(one.replicas, scarce())
-        return {policy: one._replace(rules=self._rules[policy]) for policy, one in work.items()}
+        return {
+            policy: one._replace(rules=self._rules[policy], risks=self._risks[policy]) for policy, one in work.items()
+        }
 
     def _delivered(self, replicas: pd.DataFrame, durations: pd.DataFrame) -> Work:
         nominal = replicas["nominal_s"].fillna(durations["nominal_s"])

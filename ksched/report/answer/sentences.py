@@ -17,7 +17,9 @@ from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.question import SUGGESTED_CELLS
 from ksched.report.analysis.comparison import INCOMPARABLE
 from ksched.report.analysis.reasons import Reason
+from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import Violation
+from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstacle, Significance
 from ksched.report.metrics.registry import COUNTED
 from ksched.report.page.numbers import (
@@ -99,6 +101,8 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
         lead.append(_OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline))
     if answer.is_baseline_best:
         condition = " with the same work and rules" if answer.bars else ""
+        if any(isinstance(bar.gap, Risk) for bar in answer.bars):
+            condition = " within the limits on risks"
         lead.append(f"No policy does better than {answer.baseline}{condition}.")
 
     less_work = list(_less_work(answer))
@@ -116,7 +120,7 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
         others.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
         others.append(f"By mean rank, {listed(answer.leading)} lead; their differences are not significant.")
-    limits = [*less_work, *_selection(answer), *_lasting_change(answer), *assumed(answer)]
+    limits = [*less_work, *_other_risks(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
     return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits)))
 
 
@@ -441,22 +445,35 @@ def _bar(answer: Answer, bar: Bar) -> Sentence:
     scope = f" on {answer.workloads[first]}" if len(answer.workloads) > 1 else ""
     more = f", and likewise on {count(len(others), 'more workload')}" if others else ""
     fault = f"{bar.policy} {bar.gap.against(bar.other)}{scope}"
-    if isinstance(bar.gap, Violation):
-        return Advised(f"{fault} ({bar.gap.evidence}){more}", f"`studies: [{bar.gap.rule}]` allows that")
-    return f"{fault} ({bar.gap}){more}."
+    if isinstance(bar.gap, Shortfall):
+        return f"{fault} ({bar.gap}){more}."
+    return Advised(f"{fault} ({bar.gap.evidence}){more}", bar.gap.advice)
+
+
+def _voids(answer: Answer, bar: Bar) -> bool:
+    """Return whether a reader has to know of a bar before the result."""
+    return isinstance(bar.gap, Violation) or (isinstance(bar.gap, Risk) and bar.policy in answer.policies)
 
 
 def _violations(answer: Answer) -> list[Sentence]:
-    return [_bar(answer, bar) for bar in answer.bars if isinstance(bar.gap, Violation)]
+    return [_bar(answer, bar) for bar in answer.bars if _voids(answer, bar)]
 
 
 def _less_work(answer: Answer) -> Iterator[Sentence]:
-    bars = [bar for bar in answer.bars if not isinstance(bar.gap, Violation)]
+    bars = [bar for bar in answer.bars if isinstance(bar.gap, Shortfall)]
     if len(bars) <= _MOST_NAMED:
         yield from (_bar(answer, bar) for bar in bars)
         return
     yield _bar(answer, bars[0])
     yield f"{names([bar.policy for bar in bars[1:]])} also did less work than another policy."
+
+
+def _other_risks(answer: Answer) -> Iterator[Sentence]:
+    bars = [bar for bar in answer.bars if isinstance(bar.gap, Risk) and not _voids(answer, bar)]
+    if bars:
+        yield _bar(answer, bars[0])
+    if bars[1:]:
+        yield f"A risk limit also rules out {names([bar.policy for bar in bars[1:]])}."
 
 
 def _selection(answer: Answer) -> Iterator[str]:

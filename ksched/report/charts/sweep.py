@@ -199,7 +199,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         place = "" if axis in comparison.variants else f" at the same {axis}"
         marked = f"Every point is paired with {comparison.baseline}{place}."
     if ringed:
-        marked += " A ringed point did less work than another and cannot be the best."
+        marked += " A ringed point did less work than another or exceeds a risk limit, and cannot be the best."
     if boxed:
         marked += " A boxed point has no verdict because of an objection, which the table of all metrics states."
     caption = f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean. {marked}"

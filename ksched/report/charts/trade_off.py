@@ -10,6 +10,7 @@ from typing import NamedTuple
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.risks import Risk
 from ksched.report.answer.columns import cost_groups
 from ksched.report.answer.differences import bound_of, differs_visibly
 from ksched.report.answer.leaders import gaps_beside
@@ -36,7 +37,7 @@ class Axis(NamedTuple):
 
 
 class Point(NamedTuple):
-    """A policy or, with a ``label``, one of its variants. One that ``is_barred`` did less work or broke a rule."""
+    """A policy or, with a ``label``, one of its variants. One that ``is_barred`` cannot win."""
 
     policy: str
     label: str
@@ -75,7 +76,24 @@ def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
     bound = math.nan
     if comparison.metrics[answer.metric].topic == "cost":
         bound = bound_of(comparison, workload, answer) / value_factor
-    return [trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()), bound=bound)]
+    figure = trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()), bound=bound)
+    for risk in _exceeded_risks(comparison, workload)[:1]:
+        if risk.metric == cost.metric:
+            figure.spec["layer"] += _limit_marks(risk.limit / cost_factor)
+    return [figure]
+
+
+def _exceeded_risks(comparison: Comparison, workload: str) -> list[Risk]:
+    gaps = (comparison.shortfalls(policy, workload).get(comparison.baseline) for policy in comparison.policies)
+    return [gap for gap in gaps if isinstance(gap, Risk)]
+
+
+def _limit_marks(limit: float) -> list[Spec]:
+    label = {"text": "risk limit", "color": NEUTRAL, "align": "left", "baseline": "top", "dx": 4}
+    return [
+        mark("rule", {"strokeDash": [4, 4], "color": NEUTRAL}, where="!datum.order", x={"datum": limit}),
+        mark("text", label, where="!datum.order", x={"datum": limit}, y={"value": 0}),
+    ]
 
 
 def _means(comparison: Comparison, workload: str, cost: MetricColumn) -> dict[str, tuple[float, float]]:
@@ -96,14 +114,17 @@ def _axis(comparison: Comparison, column: MetricColumn, values: Sequence[float])
 
 
 def main_cost(comparison: Comparison, workload: str) -> MetricColumn | None:
-    """Choose the cost that differs most between the policies. One that only repeats their order comes last."""
+    """Choose the risk that bars a policy, or else the cost that differs most, unless it only repeats their order."""
     answer = comparison.answer.column
     value_axis = Axis("", comparison.metrics[answer.metric].better)
+    barring = [risk.metric for risk in _exceeded_risks(comparison, workload)[:1]]
     weights = {}
     for column in itertools.chain(*cost_groups(comparison)):
         means = _means(comparison, workload, column).values()
         if column == answer or len(means) < 2 or not differs_visibly(comparison, workload, column):
             continue
+        if column.metric in barring:
+            return column
         cost_axis = Axis("", comparison.metrics[column.metric].better)
         losses = [(cost_axis.loss(cost), value_axis.loss(value)) for cost, value in means]
         # The most that a policy pays for being at least as good as another.
@@ -113,7 +134,8 @@ def main_cost(comparison: Comparison, workload: str) -> MetricColumn | None:
             whole = max(*costs, _whole(comparison, workload, column))
             # An eviction also makes its job wait, so the waits would only show its effect.
             is_eviction = column.metric == "evicted_pods"
-            weights[column] = (paid >= SMALL_CHANGE * max(costs), is_eviction, paid / whole, spread / whole)
+            is_risk = column.metric == "unserved_cpu"
+            weights[column] = (paid >= SMALL_CHANGE * max(costs), is_risk, is_eviction, paid / whole, spread / whole)
     return max(weights, key=lambda column: weights[column], default=None)
 
 
@@ -164,7 +186,7 @@ def trade_off_figure(
     caption = "A hollow point is dominated: another has a better mean on one axis, and no worse on the other."
     hollow = sorted(set(frame["standing"]) - {"not dominated"})
     if "incomparable" in hollow:
-        caption += " One that did less work or broke a rule is hollow too."
+        caption += " One that did less work, broke a rule or exceeds a risk limit is hollow too."
     # A figure's file has no caption, so the marks are named in place.
     if hollow:
         x["axis"]["title"] = [cost.title, f"Hollow: {' or '.join(hollow)}"]

@@ -38,7 +38,8 @@ OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
 UNEQUAL_WORK_LEGEND = (
-    f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work, took longer or had other rules"
+    f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work, took longer, "
+    "risked too much or had other rules"
 )
 RECORDED = "recorded"
 

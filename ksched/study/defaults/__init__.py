@@ -61,10 +61,11 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
     draft.apply(choices)
     draft.apply(setting.choose_interruption_rules(request, facts))
     draft.apply(setting.choose_usage(request, asked))
+    draft.apply(setting.choose_risk_limits(request))
     for trace in request.traces:
         draft.apply(setting.choose_replay(request, asked, trace))
 
-    baseline = Baseline("", {}, {}, {})
+    baseline = Baseline("", {}, {}, {}, {})
     rivals = policies.Rivals({}, (), [])
     if request.compares_policies:
         baseline, choices = policies.choose_baseline(request, facts, asked)

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from ksched.common.nouns import rounded
 from ksched.common.warning_record import WarningRecord
+from ksched.framework.protocols import REQUESTS
 from ksched.policies.names import DEFAULT, QUEUE_POLICIES, WITH_PREFERENCES, fragment_of_names
 from ksched.question import PLACEMENT, Question
 from ksched.report.analysis.recorded import is_clearly_nearer
@@ -25,6 +26,8 @@ _PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PAC
 _ORDERING_RIVALS = {"requested": "shortest-first+Backfill", "run-time": "shortest-oracle+Backfill"}
 """By the source of the run time estimates."""
 _PREEMPTIVE_RIVAL = "shortest-remaining-time"
+_SIZING_RIVALS = ("VerticalPodAutoscaler", "KRR")
+"""The second is for a study that has the first already."""
 _MOVER = "Consolidate"
 _CONSOLIDATION_RIVAL = "BalancedConsolidation"
 _BUYING_RIVALS = {"karpenter": "LeastWasteExpander", "cluster-autoscaler": "PriceExpander"}
@@ -46,14 +49,14 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
         if not request.keys.get("baseline"):
             choices.append(Setting("baseline", {"policy": label}, "it is the first policy"))
         listed = request.policies[label]
-        baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler)
+        baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler, listed.sizing)
     else:
         name, reason = _usual_baseline(request, facts, asked)
         if name not in (DEFAULT, asked.question.baseline):
             choices.append(f"{reason}, so that is the baseline; {option} sets it")
         label = _listed_as(request, name) or unused_label(name, request.policies)
         choices.append(Setting("baseline", {"policy": label}, reason))
-        baseline = Baseline(label, fragment_of_names([name]), {} if name == DEFAULT else _PACKING_SCORES, {})
+        baseline = Baseline(label, fragment_of_names([name]), {} if name == DEFAULT else _PACKING_SCORES, {}, {})
     if request.given.focus == (label,):
         text = f"{label} is the baseline, so it is compared with its rivals; {option} names another"
         choices.append(WarningRecord("baseline-under-study", text, label))
@@ -94,7 +97,7 @@ def complete_all(request: Request, baseline: Baseline, fragments: Fragments) -> 
     completed = dict(fragments)
     choices: list[Step] = []
     for label, policy in request.policies.items():
-        completed[label], reasons = baseline.complete(fragments[label], policy.keys, policy.lacks_scores)
+        completed[label], reasons = baseline.complete(fragments[label], policy.own_keys, policy.lacks_scores)
         choices += [Explained(f"axes.policy.{label}.{key}", baseline.label, why) for key, why in reasons.items()]
     return completed, choices
 
@@ -180,7 +183,10 @@ def _shipped_policies(request: Request, question: Question) -> list[str]:
 
 
 def _rival_of(policy: PolicyTraits, request: Request, facts: Facts, question: Question, baseline: Baseline) -> str:
-    """Name a rival that orders jobs, places pods or moves them, as the policy does."""
+    """Name a rival that sizes pods, orders jobs, places pods or moves them, as the policy does."""
+    if policy.sizing:
+        taken = {name for other in request.policies.values() for name in other.sizing.get(REQUESTS, ())}
+        return next((name for name in _SIZING_RIVALS if name not in taken), question.rival)
     if not (request.is_timed and policy.orders_jobs):
         return question.rival
     stopped = stops(request, facts)
@@ -210,7 +216,8 @@ def _rival(request: Request, baseline: Baseline, name: str) -> tuple[str, dict[s
         if (fair := with_preferences(fragment, preferences)) != fragment:
             name += WITH_PREFERENCES
             fragment = fair
-    return name, baseline.complete(fragment, fragment, lacks_scores)[0]
+    keys = {*fragment, REQUESTS} if name.removesuffix(WITH_PREFERENCES) in _SIZING_RIVALS else fragment
+    return name, baseline.complete(fragment, keys, lacks_scores)[0]
 
 
 def _match_moves(facts: Facts, rival: str) -> Explained | None:

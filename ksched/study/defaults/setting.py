@@ -111,6 +111,14 @@ def choose_usage(request: Request, asked: Asked) -> Iterator[Step]:
         yield Setting("cluster.run_time.overload", True, "a job that gets too little CPU takes longer")
 
 
+def choose_risk_limits(request: Request) -> Iterator[Step]:
+    """Keep a policy from winning by what it risks."""
+    if "risk_limits" in request.keys or not request.is_timed:
+        return
+    if request.cluster_values("usage") or any(has_pod_usage(given.trace) for given in request.traces):
+        yield Setting("risk_limits", {}, "a policy that risks much more than the baseline cannot win")
+
+
 def choose_replay(request: Request, asked: Asked, given: GivenTrace) -> Iterator[Step]:
     """Choose the keys of one trace's replay."""
     for key, value, reason in _replay_keys(request, asked, given):
