@@ -22,12 +22,12 @@ class RealKernel(Kernel):
 
     def __init__(self) -> None:
         super().__init__()
-        self._began = time.monotonic_ns()
+        self.began = time.monotonic_ns()
         self._news = asyncio.Event()
 
     def real_time(self) -> int:
         """Return the time that has really passed (ns). ``now`` is that of the latest event."""
-        return time.monotonic_ns() - self._began
+        return time.monotonic_ns() - self.began
 
     def call_at(self, time: int, fn: Callable[..., object], *args: Any, priority: int = 0) -> Timer:
         """Schedule a call; a step of the scheduler comes after all that is due by now."""

@@ -41,6 +41,7 @@ from ksched.live.extender_choices import Choices
 from ksched.live.extender_hooks import ALTERNATIVE, check_hooks, gang_problem
 from ksched.live.parsing import UNUSABLE, Parser
 from ksched.live.scheduler import Configure, LiveScheduler, first_error, free_memory, nearest_version
+from ksched.live.usage import LiveUsage
 from ksched.live.watchdog import Watchdog
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
@@ -67,9 +68,10 @@ Nodes = Callable[[Iterable[Node]], Framework]
 """Returns a framework over the policy's nodes, given those in the request: none where it has names only."""
 
 
-def sent_nodes(profile: Profile, sent: Iterable[Node]) -> Framework:
+def sent_nodes(profile: Profile, sent: Iterable[Node], usage: LiveUsage | None = None) -> Framework:
     """Build a new framework over the nodes that kube-scheduler sends along. Nothing is known of the pods on them."""
     table = node_table(profile.features)
+    table.metrics = usage
     for node in sent:
         table.add_node(node)
     framework = Framework(profile, table)
@@ -424,7 +426,8 @@ async def serve(
             background: Callable[[], Coroutine[Any, Any, None]]
             if kubeconfig is None:
                 profile = configure(None).profiles[0]
-                extender = Extender(partial(sent_nodes, profile), warn)
+                usage = LiveUsage(warn, "the extender needs --kubeconfig to read the metrics API")
+                extender = Extender(partial(sent_nodes, profile, usage=usage), warn)
                 background = free_memory
             else:
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))

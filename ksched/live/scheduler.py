@@ -35,6 +35,7 @@ from ksched.live.expected_pods import expected_pods
 from ksched.live.leadership import Leadership
 from ksched.live.parsing import Parser
 from ksched.live.recovery import JobRecovery, RecoveringFramework
+from ksched.live.usage import LiveUsage
 from ksched.live.watchdog import Watchdog
 from ksched.objects import Pod
 from ksched.objects.machinery.base import forget_results
@@ -170,6 +171,7 @@ class LiveScheduler:
         self._api_type = RemoteApi if writes else Rehearsal
         self._is_rate_limited = writes and configuration.client_connection is not None
         self._parser = Parser(self._warn)
+        self._usage = LiveUsage(warn)
         self._scheduler: Scheduler | None = None
 
     @property
@@ -194,7 +196,10 @@ class LiveScheduler:
             await asyncio.sleep(pause_s)
 
     async def _run_once(self, tasks: asyncio.TaskGroup) -> None:
+        await self._usage.poll(self._connection)  # pods may already be waiting
+        tasks.create_task(self._usage.keep_polling(self._connection))
         kernel = RealKernel()
+        self._usage.origin = kernel.began
         api = self._api_type(self._connection, kernel, tasks, self._parser, self._warn)
         self._scheduler = scheduler = self._build(kernel, api)
         tasks.create_task(free_memory(_frameworks(scheduler)))
@@ -220,6 +225,7 @@ class LiveScheduler:
             clock=Clock(kernel, format_timestamp(datetime.now(UTC))),
             new_framework=partial(RecoveringFramework, warn=self._warn),
         )
+        scheduler.cache.table.metrics = self._usage
         scheduler.on_decision.append(lambda decision: kernel.stop())  # other tasks have their turn
         scheduler.recorders.extend(self._recorders)
         api.before_pods = partial(self._expect, scheduler)

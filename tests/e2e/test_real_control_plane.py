@@ -85,7 +85,7 @@ def test_invalid_objects_and_missing_kinds_stop_no_other_pod(real: Real) -> None
     subprocess.run(
         create, input=text.replace('"HERE"', "[" * 2000 + "]" * 2000), text=True, check=True, capture_output=True
     )
-    real.start("GangScheduling")
+    real.start("GangScheduling", "LoadAware")
     real.create(pod("large", {"cpu": "3"}), pod("fraction", {GPU_MILLI: "1500"}))
     assert real.failure("large").startswith("Unschedulable: 0/2 nodes are available")
     assert real.failure("fraction").startswith(f"SchedulerError: {GPU_MILLI}: 1500 is neither")
@@ -96,6 +96,8 @@ def test_invalid_objects_and_missing_kinds_stop_no_other_pod(real: Real) -> None
     real.delete("unparseable")
     assert real.node_of("large") == "n0"
     assert "scheduling without podgroups: the cluster does not serve them" in real.scheduler.log.read_text()
+    # Without the guide's permission, the cause would be another.
+    assert "NaN everywhere: the cluster does not serve metrics.k8s.io" in real.scheduler.log.read_text()
     assert "rebuilding" not in real.scheduler.log.read_text()
 
 
