@@ -860,6 +860,7 @@ def _descheduler_policy(strategies, rng, least_replicas):
         "plugins": {"deschedule" if name == "PodLifeTime" else "balance": {"enabled": [name]}},
     }
     keys = rng.choice([{}, {"gracePeriodSeconds": 0}, {"nodeSelector": "kubernetes.io/hostname!=n0"}])
+    keys["metricsProviders"] = [{"source": "KubernetesMetrics"}]
     return {"apiVersion": "descheduler/v1alpha2", "kind": "DeschedulerPolicy", "profiles": [profile], **keys}
 
 
@@ -880,6 +881,19 @@ def descheduler_of_finished_pods(s, rng):
     del s.cluster["autoscaling"]["descheduler"]
     strategies = rng.choice([{"PodLifeTime": {"maxPodLifeTimeSeconds": 200}}, {"RemoveDuplicates": {}}])
     _deschedule(s, rng, strategies, least_replicas=rng.randint(0, 2))
+
+
+@feature(0.25, needs="usage")
+def descheduler_by_usage(s, rng):
+    s.cluster.get("autoscaling", {}).pop("descheduler", None)
+    args = rng.choice(
+        [
+            {"thresholds": {"cpu": 30}, "targetThresholds": {"cpu": 50}},
+            {"thresholds": {"memory": 5}, "targetThresholds": {"memory": 5}, "useDeviationThresholds": True},
+        ]
+    )
+    args["metricsUtilization"] = {"source": "KubernetesMetrics"}
+    _deschedule(s, rng, {"LowNodeUtilization": args}, least_replicas=0)
 
 
 def _deschedule(s, rng, strategies, least_replicas):

@@ -26,7 +26,7 @@ from ksched.features.autoscaling.recorded import (
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.plugin_record import read_plugin
-from ksched.framework.strategy_args import StrategyArgs
+from ksched.framework.strategy_args import ported_args
 from ksched.objects import CPU, MEMORY, node_devices
 from ksched.objects.core.node import Node
 from ksched.objects.resources import allocatable_amounts
@@ -98,7 +98,15 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
                 location = self._where("descheduler", *path, "strategies", name)
                 plugin = find(setup.references.get(name, name), base=setup.folder, where=location, family=STRATEGIES)
                 instance = plugin.make(args, where=location)
-                found.append((plugin, Strategy(instance, profile.evictor, _upstream_errors(plugin, args))))
+                ported = ported_args(plugin.cls, args)
+                if ported.reads_usage() and setup.options.usage is None:
+                    raise InputError(
+                        f"{plugin.name} has metricsUtilization, but this cluster has no usage",
+                        where=location,
+                        hint="set the key `usage`, to replay a trace's measured usage or to draw some, "
+                        "or remove metricsUtilization",
+                    )
+                found.append((plugin, Strategy(instance, profile.evictor, ported.upstream_errors())))
         return found
 
     def _where(self, *path: str | int) -> str:
@@ -335,10 +343,3 @@ def place_of(found: PluginClass, base: Path) -> str:
     """Return a plugin reference that is independent of the working directory."""
     file, colon, name = found.reference.rpartition(":")
     return f"{(base / file).resolve()}:{name}" if colon and file.endswith(".py") else found.reference
-
-
-def _upstream_errors(plugin: PluginClass, args: Mapping[str, Any] | None) -> list[str]:
-    model = getattr(plugin.cls, "Args", None)
-    if model is None or not issubclass(model, StrategyArgs):
-        return []
-    return list(model.model_validate(args or {}).upstream_errors())

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
-from pydantic import NonNegativeInt, field_validator
+import numpy as np
+from pydantic import NonNegativeInt, model_validator
 
 from ksched.framework.descheduling import DeschedulingCycle
+from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
+from ksched_plugins.descheduler.measured import MeasuredUtilization, MetricsUtilization
 from ksched_plugins.descheduler.utilization import Utilization, UtilizationArgs, threshold_errors
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -24,19 +26,26 @@ class LowNodeUtilizationArgs(UtilizationArgs):
     any of ``targetThresholds`` overutilized. ``numberOfNodes``: nothing is done unless more nodes are underutilized.
 
     ``useDeviationThresholds``: both are percentage points below and above the nodes' mean. ``evictableNamespaces``:
-    those to ``exclude``. ``metricsUtilization`` is refused.
+    those to ``exclude``. ``metricsUtilization``: thresholds apply to measured usage instead of requests.
     """
 
     target_thresholds: dict[str, float]
     use_deviation_thresholds: bool = False
     eviction_limits: EvictionLimits = EvictionLimits()
-    metrics_utilization: None = None
+    metrics_utilization: MetricsUtilization | None = None
 
-    @field_validator("metrics_utilization", mode="before")
-    @classmethod
-    def _by_requests(cls, value: Any) -> None:
-        if value is not None:
-            raise ValueError("measured usage is not modelled: remove this argument, and thresholds apply to requests")
+    @model_validator(mode="after")
+    def _only_measured_resources(self) -> LowNodeUtilizationArgs:
+        unmeasured = [name for name in self.thresholds if name not in (CPU, MEMORY, PODS)]
+        if unmeasured and self.reads_usage():
+            raise ValueError(
+                f"metricsUtilization has only cpu, memory and pods: remove {unmeasured[0]} from thresholds"
+            )
+        return self
+
+    def reads_usage(self) -> bool:
+        """Return whether ``metricsUtilization`` is set."""
+        return self.metrics_utilization is not None
 
     def upstream_errors(self) -> list[str]:
         """List what upstream's validation objects to."""
@@ -60,8 +69,15 @@ class LowNodeUtilization:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Balance by requests, not by measured usage."""
-        args, use = self._args, Utilization(nodes, self._args.thresholds)
+        """Balance by requests or by measured usage."""
+        args = self._args
+        use: Utilization
+        if args.reads_usage():
+            use = MeasuredUtilization(nodes, args.thresholds, cycle.now)
+        else:
+            use = Utilization(nodes, args.thresholds)
+        if np.isnan(use.used).any():  # upstream gives up if any node lacks metrics
+            return ()
         lower, upper = args.thresholds, args.target_thresholds
         if args.use_deviation_thresholds:
             lower, upper = use.around_mean(lower, -1), use.around_mean(upper, 1)

@@ -12,7 +12,7 @@ from ksched.framework.strategy_args import StrategyArgs
 from ksched.objects import CPU, MEMORY, PODS, Taint
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, PREFER_NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import BoolArray
+from ksched.tables.arrays import BoolArray, FloatArray
 from ksched_plugins.descheduler.eligible import first_to_go
 from ksched_plugins.descheduler.selection import Names
 from ksched_plugins.plugin_args import PluginArgs
@@ -55,9 +55,15 @@ class Utilization:
         self.resources = tuple(dict.fromkeys((*thresholds, CPU, MEMORY, PODS)))
         self.named = len(thresholds)
         self.offered = nodes.allocatable_of(self.resources).astype(np.float64)
-        self.used = nodes.requested_of(self.resources).astype(np.float64)
+        self.used = np.array([self._of_nodes(resource) for resource in self.resources])
         # Upstream's order of operations decides about a node that is exactly at a threshold.
         self.percent = np.divide(self.used, self.offered, out=np.zeros_like(self.used), where=self.offered > 0) * _ALL
+
+    def _of_nodes(self, resource: str) -> FloatArray:
+        return self.nodes.requested(resource).astype(np.float64)
+
+    def _of_pod(self, pod: PodView, resource: str) -> float:
+        return pod.requests.get(resource, 0)
 
     def limits(self, thresholds: Mapping[str, float]) -> np.ndarray[tuple[int, int], np.dtype[np.float64]]:
         """Return thresholds by resource, float64[k, 1]; 100 where unset."""
@@ -116,13 +122,15 @@ class Utilization:
                     continue
                 if not cycle.may_evict(pod):
                     continue
+                freed = np.array([1 if name == PODS else self._of_pod(pod, name) for name in self.resources])
+                if np.isnan(freed).any():  # a pod without metrics stays
+                    continue
                 eviction = cycle.follow(pod)
                 yield pod
                 if eviction.failed:
                     continue
-                requested = np.array([1 if name == PODS else pod.requests.get(name, 0) for name in self.resources])
-                headroom -= requested
-                used -= requested
+                headroom -= freed
+                used -= freed
                 moved += 1
 
 

@@ -257,9 +257,9 @@ def test_an_experiment_stores_the_policy_and_not_its_path(tmp_path):
     ("wrong", "line", "message"),
     [
         (
-            profile("LowNodeUtilization", LOW | {"metricsUtilization": {"source": "x"}}),
+            profile("LowNodeUtilization", LOW | {"metricsUtilization": {"source": "Prometheus"}}),
             "metricsUtilization:",
-            "not modelled: remove",
+            "not modelled: write",
         ),
         (profile(args={"maxPodLifetimeSeconds": 1}), "maxPodLifetimeSeconds:", "did you mean 'maxPodLifeTimeSeconds'"),
         (profile(evictor={"nodeFits": True}), "nodeFits:", "did you mean 'nodeFit'"),

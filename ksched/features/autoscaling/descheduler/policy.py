@@ -35,6 +35,7 @@ from ksched.features.autoscaling.descheduler.options import (
 )
 from ksched.framework.configure.registry import STRATEGIES, find
 from ksched.framework.descheduling import Selector
+from ksched.framework.strategy_args import ported_args
 from ksched.sim.delays import Duration
 
 KIND = "DeschedulerPolicy"
@@ -232,10 +233,30 @@ class DeschedulerPolicy(CamelOptions):
     max_no_of_pods_to_evict_per_namespace: NonNegativeInt | None = None
     max_no_of_pods_to_evict_total: NonNegativeInt | None = None
     grace_period_seconds: NonNegativeInt | None = None
-    # These change no eviction: only `metricsUtilization`, which is refused, would read the metrics.
     eviction_failure_event_notification: bool = False
+    """Changes no eviction."""
     metrics_collector: Any = None
     metrics_providers: Any = None
+
+    @model_validator(mode="after")
+    def _usage_is_collected(self) -> DeschedulerPolicy:
+        if self._has_collector():
+            return self
+        for profile in self.profiles:
+            for config in profile.plugin_config:
+                is_enabled = config.name in profile.plugins.balance.enabled
+                if is_enabled and ported_args(_installed(config.name), config.args).reads_usage():
+                    raise ValueError(
+                        f"{config.name} has metricsUtilization, but the real descheduler would collect no metrics: "
+                        "add `metricsProviders: [{source: KubernetesMetrics}]`"
+                    )
+        return self
+
+    def _has_collector(self) -> bool:
+        if isinstance(self.metrics_collector, Mapping) and self.metrics_collector.get("enabled"):
+            return True
+        providers = self.metrics_providers if isinstance(self.metrics_providers, list | tuple) else ()
+        return "KubernetesMetrics" in [given.get("source") for given in providers if isinstance(given, Mapping)]
 
     def as_options(self) -> DeschedulerOptions:
         """Translate to ksched's options."""
