@@ -127,5 +127,14 @@ def test_a_rejected_pod_starts_at_the_first_report_that_has_room():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("kind", ["cluster-autoscaler", "karpenter"])
+def test_an_autoscaler_adds_a_node_for_a_rejected_pod(kind):
+    trace = trace_of(Replica("busy", {0: (3, 1)}), Replica("late", {400: (1, 1)}, submit=400))
+    groups = {"more": {"like": "n0", "max": 3, "price": 1}}
+    result = replay(trace, "LoadAware", autoscaling={"groups": groups, "scaler": {"kind": kind}, "trace_nodes": True})
+    assert result.table("pods")["node"].nunique() == 2
+
+
+@pytest.mark.slow
 def test_it_passes_the_checks_of_plugins():
     check_plugin(LoadAware)
