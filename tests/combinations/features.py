@@ -728,6 +728,8 @@ def usage_score(s, rng):
 def load_aware(s, rng):
     # With these, each pod passes on an idle node that it fits.
     args = {"usageThresholds": {"cpu": rng.choice([90, 100])}}
+    if s.has("memory_pressure") or s.has("descheduler_by_usage"):
+        args = {"usageThresholds": {"cpu": 0}}  # retries after each of their many evictions take too long
     s.policy = merged(s.policy, {"score": {"LoadAware": 1}, "args": {"LoadAware": args}})
 
 

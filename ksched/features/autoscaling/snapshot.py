@@ -33,6 +33,7 @@ from ksched.objects.gpu import device_indices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import FINISHED, MIRROR_POD
+from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, NodeTable, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 
@@ -60,9 +61,12 @@ class _Required(NamedTuple):
 class Trials:
     """A node ``table`` with every profile's filters; changes inside ``with trying():`` are tentative."""
 
-    def __init__(self, table: NodeTable, configuration: SchedulerConfiguration, objects: Listers, seed: int) -> None:
+    def __init__(
+        self, table: NodeTable, configuration: SchedulerConfiguration, objects: Listers, seed: int, kernel: Kernel
+    ) -> None:
         self.table = table
         self.objects = objects
+        self._kernel = kernel
         self._frameworks = {
             profile.scheduler_name: Framework(profile, table, seed=seed, objects=objects)
             for profile in configuration.profiles
@@ -108,7 +112,7 @@ class Trials:
         framework, table = self._frameworks.get(pod.scheduler_name), self.table
         if framework is None or not np.count_nonzero(self.has_resources(pod)):
             return []
-        evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+        evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._kernel.now))
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
             return []
@@ -121,7 +125,7 @@ class Trials:
         framework = self._frameworks.get(pod.scheduler_name)
         if framework is None:
             return ""
-        evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+        evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._kernel.now))
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
             return outcome.status.plugin
@@ -146,7 +150,7 @@ class Trials:
             pre_filters=[plugin for plugin in framework.deciding.pre_filters if is_asked(plugin)],
             filters=[(order, plugin) for order, plugin in framework.deciding.filters if is_asked(plugin)],
         )
-        evaluation = PlainEvaluation(local, pod, framework.new_cycle(pod))
+        evaluation = PlainEvaluation(local, pod, framework.new_cycle(pod, now=self._kernel.now))
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
             return nowhere
@@ -177,7 +181,7 @@ class Trials:
         framework = self._frameworks.get(pod.scheduler_name)
         if framework is None:
             return True
-        evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+        evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._kernel.now))
         asked = {plugin.name for _, plugin in framework.deciding.filters} - evaluation.pre_filter().skipped
         return asked <= framework.deciding.node_local
 
@@ -332,7 +336,7 @@ class ClusterSnapshot(Trials):
         on_change: Callable[[], object] = lambda: None,
         required_labels: Callable[[str], Labels] = lambda uid: (),
     ) -> None:
-        super().__init__(node_table(configuration.kubernetes.features), configuration, Listers(), seed)
+        super().__init__(node_table(configuration.kubernetes.features), configuration, Listers(), seed, port.kernel)
         self.actual = node_table(configuration.kubernetes.features)
         """The cluster without tentative changes, as plugins see it."""
         self.version = 0
@@ -344,7 +348,6 @@ class ClusterSnapshot(Trials):
         self.last_pod_event: dict[str, int] = {}
         """Time (ns) of each node's last pod arrival or departure, DaemonSets aside; initially its join time."""
         self._port = port
-        self._kernel = port.kernel
         self._configuration = configuration
         self._seed = seed
         self._on_change = on_change
@@ -366,7 +369,7 @@ class ClusterSnapshot(Trials):
         """Return the same filters over an empty table, for pods whose fit is independent of other nodes."""
         table = node_table(self._configuration.kubernetes.features)
         table.metrics = self.table.metrics
-        return Trials(table, self._configuration, self.objects, self._seed)
+        return Trials(table, self._configuration, self.objects, self._seed, self._kernel)
 
     def finished_pods(self) -> Collection[Pod]:
         """List the succeeded and failed pods that still exist."""

@@ -16,6 +16,7 @@ from ksched.framework.listers import Listers
 from ksched.objects import DeviceClass, Node, Pod, parse
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.protection import DO_NOT_DISRUPT
+from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
 from ksched.testing import make_node, make_pod, make_table
 from tests.unit.features.autoscaling.random_plays import random_play
@@ -25,7 +26,7 @@ from tests.unit.features.autoscaling.test_upstream_rules import add_budget
 
 
 def trials_on(*nodes):
-    return Trials(make_table([make_node("leaving", cpu=64), *nodes]), load_configuration({}), Listers(), seed=0)
+    return Trials(make_table([make_node("leaving", cpu=64), *nodes]), load_configuration({}), Listers(), 0, Kernel())
 
 
 def cluster_of(*nodes, machines=()):
