@@ -69,6 +69,7 @@ nav:
       - guides/editing-traces.md
       - guides/capacity.md
       - guides/cluster-history.md
+      - guides/right-sizing.md
   - Experiments:
       - guides/defaults.md
       - guides/python.md

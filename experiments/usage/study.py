@@ -27,8 +27,13 @@ METRICS = {
 }
 """Each with its heading and its decimals."""
 SIZING = ("Overcommit", "VerticalPodAutoscaler", "KRR")
-SCORING = {name: name for name in ("SummedPeak", "LoadAware", "LoadVariationRiskBalancing")}
-SCORING["LowestPeak"] = str(Path(__file__).parent.resolve() / "lowest_peak.py")
+SCORING = {
+    "SummedPeak": "SummedPeak",
+    # Its filter would keep Bitbrains' largest machines pending, and many pods of an overcommitted cluster.
+    "LoadAware": {"profile": "LoadAware", "args": {"LoadAware": {"usageThresholds": {"cpu": 0, "memory": 0}}}},
+    "LoadVariationRiskBalancing": "LoadVariationRiskBalancing",
+    "LowestPeak": str(Path(__file__).parent.resolve() / "lowest_peak.py"),
+}
 SETTINGS = [("cpuHeadroom", 0.1), ("memoryHeadroom", 0), *(("newcomerPercentile", one) for one in (50, 90, None))]
 DAY_US = 86_400 * 10**6
 STEP_US = 300 * 10**6

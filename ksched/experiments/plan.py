@@ -299,6 +299,8 @@ class _Resolver:
     def resolve(self, cell: Cell) -> RunSpec:
         kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
         workload = self.workloads.resolve(cell.trace, cell.seed)
+        if begin_ns := self._cluster_options(cell.cluster)[0].measured_from:
+            workload = self.workloads.measured_from(workload, begin_ns // 1000, cell.trace)
         trace, replay = workload.trace, workload.replay
         if trace.has_usage and replay["mode"] == "timestamp" and "usage" not in cell.cluster.data:
             if trace.origin:  # a named workload is made for its usage, whatever the defaults

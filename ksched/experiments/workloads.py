@@ -128,6 +128,21 @@ class Workloads:
             _check_seed(seed, len(windows))
         return found
 
+    def measured_from(self, whole: RunWorkload, begin_us: int, fragment: Fragment) -> RunWorkload:
+        """Measure a replay from a rollout on, with the replicas that are running then."""
+        if whole.replay["mode"] != "timestamp":  # the feature refuses that
+            return whole
+        if fragment.data.get("replicates"):
+            problem = "each replicate would have other requests, but `right_sizing` rolls out one set"
+            raise InputError(problem, where=fragment.where(("replicates",)), hint="use seeds, or remove `right_sizing`")
+        trace = self.load(whole.trace)
+        _, end_us = replicates.measured_interval(trace, replicates.whole_window(trace, 0))
+        if begin_us >= min(end_us, _horizon_us(whole.replay) or end_us):
+            problem = "the measured part of the replay ends before the rollout"
+            raise InputError(problem, where=fragment.where(), hint="lower `right_sizing.after`")
+        replicate = {"kind": WARMED_UP, "index": whole.seed, "label": f"seed {whole.seed}", "keeps_running": True}
+        return replace(whole, replicate=replicate | {"measure_from_us": begin_us, "measure_to_us": end_us})
+
     def load(self, summary: TraceSummary) -> Trace:
         """Load the trace that a summary describes."""
         trace, window = self._build(summary.source, summary.edits), summary.window

@@ -9,7 +9,8 @@ A feature's package has:
 - ``report.py``, which runs never import, with ``METRICS`` and ``section(comparison, workload)`` (see
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``SUMMARY_METRICS`` (those that the full terminal summary shows) and ``explanation(comparison)`` (sentences
-  below the answer). ``COSTS`` adds groups of its metrics to what a gain may cost, and
+  below the answer; those of ``advice(comparison)`` stay on a full screen).
+  ``COSTS`` adds groups of its metrics to what a gain may cost, and
   ``figures(comparison, workload)`` draws what may explain an answer. Each metric declares its own needs and wording.
 """
 

@@ -126,6 +126,8 @@ class PluginRecord:
     """The plugins that a policy also gets, without their scores, if it is given by this plugin's name."""
     tie_breaker_plugin: str | None = _setting(None, str, hook="score", is_inherited=False)
     """The score that breaks its ties if it is named as a policy's only score. A subclass may tie differently."""
+    named_containers: tuple[Any, ...] = _setting((), _sequence, hook="set_requests")
+    """The rows of RequestTable. A run warns of those that match no container."""
     replace_every_s: float = _setting(300, _interval, hook="replace_pods")
     """The time between its rounds; 0 for none."""
 

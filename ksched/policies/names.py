@@ -14,6 +14,8 @@ from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
 from ksched.framework.normalizers import MAX_NODE_SCORE
 
 DEFAULT = "default"
+TABLE_SUFFIXES = (".csv", ".tsv")
+"""Those of a table of requests."""
 WITH_PREFERENCES = "+prefs"
 """Ends the name of a rival that also gets the default scores for its workload's preferences."""
 DECIDING_WEIGHT = MAX_NODE_SCORE + 1
@@ -91,7 +93,9 @@ def absolute_reference(name: str, folder: Path | None = None) -> str:
 
 def is_profile_file(path: Path) -> bool:
     """Return whether a policy given as text is meant as a file, which need not exist."""
-    return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))
+    if path.suffix in (".yaml", ".yml", ".json", *TABLE_SUFFIXES):
+        return True
+    return path.suffix != ".py" and os.path.isfile(path)
 
 
 def _is_in_file(name: str, base: Path) -> bool:

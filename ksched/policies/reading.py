@@ -14,6 +14,7 @@ from ksched.framework.configure.configuration import has_configuration
 from ksched.framework.configure.registry import SCORING_STRATEGIES, registered
 from ksched.policies.fragment import PolicyFragment
 from ksched.policies.names import DEFAULT, is_profile_file, names_in_profile, plugins_of
+from ksched.policies.request_tables import read_request_table
 from ksched.scaler_options.settings import read_settings
 
 _EXPERIMENT_FILE = "experiment.yaml"
@@ -48,7 +49,7 @@ def read_policy(given: str | Path | Mapping[str, Any] | None, *, where: str = ""
     if os.path.isdir(text) and not is_name(text):
         raise InputError("Is a directory", where=text, hint="name a policy or its file")
     text = rereadable(text)
-    if given and is_profile_file(Path(text)):
+    if given and is_profile_file(Path(text)) and read_request_table(Path(text)) is None:
         read_settings(Path(text))  # reports a file that is missing or malformed
     return policy_of(PolicyFragment.model_validate({"profile": text} if given else {}), Path(), where or text)
 
@@ -82,7 +83,7 @@ def policy_of(fragment: PolicyFragment, folder: Path, where: str, kubernetes: st
 
 
 def _with_settings(policy: Policy) -> Policy:
-    """Read the file of an autoscaler's settings, which ``autoscaler`` or ``profile`` may name."""
+    """Read the file of an autoscaler's settings or a table of requests, which ``profile`` may name."""
     fragment = policy.fragment
     if isinstance(fragment.autoscaler, str):
         path = policy.folder / fragment.autoscaler
@@ -90,10 +91,14 @@ def _with_settings(policy: Policy) -> Policy:
             raise InputError("has neither a NodePool nor flags of the cluster-autoscaler", where=str(path))
         fragment = fragment.model_copy(update={"autoscaler": settings})
     path = policy.folder / (fragment.profile or "")
-    if not (is_profile_file(path) and os.path.isfile(path)) or (settings := read_settings(path)) is None:
-        return policy._replace(fragment=fragment)
     keys = fragment.model_dump(exclude_unset=True, exclude={"profile"})
-    keys["autoscaler"] = merge(settings, fragment.autoscaler or {})
+    is_file = is_profile_file(path) and os.path.isfile(path)
+    if is_file and (of_table := read_request_table(path)) is not None:
+        keys = dict(merge(of_table, keys))
+    elif is_file and (settings := read_settings(path)) is not None:
+        keys["autoscaler"] = merge(settings, fragment.autoscaler or {})
+    else:
+        return policy._replace(fragment=fragment)
     return policy._replace(fragment=validated(PolicyFragment, Document(keys, policy.where)), where=str(path))
 
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +25,7 @@ from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
 from ksched.report.page.sections import all_sections
-from ksched.report.page.tables import Section
+from ksched.report.page.tables import Section, file_name
 
 MOST_WORKLOADS_AS_FILES = 20
 """Figures of the first so many workloads are written as files; the page has them all."""
@@ -78,6 +78,7 @@ def write_report(
             tables["published"] = published.agreement
         _write_tables(folder / "tables", tables)
         (folder / "tables" / "main.tex").write_text(main_table(comparison), encoding="utf-8", newline="\n")
+        _write_files(folder, chain(*parts.values()))
         _write_page(folder, comparison, divergences, parts, published, figure_width if figures else None)
     return directory / "report" / "index.html"
 
@@ -139,7 +140,7 @@ def _write_page(
     multiple = len(comparison.workloads) > 1
     for position, workload in enumerate(("", *comparison.workloads[:MOST_WORKLOADS_AS_FILES])):
         # The position keeps two workloads apart whose names differ only in characters no file name can have.
-        prefix = f"{position:02d}-{_file_name(workload)}-" if multiple and workload else ""
+        prefix = f"{position:02d}-{file_name(workload)}-" if multiple and workload else ""
         of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
         for figure in (*drawn[workload], *of_sections):
             svg = figure.svg(figure_width)
@@ -148,8 +149,11 @@ def _write_page(
             path.with_suffix(".pdf").write_bytes(charts.pdf(svg))
 
 
-def _file_name(text: str) -> str:
-    return re.sub(r"[^A-Za-z0-9._-]+", "-", text).strip("-.") or "workload"
+def _write_files(folder: Path, sections: Iterable[Section]) -> None:
+    for section in sections:
+        for name, text in section.files.items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_text(text, encoding="utf-8", newline="\n")
 
 
 @contextmanager

@@ -83,6 +83,11 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
         """Whether Services route to pods."""
         return super().has_services or any(getattr(part, "needs_services", False) for _, part in self)
 
+    @property
+    def measured_from(self) -> int:
+        """The time before which a feature lets nothing be measured (ns)."""
+        return max(getattr(part, "measured_from", 0) for _, part in self)
+
     def located(self, folder: Path) -> ClusterOptions:
         """Return these options with the files they name resolved relative to ``folder``."""
         return self.model_copy(update={key: part.located(folder) for key, part in self if hasattr(part, "located")})

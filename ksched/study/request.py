@@ -26,6 +26,7 @@ from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.load import capacities, requests
 from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.trace import Trace, valid
+from ksched.traces.usage_windows import has_pod_usage
 
 ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
@@ -182,6 +183,17 @@ class Request:
         replays = {one.name: {"mode": one.mode, "resource": one.filled_resource} for one in self.traces}
         configs = [{"replay": replays[cell.axes["trace"]], "cluster": cell.cluster.data} for cell in self.cells]
         return workload_of(self.traits, configs, self.keys)
+
+    @cached_property
+    def rolls_out_requests(self) -> bool:
+        """Whether new requests are rolled out once, as they are by default in a history with usage."""
+        if any("right_sizing" in cell.cluster.data for cell in self.cells):
+            return bool(self.cluster_values("right_sizing"))
+        if not self.is_timed or not any(policy.sizing for policy in self.policies.values()):
+            return False
+        if any(value not in (None, ONE_REPLAY) for given in self.traces for value in given.values("replicates")):
+            return False
+        return all(is_cluster(given.trace) and has_pod_usage(given.trace) for given in self.traces)
 
     def feature_key(self, name: str) -> str:
         """Return the dotted key of a feature's options, which may be at the top level or in the cluster."""

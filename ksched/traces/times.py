@@ -45,6 +45,15 @@ def observed_span(trace: Trace) -> int | None:
     return None if end_us is None else max(end_us - first_submission(trace), 0)
 
 
+def usage_span(trace: Trace) -> tuple[int, int]:
+    """Return when the measured usage of a trace begins and ends within its replay, on that clock (us)."""
+    usage = trace.table("usage")
+    assert usage is not None
+    zero = first_submission(trace)
+    last = int(column(usage, "t1").max())
+    return max(int(column(usage, "t0").min()) - zero, 0), min(last, observed_end(trace) or last) - zero
+
+
 def arrival_times(trace: Trace) -> Array:
     """Return when work arrives (us), in order: each job, and each replica that a service adds later."""
     submit = column(trace.workloads, "t_submit")

@@ -740,6 +740,12 @@ def set_requests(s, rng):
     s.may_thrash = True
 
 
+@feature(0.4, needs="set_requests")
+def rollout(s, rng):
+    times = [job.submit for job in s.jobs]
+    s.configure(right_sizing={"after": f"{int(rng.uniform(0, max(times) - min(times)))}s"})
+
+
 @feature(0.18)
 def run_time_model(s, rng):
     model, s.speeds = rng.choice(

@@ -90,7 +90,7 @@ def test_a_search_rejects_a_risky_candidate():
 def test_tuning_chooses_a_safe_ratio(tmp_path):
     write_trace(trace_of(*services(), nodes=6), tmp_path / "trace")
     (tmp_path / "tune.yaml").write_text(
-        "{name: t, trace: trace, usage: {}, defaults: fixed, axes: {seed: [1, 2], policy: {base: MostAllocated, "
+        "{name: t, trace: trace, usage: {}, defaults: fixed, axes: {seed: [2], policy: {base: MostAllocated, "
         "mine: {profile: Overcommit+MostAllocated, args: {Overcommit: {ratio: '${ratio}'}}}}}, "
         "tune: {goal: nodes_in_use_mean, trials: 3, train: {seed: [1]}, arguments: {ratio: [1.5, 4, 2]}}}"
     )

@@ -273,7 +273,11 @@ class Daemons:
         """Prefer a real pod's spec to the template, because admission may add requests (LimitRange, RuntimeClass)."""
         owner = pod.metadata.controller
         daemon = None if owner is None else self._by_uid.get(owner.uid)
-        if daemon is not None and not daemon.is_admitted and is_updated(daemon.daemon_set, pod, ""):
+        if daemon is None:
+            return
+        # Admission may give a new pod other requests than it gave the first.
+        is_resized = not pod.spec.node_name and pod.spec.containers != daemon.pod.spec.containers
+        if (is_resized or not daemon.is_admitted) and is_updated(daemon.daemon_set, pod, ""):
             spec = pod.spec.replaced(affinity=daemon.pod.spec.affinity, node_name=None)
             daemon.pod, daemon.is_admitted = daemon.pod.replaced(spec=spec), True
             self.version += 1

@@ -1,7 +1,8 @@
 """The requests that a policy sets.
 
-``admission.py`` calls ``set_requests`` for each new pod, and ``replacements.py`` stops the running pods that are to get
-new requests. ``ksched/framework/requests.py`` turns a plugin's answer into a spec.
+``admission.py`` calls ``set_requests`` for each new pod, and ``ksched/framework/requests.py`` turns its answer into a
+spec. Running pods get new requests when a plugin has them evicted (``replacements.py``), or in the one rollout of a
+history (``rollout.py``). ``advice.py`` records what that has set, and ``report.py`` writes it for an operator.
 """
 
-TABLES = ()
+TABLES = ("requests",)

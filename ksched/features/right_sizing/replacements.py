@@ -112,13 +112,22 @@ class Replacements:
             return
         pods = []
         for workload in self._workloads.values():
-            if workload.scheduler_name == profile:
+            if workload.scheduler_name == profile and self._sizer.is_active:
                 pods += ask_replacements(plugin, workload)
         for pod in pods:
-            if pod.uid not in self._asked and self._sizer.may_resize(pod) and not protections(pod.pod, _HONOURED):
+            if self._may_evict(pod):
                 self._asked[pod.uid] = plugin.name
-                self._port.evict(pod.pod, partial(self._answered, pod.uid))
+                self._sizer.renew(pod.job)
+                # One after the other, as in a rollout.
+                answered = partial(self._answered, pod.uid)
+                self._kernel.call_later(0, self._port.evict, pod.pod, answered, priority=PERIODIC)
         self._schedule(profile, plugin)
+
+    def _may_evict(self, pod: PodView) -> bool:
+        if pod.uid in self._asked or protections(pod.pod, _HONOURED):
+            return False
+        # Its successor would not get what the plugin wants, and would be evicted in turn.
+        return not (self._sizer.obstacle(pod) or self._sizer.owner(pod).autoscaled)
 
     def _answered(self, uid: str, result: object, error: Exception | None) -> None:
         plugin = self._asked.pop(uid)

@@ -21,6 +21,7 @@ from ksched.objects.wellknown import WORKLOAD_ANNOTATION
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.tables import PodView
+from ksched.traces.kubernetes.recorded import daemons
 from ksched.traces.replay import Arrival
 from ksched.traces.times import first_submission
 from ksched.units import HOUR
@@ -60,6 +61,7 @@ class Demands:
             self.is_measured = measured_pods(setup.trace(), self._recorded)
         self._origin_us = first_submission(setup.trace()) if setup.is_timed else None
         self._pod_rows: dict[tuple[str, int], int] = {}
+        self._daemon_rows = {daemon.job: daemon.row for daemon in daemons(setup.trace())} if self._recorded else {}
         self.tables = {CPU: SeriesTable(), MEMORY: SeriesTable()}
         for resource, recorded in self._recorded.items():
             self.tables[resource] = SeriesTable(recorded.keys, recorded.values)
@@ -84,7 +86,7 @@ class Demands:
     def is_unmeasured(self, pod: PodView) -> bool:
         if not self._recorded or self._options.draws:
             return False
-        row = self._pod_rows.get((pod.workload, pod.index))
+        row = self._pod_rows.get((pod.workload, pod.index), self._daemon_rows.get(pod.job))
         return row is None or not self.is_measured[row]
 
     def demand(self, replica: Replica, container: Container, resource: str, now: int, work_done: int) -> Demand:
@@ -95,7 +97,7 @@ class Demands:
         self, replica: Replica, container: Container, resource: str, now: int, work_done: int
     ) -> Demand | None:
         """Return a container's demand if the trace has a series for it."""
-        row = self._pod_rows.get((replica.workload, replica.number))
+        row = self._pod_rows.get((replica.workload, replica.number), self._daemon_rows.get(replica.job))
         if row is None or resource not in self._recorded:
             return None
         name = container.name or ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from functools import partial
+from typing import Any
 
 import numpy as np
 import pandas as pd
@@ -87,12 +88,9 @@ def unserved_cpu(run: RunTables) -> float:
 )
 def unserved_cpu_worst(run: RunTables) -> float:
     """The highest share of its own CPU demand that any service did not get. Requires `usage` and services."""
-    unserved = _core_seconds(run, "unserved")
-    demand = _core_seconds(run, "service_demand")
-    if unserved is None or demand is None or run.replay.replicas["nominal_s"].notna().all():
+    if _core_seconds(run, "service_demand") is None or run.replay.replicas["nominal_s"].notna().all():
         return math.nan
-    shares = (unserved / demand[demand > 0]).dropna()
-    return 100 * float(shares.clip(upper=1).to_numpy().max(initial=0))
+    return float(_unserved_by_service(run).to_numpy().max(initial=0))
 
 
 @_risk("memory_evictions", title="Memory evictions", unit="pods", covers="total", allowance=_few_pods)
@@ -122,12 +120,35 @@ def _measured_share(run: RunTables, begins: Floats, ends: Floats) -> Floats:
 
 
 def _kills(run: RunTables, cause: str) -> float:
+    jobs = _killed_jobs(run, cause)
+    return math.nan if jobs is None else float(len(jobs))
+
+
+def _killed_jobs(run: RunTables, cause: str) -> pd.Series[str] | None:
     rows = run.optional("memory_kills")
     if rows is None or not run.run.pending_time_meaningful:
-        return math.nan
+        return None
     # A kill at the very end of a run belongs to it.
-    times = rows.loc[rows["cause"] == cause, "t_us"].to_numpy(np.float64).clip(max=max(run.run.t_end_us - 1, 0))
-    return float(measured_us(run, times, times + 1).sum())
+    times = rows["t_us"].to_numpy(np.float64).clip(max=max(run.run.t_end_us - 1, 0))
+    return rows["job"][(measured_us(run, times, times + 1) > 0) & (rows["cause"] == cause).to_numpy(np.bool_)]
+
+
+def _unserved_by_service(run: RunTables) -> pd.Series[float]:
+    unserved = _core_seconds(run, "unserved")
+    demand = _core_seconds(run, "service_demand")
+    if unserved is None or demand is None:
+        return pd.Series(dtype=np.float64)
+    return 100 * (unserved / demand[demand > 0]).dropna().clip(upper=1)
+
+
+def risks_by_job(run: RunTables) -> pd.DataFrame:
+    """Return ``unserved_cpu`` (of services), ``memory_evictions`` and ``oom_kills`` of the jobs that had any."""
+    columns: dict[str, Any] = {"unserved_cpu": _unserved_by_service(run).to_dict()}
+    for name, cause in (("memory_evictions", "eviction"), ("oom_kills", "oom_kill")):
+        jobs = _killed_jobs(run, cause)
+        columns[name] = {} if jobs is None else jobs.value_counts().to_dict()
+    risks = pd.DataFrame(columns, dtype=np.float64)
+    return risks.set_axis(risks.index.astype(str))
 
 
 _RISKS = (unserved_cpu, unserved_cpu_worst, memory_evictions, oom_kills)

@@ -13,7 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.guessed_bounds import binding_bounds
-from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch
+from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch, Rollout
 from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.results import Run
 from ksched.result_directory.layout import CELL
@@ -31,6 +31,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         suspension_costs_s=_suspension_costs_s(comparison),
         mismatches=tuple(_mismatches(comparison, findings)),
         guessed_bounds=binding_bounds(comparison.tables(run).replay for run in scaled.values()),
+        rollout=_rollout(comparison, findings),
         cell_nodes=_cell_nodes(comparison),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
@@ -42,6 +43,19 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
+
+
+def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:
+    replicates = [run.replicate for run in _all_runs(comparison) if run.replicate.get("keeps_running")]
+    spans = {(one["measure_from_us"] / 3.6e9, one["measure_to_us"] / 3.6e9) for one in replicates}
+    if len(spans) != 1:
+        return None
+    begin_h, end_h = spans.pop()
+    replaced = {}
+    if len(comparison.workloads) == 1:
+        for result in (finding.result for finding in findings):
+            replaced[result.policy] = comparison.mean(result.policy, result.workload, "resized_pods")
+    return Rollout(begin_h, end_h - begin_h, replaced)
 
 
 def _about_traces(comparison: Comparison, assumptions: Assumptions) -> Assumptions:

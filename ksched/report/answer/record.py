@@ -195,6 +195,14 @@ class Mismatch(NamedTuple):
     rival: str | None
 
 
+class Rollout(NamedTuple):
+    """The hours that ``taught`` the policies and those that are ``measured``, and the pods that each ``replaced``."""
+
+    taught: float
+    measured: float
+    replaced: Mapping[str, float]
+
+
 @dataclass(frozen=True, order=True)
 class GuessedBound:
     """The ``key`` "min" or "max" of a node group, which was derived from the trace."""
@@ -235,6 +243,7 @@ class Assumptions:
         unmeasured_s: The warm-up of these workloads, if they all have the same.
         redraws_rollouts: Whether the replicates differ only in the invented times at which pods are replaced.
         request_factors: The factors of CPU and memory requests, for each edit that scaled them.
+        rollout: The rollout of new requests, if all workloads have the same.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -263,6 +272,7 @@ class Assumptions:
     unmeasured_s: float = 0.0
     redraws_rollouts: bool = False
     request_factors: tuple[tuple[float, float], ...] = ()
+    rollout: Rollout | None = None
 
 
 class Obstacle(Enum):

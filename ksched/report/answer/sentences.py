@@ -20,7 +20,7 @@ from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Shortfall
-from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstacle, Significance
+from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstacle, Rollout, Significance
 from ksched.report.metrics.registry import COUNTED
 from ksched.report.page.numbers import (
     Change,
@@ -522,13 +522,19 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         yield Advised(
             f"All pods are placed afresh, {running}", "`replay: {start: recorded}` leaves these where they are"
         )
-    elif assumptions.running_pods and all(math.isnan(finding.placed_again) for finding in answer.findings):
+    elif (
+        assumptions.running_pods
+        and not assumptions.rollout
+        and all(math.isnan(finding.placed_again) for finding in answer.findings)
+    ):
         yield "Running pods stay on their nodes."
     if assumptions.cell_nodes:
         yield f"Values are per cell of {count(assumptions.cell_nodes, 'node', ',')}."
     if assumptions.counted_sizes:
         yield Advised(f"This counts nodes of {assumptions.counted_sizes} sizes alike", "`capacity_in_use` weighs them")
-    if assumptions.counts_removable:
+    if assumptions.rollout:
+        yield from _rollout(answer, assumptions.rollout)
+    elif assumptions.counts_removable:
         yield Advised("Empty nodes count as saved, since they could be removed", "`--autoscale` simulates that")
     if assumptions.unscaled_s:
         span = scale("s", assumptions.unscaled_s).value(assumptions.unscaled_s)
@@ -552,6 +558,17 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
         yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
+
+
+def _rollout(answer: Answer, rollout: Rollout) -> Iterator[Sentence]:
+    yield f"New requests begin after {rollout.taught:.3g} h of history; the next {rollout.measured:.3g} h are measured."
+    for policy, pods in rollout.replaced.items():
+        if pods > 0:
+            yield f"{policy} has to replace {count(round(pods), 'running pod', ',')}."
+    if any(finding.result.evidence.replicates > 1 for finding in answer.findings):
+        yield "Seeds vary only the placement, so the result holds for these days."
+    if answer.assumptions.counts_removable:
+        yield Advised("Nothing removes the empty nodes, although they count as saved", "`--autoscale` simulates that")
 
 
 def _traces(answer: Answer) -> Iterator[str]:

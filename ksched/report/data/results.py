@@ -252,6 +252,37 @@ class RunTables:
 
     @cached_property
     def _measured_jobs(self) -> RunTables | None:
+        masks = self._measured_rows()
+        if masks is None:
+            return None
+        measured = self._subset(*masks)
+        if self.run.replicate.get("keeps_running"):
+            measured._drop_earlier_waits()
+        measured._unmeasured = RunTables(self.run)  # a copy: a reference cycle would keep the tables in memory
+        measured._unmeasured.__dict__.update(self.__dict__)
+        return measured
+
+    def _drop_earlier_waits(self) -> None:
+        """Count only the time without a node since the measurement began."""
+        begin_us = self.run.replicate["measure_from_us"]
+
+        def seconds(times_us: pd.Series[Any]) -> npt.NDArray[np.float64]:
+            return times_us.to_numpy(dtype="float64", na_value=self.run.t_end_us).clip(min=begin_us) / 1e6
+
+        pods = self.pods[self.held_node & (self.replica_rows >= 0)]
+        rows = self.replica_rows[self.held_node & (self.replica_rows >= 0)]
+        ends = seconds(self.replicas["t_end_us"])
+        placed_s = np.minimum(seconds(pods["t_end_us"]), ends[rows]) - seconds(pods["t_scheduled_us"])
+        wait_s = ends - seconds(self.replicas["t_submit_us"]) - np.bincount(rows, placed_s.clip(0), len(ends))
+        self.replicas = self.replicas.assign(wait_s=wait_s.round(6).clip(0))
+        longest_s = self.replicas.groupby("job")["wait_s"].max()
+        self.job_records = self.job_records.assign(wait_s=longest_s[self.job_records["job"]].to_numpy())
+
+    def _measured_rows(self) -> tuple[npt.NDArray[np.bool_], ...] | None:
+        """Mark the measured rows of ``pods`` and of ``replicas``; None for all."""
+        if self.run.replicate.get("keeps_running"):
+            ends = (rows["t_end_us"].to_numpy(dtype="float64", na_value=np.inf) for rows in (self.pods, self.replicas))
+            return tuple(end >= self.run.replicate["measure_from_us"] for end in ends)
         # Services with rollouts arrive during the warm-up, so each of their replicas counts by its own arrival.
         is_by_replica = self.run.trace.get("has_rollouts")
         arrivals = self.replicas if is_by_replica else self.job_records
@@ -259,13 +290,9 @@ class RunTables:
         if is_kept.all():
             return None
         if is_by_replica:
-            measured = self._subset(np.append(is_kept, False)[self.replica_rows], is_kept)
-        else:
-            jobs = arrivals["job"][is_kept]
-            measured = self._subset(is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs))
-        measured._unmeasured = RunTables(self.run)  # a copy: a reference cycle would keep the tables in memory
-        measured._unmeasured.__dict__.update(self.__dict__)
-        return measured
+            return np.append(is_kept, False)[self.replica_rows], is_kept
+        jobs = arrivals["job"][is_kept]
+        return is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs)
 
     @property
     def with_warm_up(self) -> RunTables:

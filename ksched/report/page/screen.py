@@ -28,7 +28,7 @@ from ksched.report.page import import_warnings, validity
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.record_check import record_sentences
-from ksched.report.page.sections.explanation import explanation
+from ksched.report.page.sections.explanation import advice, explanation
 from ksched.report.page.tables import RECORDED, column_scale, legends, main_table, metric_cell, replicate_counts
 from ksched.report.page.terminal import STYLES, answer_lines
 from ksched.result_directory.layout import CELL
@@ -129,7 +129,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     if not fits(*shown):
         shown[1] = decisive
     if not fits(*shown):
-        causes = record_sentences(comparison)[:1]
+        causes = [*record_sentences(comparison)[:1], *advice(comparison)]
     for part, most in ((1, len(warnings)), (0, min(2, len(blocks))), (2, len(notes)), (0, len(blocks))):
         while shown[part] < most:
             more = [number + (at == part) for at, number in enumerate(shown)]

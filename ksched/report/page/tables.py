@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -273,11 +274,18 @@ class Section:
     data: Mapping[str, pd.DataFrame] = field(default_factory=dict)
     is_open: bool = False
     """Whether the page shows it without a click."""
+    files: Mapping[str, str] = field(default_factory=dict)
+    """Texts that the report writes beside the page, by their relative paths."""
 
     @property
     def has_content(self) -> bool:
         """Whether there is anything to show."""
         return bool(self.sentences or self.tables or self.figures)
+
+
+def file_name(text: str) -> str:
+    """Turn the name of a workload or policy into that of a file."""
+    return re.sub(r"[^A-Za-z0-9._-]+", "-", text).strip("-.") or "workload"
 
 
 _ALWAYS = ("submitted", "completed", "lost", "never_started")

@@ -44,6 +44,8 @@ def ask(request: Request, facts: Facts) -> Asked:
         return Asked(usual, reason)
     if all(trace.values("edit.prices") for trace in request.traces):
         return Asked(of_nodes, "prices were given")
+    if request.rolls_out_requests:
+        return Asked(of_nodes, "requests are changed to save nodes")
     if request.studies_quotas:
         return Asked(usual, "quotas decide who waits")
     share = facts.waits().share

@@ -64,6 +64,11 @@ def choose_replicates(request: Request, facts: Facts, question: Question, rival_
                 yield Setting("trace.replicates", given.own_cells, _REASONS["cells"], of=given.name)
         return
 
+    if request.rolls_out_requests:
+        seeds = list(range(1, fewest_replicates(max(len(question.metrics), rival_count)) + 1))
+        yield Setting("axes.seed", seeds, "one rollout is judged, and a seed breaks ties between equally good nodes")
+        return
+
     # Periods cover the whole trace, so none could be added for more precision.
     method = "draws" if request.purpose is Purpose.PRECISION else question.replicates
     replicates = None

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ksched.common.warning_record import WarningRecord
+from ksched.errors import InputError
 from ksched.policies.names import QUEUE_POLICIES, implied_estimates
 from ksched.report.analysis.primary import own_metrics
 from ksched.study.defaults.question import Asked, has_queue_policies, stops
@@ -17,13 +18,16 @@ from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.price_table import price_table
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.scaled_pools import recorded_autoscaler
-from ksched.traces.times import services
+from ksched.traces.times import services, usage_span
 from ksched.traces.trace import valid
 from ksched.traces.traits import has_virtual_machines
 from ksched.traces.usage_windows import has_pod_usage
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
 """As in benchmark suite 3."""
+_FEWEST_HOURS = 24
+"""A shorter history may lack the daily peak in both of its halves."""
+_US_PER_HOUR = 3.6e9
 
 
 def choose_kubernetes(request: Request) -> Iterator[Step]:
@@ -105,10 +109,30 @@ def choose_usage(request: Request, asked: Asked) -> Iterator[Step]:
         # The first metrics of a cluster that starts with running pods are unknown, and not zero.
         is_empty = not any(_starts_as_recorded(given, asked) for given in request.traces)
         yield Setting("cluster.usage", {"warm_start": is_empty}, "the trace has measured usage")
+        if all(is_cluster(given.trace) for given in measured):
+            yield Setting("cluster.usage.memory_peaks", True, "a request has to cover the peak, and not the mean")
     elif not request.cluster_values("usage"):
         return
     if not request.cluster_values("run_time.overload") and not all(services(given.trace).all() for given in measured):
         yield Setting("cluster.run_time.overload", True, "a job that gets too little CPU takes longer")
+
+
+def choose_rollout(request: Request) -> Iterator[Step]:
+    """Split a history, so that no request is judged on the samples from which it was computed."""
+    if not request.rolls_out_requests or request.cluster_values("right_sizing"):
+        return
+    spans = [usage_span(given.trace) for given in request.traces]
+    first_h = max(first_us for first_us, _ in spans) / _US_PER_HOUR
+    last_h = min(last_us for _, last_us in spans) / _US_PER_HOUR
+    if round(last_h - first_h) < _FEWEST_HOURS:
+        raise InputError(
+            f"the history has {max(last_h - first_h, 0):.3g} h of usage, which is too short to find requests and test "
+            f"them: that takes at least {_FEWEST_HOURS} h",
+            where=request.traces[0].name,
+            hint="import two days or, better, two weeks; the key `right_sizing: {after: 1h}` overrides this",
+        )
+    after = f"{round((first_h + last_h) / 2)}h"
+    yield Setting("cluster.right_sizing.after", after, "the first half teaches the policy, and the second tests it")
 
 
 def choose_risk_limits(request: Request) -> Iterator[Step]:
@@ -177,5 +201,7 @@ def measures_a_saving(request: Request, asked: Asked) -> bool:
 
 def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:
     """Add the replays from an empty cluster to a saving."""
+    if request.rolls_out_requests:  # that places the pods again already
+        return
     if measures_a_saving(request, asked) and not request.is_search and "placed_again" not in request.keys:
         yield Setting("placed_again", True, "a saving grows as running pods are replaced")

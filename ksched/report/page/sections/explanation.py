@@ -227,4 +227,10 @@ def explanation(comparison: Comparison) -> list[str]:
     for module in features.modules("report"):
         if hasattr(module, "explanation"):
             sentences += module.explanation(comparison)
-    return sentences
+    return [*sentences, *advice(comparison)]
+
+
+def advice(comparison: Comparison) -> list[str]:
+    """Return what a user has to know before acting on the answer. No screen leaves it out."""
+    modules = [module for module in features.modules("report") if hasattr(module, "advice")]
+    return [sentence for module in modules for sentence in module.advice(comparison)]
