@@ -87,6 +87,12 @@ def test_a_daemon_set_has_the_means_of_its_pods_and_the_peaks_of_the_busiest(his
     assert list(amounts) == pytest.approx([200, 300, 150 * MIB, 200 * MIB])
 
 
+def test_daemon_sets_of_one_name_stay_apart_and_containers_without_requests_keep_their_names(history):
+    agents = [owner for owner in recorded_owners(history).values() if owner.name == "agent"]
+    assert sorted(owner.namespace for owner in agents) == ["other", "shop"]
+    assert set(windows_of(history, "agent")["container"]) == {"agent"}
+
+
 def test_the_completions_of_a_job_follow_each_other_without_a_pause(history):
     windows = windows_of(history, "report")
     assert list(windows["t0"][1:]) == list(windows["t1"][:-1])
@@ -110,7 +116,7 @@ def test_oom_kills_are_counted_and_reach_the_limit(history):
 def test_what_is_uncertain_is_named(history):
     warnings = warnings_of(history)
     assert warnings["missing-usage"].names == ("shop/partly", "shop/unmeasured")
-    assert "2 of 24 pods (8.3%" in warnings["missing-usage"].text
+    assert "2 of 26 pods (7.7%" in warnings["missing-usage"].text
     assert "1.9% of the requested core-hours" in warnings["missing-usage"].text  # 0.15 of 7.97 cores
     assert warnings["resized-pods"].names == ("shop/resized",)
     assert owners_of(history)["resized"].resized_pods == ("resized",)

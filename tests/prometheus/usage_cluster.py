@@ -22,6 +22,10 @@ def _objects():
     for name in ("a", "b"):
         yield from node(name, OLD, {})
         yield from pod(f"logs-{name}", OLD, name, above="DaemonSet/logs")
+    for namespace in ("shop", "other"):
+        for change in pod(f"agent-{namespace}", OLD, "a", above="DaemonSet/agent", containers=[container()]):
+            change[-1]["metadata"]["namespace"] = namespace
+            yield change
     small = [container(cpu="100m", memory="1Gi")]
     for name in (*STEADY, "leak", "killed-before", "unmeasured", "gaps"):
         yield from pod(name, OLD, "a", containers=small)
@@ -93,6 +97,8 @@ def _cgroups():
     yield _cgroup("report-1000", 0.5, created=1000, until=1600)
     yield _cgroup("logs-a", 0.1, 100)
     yield _cgroup("logs-b", 0.3, 200)
+    for namespace in ("shop", "other"):
+        yield _cgroup(f"agent-{namespace}", namespace=namespace, container="agent")
     yield _cgroup("killed-before")
     yield _cgroup("resized")
 
