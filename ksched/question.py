@@ -185,7 +185,8 @@ def _with_groups(traits: TraceTraits, groups: Sequence[Mapping[str, Any]]) -> Tr
     """Add the sizes and prices of the node groups that an experiment defines."""
     kinds = {repr((group.get("like"), group.get("resources"))) for group in groups}
     unequal = (traits.unequal_resources or ("cpu", "memory")) if len(kinds) > 1 else ()
-    has_prices = any(group.get("price") or (group.get("like") and traits.has_prices) for group in groups)
+    inherits_price = any(group.get("like") and group.get("price") is None for group in groups)
+    has_prices = any(group.get("price") for group in groups) or (inherits_price and traits.has_prices)
     return traits._replace(has_prices=has_prices, unequal_resources=unequal)
 
 

@@ -132,12 +132,12 @@ def trace_format() -> str:
         need = "Required." if table.required else "Optional."
         order = f" Sorted by `{table.sorted_by}`." if table.sorted_by else ""
         parts.append(f"## `{table.name}.parquet`\n\n{table.doc} {need}{order}")
+        columns = table.columns
         if table is schema.PRICES:
-            parts.append("It has the columns of `nodes.parquet`.")
-            continue
+            parts.append("It has the columns of `nodes.parquet`, with these changes and additions:")
+            columns = tuple(c for c in columns if c not in schema.NODES.columns)
         rows = [
-            (f"`{c.name}`", f"`{c.type}`", c.unit or "", "yes" if c.nullable else "no", _meaning(c))
-            for c in table.columns
+            (f"`{c.name}`", f"`{c.type}`", c.unit or "", "yes" if c.nullable else "no", _meaning(c)) for c in columns
         ]
         parts.append(markdown_table(["column", "type", "unit", "may be null", "meaning"], rows))
     return "\n\n".join(parts)

@@ -7,6 +7,7 @@ the header row, and keeps line numbers for errors. For large machine-written fil
 
 from __future__ import annotations
 
+import codecs
 import csv
 import io
 import json
@@ -69,6 +70,17 @@ class TextTable(NamedTuple):
     blank_lines: int
 
 
+def _no_break_space(error: UnicodeError) -> tuple[str, int]:
+    """Decode a stray 0xA0. Unlike a letter, it means the same in each of Windows' code pages 1250 to 1258."""
+    if isinstance(error, UnicodeDecodeError) and error.object[error.start : error.end] == b"\xa0":
+        return "\N{NO-BREAK SPACE}", error.end
+    raise error
+
+
+_WINDOWS_SPACES = "ksched.windows-spaces"
+codecs.register_error(_WINDOWS_SPACES, _no_break_space)
+
+
 def read_text(
     path: Path,
     required: Sequence[str],
@@ -94,7 +106,7 @@ def read_text(
                 if start.startswith(signature):
                     raise InputError(f"is {kind}, not CSV text", where=str(path), hint="save the table as CSV UTF-8")
             file.seek(0)
-            with io.TextIOWrapper(file, encoding=json.detect_encoding(start), newline="") as lines:
+            with io.TextIOWrapper(file, json.detect_encoding(start), _WINDOWS_SPACES, newline="") as lines:
                 return read_lines(path, lines, required, usual, repair)
     except csv.Error as error:
         raise InputError(f"not CSV: {error}", where=str(path)) from None
@@ -108,7 +120,7 @@ def _not_text(path: Path, error: UnicodeError) -> InputError:
     with opened(path) as file:
         data = file.read()
     try:
-        data.decode("utf-8")
+        data.decode("utf-8", _WINDOWS_SPACES)
     except UnicodeDecodeError as first:
         text = f"not UTF-8 text: byte {first.start} is {data[first.start]:#x}"
         place = f"{path}:{data.count(LINE_END, 0, first.start) + 1}"

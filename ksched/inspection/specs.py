@@ -6,6 +6,7 @@ has no paths: the copy of the experiment file in the result directory locates th
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
@@ -175,9 +176,15 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
         # Another ID tells the callers that this is not exactly the recorded run.
         return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned
     facts, where = run.facts, str(run.folder / "run.json")
-    if planned.trace["content_hash"] != facts["trace"]["content_hash"]:
-        raise InputError("the trace changed after the run", where=planned.trace_source)
     recorded = facts["config"]
+    trace = facts["trace"]
+    if _is_before_0_11(facts):
+        recorded = _with_former_autoscaling(recorded)
+        if json.loads(planned.trace_edits or "{}").get("prices"):
+            # The same price list now gives a table with more facts, so only the decisions can show a change.
+            trace = trace | {"content_hash": planned.trace["content_hash"]}
+    if planned.trace["content_hash"] != trace["content_hash"]:
+        raise InputError("the trace changed after the run", where=planned.trace_source)
     try:
         cluster = ClusterOptions.model_validate(recorded["cluster"] | {"kubernetes": kubernetes_of(facts)})
     except ValueError as error:
@@ -190,10 +197,27 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     return replace(
         planned,
         config=recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay},
-        trace=facts["trace"],
+        trace=trace,
         scheduler=scheduler,
         plugin_hashes={},
     )
+
+
+def _is_before_0_11(facts: Mapping[str, Any]) -> bool:
+    major, minor, *_ = facts["ksched"]["version"].split(".")
+    return (int(major), int(minor)) < (0, 11)
+
+
+def _with_former_autoscaling(config: dict[str, Any]) -> dict[str, Any]:
+    """State what earlier releases implied: Karpenter drew nothing, and a price of 0 stood for none."""
+    config = deepcopy(config)
+    options = config["cluster"].get("autoscaling") or {}
+    if options.get("scaler") or options.get("recorded"):
+        options["fixed_order"] = True
+    for key in ("groups", "overrides"):
+        for group in options.get(key, {}).values():
+            group["price"] = group.get("price") or None
+    return config
 
 
 @own_copy()

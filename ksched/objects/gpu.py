@@ -32,6 +32,12 @@ CLAIMABLE_GPUS_LABEL: Final = "ksched.dev/claimable-gpus"
 """Label with the number of a node's GPUs that are offered through claims instead of as a resource."""
 CLAIMED_GPU_MILLI: Final = ".gpu-milli.ksched.dev"
 """Name suffix of GPU claim templates. The prefix is the equivalent gpu-milli request."""
+_ACCELERATOR = re.compile(r".+/(v?gpu|gpu-milli|mig-\d.*|neuron(core|device)?|gaudi|tpu|npu|fpga|i915|xe|Ascend\d\w*)")
+
+
+def is_accelerator(resource: str) -> bool:
+    """Return whether a name is that of a device plugin's GPUs or other accelerators, of any vendor."""
+    return _ACCELERATOR.fullmatch(resource) is not None
 
 
 @dataclass(frozen=True, slots=True)

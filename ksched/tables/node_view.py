@@ -91,13 +91,17 @@ class NodeField(Generic[_S]):
         return readonly(column.values[view._select])
 
 
-def _hourly_price(node: Node) -> float:
+def annotated_price(node: Node) -> float | None:
     """Read a node's price. Anyone may annotate a node, so text that is no price counts as unknown."""
     try:
-        price = float(node.metadata.annotations.get(PRICE_ANNOTATION, 0))
-    except ValueError:
-        return 0.0
-    return price if 0 < price < math.inf else 0.0
+        price = float(node.metadata.annotations[PRICE_ANNOTATION])
+    except (KeyError, ValueError):
+        return None
+    return price if 0 <= price < math.inf else None
+
+
+def _hourly_price(node: Node) -> float:
+    return annotated_price(node) or 0.0
 
 
 class NodeView:

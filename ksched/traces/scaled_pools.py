@@ -32,7 +32,7 @@ _PROVISION_US = 15 * 60 * 10**6
 
 
 class ScaledPool(NamedTuple):
-    """The nodes of an autoscaled pool in one zone, of one type and price.
+    """The nodes of an autoscaled pool in one zone, of one type, capacity type and price.
 
     Attributes:
         name: The pool's name.
@@ -91,8 +91,8 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
         if not pools.is_tied[life.row] and _is_replaceable(trace, pools.rows[life.row]):
             members[int(pools.pool[life.row])].append(life)
     orders = list(map(_Order.of, pools.rows))
-    # Only prices and NodePools tell machines apart that are equal to the pods.
-    by_machine = bool(column(trace.nodes, "price").any() or recorded_node_pools(trace))
+    # Only prices and NodePools tell instance types apart that are equal to the pods.
+    by_type = bool(column(trace.nodes, "price").any() or recorded_node_pools(trace))
     scaled = []
     for number, lives in members.items():
         rows = [pools.rows[life.row] for life in lives]
@@ -104,7 +104,7 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
         if not (every or is_marked or has_grown or departures == {Departure.SCALE_DOWN}):
             continue
         zones = sorted({pools.zones[life.row] for life in lives})
-        for zone, variant, in_zone in _divided(pools, lives, by_machine):
+        for zone, variant, in_zone in _divided(pools, lives, by_type):
             numbers = np.unique([life.row for life in in_zone])
             history = _sizes(pools, in_zone)
             pool = ScaledPool(
@@ -123,16 +123,15 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
     return scaled
 
 
-def _divided(
-    pools: NodePools, lives: Sequence[Lifetime], by_machine: bool
-) -> Iterator[tuple[str, str, list[Lifetime]]]:
+def _divided(pools: NodePools, lives: Sequence[Lifetime], by_type: bool) -> Iterator[tuple[str, str, list[Lifetime]]]:
     """Yield the zone, the variant and the nodes of each part of a pool."""
     zones: dict[str, dict[tuple[str, ...], list[Lifetime]]] = {}
     for life in lives:
         row = pools.rows[life.row]
         labels = dict(row["labels"] or ())
-        machine = (labels.get(INSTANCE_TYPE_LABEL, ""), capacity_type_of(labels), f"at {row['price'] or 0}")
-        zones.setdefault(pools.zones[life.row], {}).setdefault(machine if by_machine else (), []).append(life)
+        instance_type = labels.get(INSTANCE_TYPE_LABEL, "") if by_type else ""
+        machine = (instance_type, capacity_type_of(labels), f"at {row['price'] or 0}")
+        zones.setdefault(pools.zones[life.row], {}).setdefault(machine, []).append(life)
     for zone, parts in sorted(zones.items()):
         is_named = len({machine[:2] for machine in parts}) == len(parts)
         differs = [len(set(values)) > 1 for values in zip(*parts, strict=True)]

@@ -452,8 +452,15 @@ PROFILES = TableSchema(
 
 PRICES = TableSchema(
     "prices",
-    "One row per row of a price table. The instance type and the capacity type are labels; 0 CPU: the size is unknown.",
-    NODES.columns,
+    "One row per row of a price table. The instance type and the capacity type are labels; 0 CPU: the size is unknown. "
+    "An `extended` resource of 0 is known to be absent, and one that is not listed is unknown.",
+    (
+        *(column for column in NODES.columns if column.name != "gpu_count"),
+        Column("gpu_count", I16, "Whole GPUs; 0: none; null: unknown.", "devices", minimum=0),
+        Column("gpu_resource", DICTIONARY, "Their resource, such as `amd.com/gpu`; null: none or unknown."),
+        Column("local_disk_b", I64, "Nominal size of all built-in disks; 0: none; null: unknown.", "bytes", minimum=0),
+        Column("supply", I32, "How many such machines are reserved; null: not stated.", "nodes", minimum=0),
+    ),
 )
 TABLES: dict[str, TableSchema] = {
     t.name: t

@@ -13,6 +13,7 @@ from unittest.mock import patch
 
 import numpy as np
 import pandas as pd
+from scipy import stats
 
 import ksched
 from ksched.features.autoscaling.options import AutoscalingOptions
@@ -105,9 +106,10 @@ def cluster_autoscaler(run):
     return {"recorded": True, "scaler": scaler, "overrides": overrides}
 
 
-def karpenter(run):
+def karpenter(run, delay=None):
     overrides = {name: {"start_up": f"{START_UP_S}s"} for name in derived_groups(run).pools}
-    delay = "2m" if run == "karpenter-2m-default" else "0s"
+    if delay is None:
+        delay = "2m" if run == "karpenter-2m-default" else "0s"
     node_pool = {"consolidate_after": delay, "budgets": ["10%"], "limits": {"cpu": 1000}}
     scaler = {"kind": "karpenter", "pools": {"general": node_pool}}
     return {"recorded": True, "scaler": scaler, "overrides": overrides}
@@ -118,8 +120,8 @@ def real_policy(run):
 
 
 @cache
-def replayed(run, policy, seed, stored=None):
-    """Replay a run's recording, or a `stored` trace of it."""
+def replayed(run, policy, seed, stored=None, delay=None):
+    """Replay a run's recording, or a `stored` trace of it. `delay` is another consolidateAfter."""
     changes = defaultdict(list)
     begin = Timestamp.begin
 
@@ -141,7 +143,7 @@ def replayed(run, policy, seed, stored=None):
             seed=seed,
             kubernetes="1.34",
             prices=PRICES,
-            autoscaling=karpenter(run) if run.startswith("karpenter") else cluster_autoscaler(run),
+            autoscaling=karpenter(run, delay) if run.startswith("karpenter") else cluster_autoscaler(run),
             replay={"start": "recorded", "decisions": "none"},
             jobs=1,
             progress=False,
@@ -189,6 +191,40 @@ def print_figures(run):
         print(f"  MostAllocated saves {savings.mean():.1f}% {savings.round(1)}")
 
 
+def interval(log_ratio, error, freedom):
+    half = stats.t.ppf(0.975, freedom) * error
+    change, low, high = 100 * np.expm1([log_ratio, log_ratio - half, log_ratio + half])
+    return f"{change:+.1f}% [{low:+.1f}, {high:+.1f}]"
+
+
+def unpaired_change(before, after, repeats):
+    """Compare two sets of prices, with the variance that is pooled over lists of repeated runs."""
+    freedom = sum(len(prices) - 1 for prices in repeats)
+    variance = sum(len(prices) * np.var(np.log(prices)) for prices in repeats) / freedom
+    error = np.sqrt(variance * (1 / len(before) + 1 / len(after)))
+    return interval(np.log(after).mean() - np.log(before).mean(), error, freedom)
+
+
+def print_savings():
+    real = TRUTH.price_from_order
+    replays = {run: over_seeds(run, "price") for run in RUNS if run.startswith("karpenter")}
+    repeats = [real.filter(like=f"karpenter-{setting}") for setting in ("default", "most")]
+    defaults = [run for run in replays if run.startswith("karpenter-default")]
+    delayed = [[replayed(run, "default", seed, delay="2m").price for seed in SEEDS] / replays[run] for run in defaults]
+    paired = {"most": [1 - predicted_savings(run) for run in SWITCHED], "2m": delayed}
+    for setting, ratios in paired.items():
+        changed = [run for run in replays if run.startswith(f"karpenter-{setting}")]
+        before = np.concatenate([replays[run] for run in defaults])
+        after = np.concatenate([replays[run] for run in changed])
+        logs = np.log(ratios).ravel()
+        print(f"change in price, {setting}")
+        print(f"  real runs {unpaired_change(real[defaults], real[changed], repeats)}")
+        print(f"  their replays {unpaired_change(before, after, replays.values())}")
+        print(f"  both settings from one recording {interval(logs.mean(), stats.sem(logs), len(logs) - 1)}")
+
+
 if __name__ == "__main__":
     for name in sys.argv[1:] or RUNS:
         print_figures(name)
+    if not sys.argv[1:]:
+        print_savings()

@@ -60,7 +60,7 @@ class Autoscaling:
             if any(plugin.job_stage == "topology" for plugin in configuration.declarations):
                 snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(unplanned_levels(pod))))
             if isinstance(fleet.scaler, KarpenterOptions):
-                self.scaler = Karpenter(clock, port, snapshot, self.cloud, fleet, implied)
+                self.scaler = Karpenter(clock, port, snapshot, self.cloud, fleet, implied, streams.seed)
             else:
                 self.scaler = ClusterAutoscaler(clock, port, streams, snapshot, self.cloud, fleet.scaler, implied)
         self.cloud.changed = self._changed

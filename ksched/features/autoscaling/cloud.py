@@ -98,8 +98,8 @@ class Cloud:
         return None if machine is None else machine.group
 
     def price(self, group: str) -> float:
-        """Return the price per node-hour."""
-        return self.groups[group].price
+        """Return the price per node-hour. A group without one is not billed."""
+        return self.groups[group].price or 0.0
 
     def order(self, group: str, number: int = 1) -> list[str]:
         """Buy machines; each joins the cluster once it has started. Returns their names."""

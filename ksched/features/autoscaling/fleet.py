@@ -28,15 +28,14 @@ from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL, PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.feature import Setup
-from ksched.scaler_options.karpenter import KarpenterOptions
+from ksched.scaler_options.karpenter import KarpenterOptions, NodePool
 from ksched.scaler_options.settings import ScalerOptions, with_settings
-from ksched.traces import Trace
+from ksched.tables.node_view import annotated_price
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_node_pools
 from ksched.traces.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
 from ksched.traces.pod_metadata import label_text
 from ksched.traces.pools import NodePools, lasting_taints
 from ksched.traces.price_table import PriceTable, capacity_type_of, price_table
-from ksched.traces.recorded_placement import pools_and_prices
 from ksched.traces.scaled_pools import ScaledPool, node_ages_us
 from ksched.traces.times import first_submission
 
@@ -48,11 +47,13 @@ class Fleet:
 
     Attributes:
         groups: The node groups.
+        has_fixed_order: Whether Karpenter draws no order of nodes and zones.
         shapes: Their template nodes.
         scaler: The options of the autoscaler, if there is one.
         recorded: The pool of the trace behind each group that was derived from one.
         successors: For each recorded node, the machine that takes its place at the start.
         drifted: The groups whose nodes no longer suit their NodePool.
+        former_pools: For these, the NodePool that launched their nodes, if the trace shows one.
         ages: The age (ns) with which a machine begins, if that counts towards its expiry.
         pool_rows: The rows of the table ``node_pools``.
         warnings: What the user may not expect.
@@ -63,9 +64,11 @@ class Fleet:
         self._settings = setup.scheduler.autoscaler if setup.scheduler else {}
         self._policy = (setup.scheduler and setup.scheduler.profiles[0].where) or "the policy"
         self.groups = options.groups
+        self.has_fixed_order = options.fixed_order
         self.recorded: dict[str, ScaledPool] = {}
         self.successors: dict[str, str] = {}
         self.drifted: frozenset[str] = frozenset()
+        self.former_pools: dict[str, NodePool] = {}
         self.ages: dict[str, int] = {}
         self.pool_rows: list[dict[str, Any]] = []
         self.warnings: list[WarningRecord] = []
@@ -76,12 +79,11 @@ class Fleet:
             self.groups, self.recorded, self.successors = derived
             if isinstance(self.scaler, KarpenterOptions):
                 self.scaler = with_variants(self.scaler, self.recorded)
-        if setup.replay is not None and any(group.like and not group.price for group in self.groups.values()):
-            self.groups = _with_trace_prices(self.groups, setup.trace())
         known = self._machines() if any(group.like for group in self.groups.values()) else {}
         self.shapes = {
             name: shape_of(name, group, known, where=self._where("groups", name)) for name, group in self.groups.items()
         }
+        self.groups = {name: _with_price(group, self.shapes[name]) for name, group in self.groups.items()}
         self._check_scaler()
         if isinstance(self.scaler, KarpenterOptions):
             self._apply_node_pools(self.scaler)
@@ -150,9 +152,14 @@ class Fleet:
         ages = self._ages_by_group()
         supply = self._supply(chosen, table, {group: max(own.values(), default=0) for group, own in ages.items()})
         for name, pool in supply.pools.items():
-            # A guessed limit must not expire a node that the real one has kept. A drifted node has its former limit.
-            if chosen[name].source in ("recorded", "given"):
-                for group in pool.group_set - supply.drifted:
+            for group in pool.groups:
+                launching = chosen[name].before if group in supply.drifted else chosen[name]
+                if launching is None:
+                    continue
+                if group in supply.drifted:
+                    self.former_pools[group] = launching.pool
+                # A guessed limit must not expire a node that the real one has kept.
+                if launching.source in ("recorded", "given"):
                     self.ages |= ages.get(group, {})
         self.groups = supply.groups
         self.shapes = supply.shapes
@@ -211,19 +218,16 @@ class Fleet:
         if isinstance(self.scaler, KarpenterOptions) and (pool := self.scaler.pool_of(group)) is not None:
             labels = {NODE_POOL_LABEL: label_text(pool), CAPACITY_TYPE_LABEL: capacity_type_of(labels)} | labels
         annotations = {key: value for key, value in shape.metadata.annotations.items() if key != PRICE_ANNOTATION}
-        if price := self.groups[group].price:
+        if (price := self.groups[group].price) is not None:
             annotations[PRICE_ANNOTATION] = str(price)
         return shape.replaced(metadata=shape.metadata.replaced(labels=labels, annotations=annotations))
 
 
-def _with_trace_prices(groups: Mapping[str, NodeGroup], trace: Trace) -> dict[str, NodeGroup]:
-    """Give each group without a price that of the node that it is like."""
-    known = pools_and_prices(trace)
-    priced = dict(groups)
-    for name, group in groups.items():
-        if group.like in known and not group.price:
-            priced[name] = group.model_copy(update={"price": known[group.like][1] or 0.0})
-    return priced
+def _with_price(group: NodeGroup, shape: Node) -> NodeGroup:
+    """Give a group without a price that of the node that it is like."""
+    if group.price is not None:
+        return group
+    return group.model_copy(update={"price": annotated_price(shape)})
 
 
 def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: str | None = None) -> Node:

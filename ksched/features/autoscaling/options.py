@@ -37,8 +37,8 @@ class NodeGroup(Options):
     start: NonNegativeInt | None = Field(
         None, le=limits.NODES.maximum, description="initial number of nodes; default: `min`"
     )
-    price: NonNegativeFloat = Field(
-        0.0, description="price per node-hour, in any currency; default: that of the node that it is `like`"
+    price: NonNegativeFloat | None = Field(
+        None, description="price per node-hour, in any currency; default: that of the node that it is `like`"
     )
     start_up: Delay = Field(
         Constant(value=2 * MINUTE), description="delay from requesting a node until it accepts pods"
@@ -119,6 +119,11 @@ class AutoscalingOptions(Options):
         "its end time; default: `resume` for the public traces of virtual machines, otherwise `restart`. If it "
         "equals `on_preemption`, an eviction costs exactly what a job policy's move does",
     )
+    fixed_order: bool = Field(
+        False,
+        description="Karpenter tries nodes in the order in which they joined and takes the first of equal zones, "
+        "instead of drawing both; results of 0.10 and earlier are explained this way",
+    )
 
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -126,7 +131,7 @@ class AutoscalingOptions(Options):
         return {
             key: value
             for key, value in dump(self).items()
-            if value or key not in ("recorded", "overrides", "on_eviction")
+            if value or key not in ("recorded", "overrides", "on_eviction", "fixed_order")
         }
 
     @property

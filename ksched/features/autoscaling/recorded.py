@@ -157,7 +157,7 @@ def _group(
     fields: dict[str, Any] = {key: value for key, value in overrides if value is not None}
     fields.setdefault("max", max(most, fields.get("min", 0)))
     fields.setdefault("min", min(least, fields["max"]))
-    fields.setdefault("price", pool.machine["price"] or 0.0)
+    fields.setdefault("price", pool.machine["price"])
     if pool.start_up_s is not None:
         start_up = round(pool.start_up_s * SECOND) - _reaction_time(pool, is_karpenter=is_karpenter)
         fields.setdefault("start_up", Constant(value=max(start_up, 0)))

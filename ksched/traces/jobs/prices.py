@@ -16,6 +16,8 @@ from ksched.traces.jobs.usual_columns import Taken, assign, bare_name
 from ksched.traces.jobs.vocabulary import CURRENCIES, CURRENCY, UNITS, has_word_for
 from ksched.traces.rows import Array, Rows
 
+NUMBER = r"\+?(?:\d+(?:[.,]\d{3})*(?:[.,]\d*)?|[.,]\d+)(?:e[-+]?\d+)?"
+"""A number that is not negative, with either decimal mark."""
 _PERIODS = UNITS["price"]
 _TOTAL_TOLERANCE = 0.03
 """A total is rounded, and its month may have 720 to 744 hours."""
@@ -116,6 +118,15 @@ def hourly_price(text: str) -> float:
     if not 0 <= value <= 1e6:
         raise ValueError(f"{text!r} is not between 0 and a million per hour")
     return value
+
+
+def is_price(cell: str) -> bool:
+    """Return whether a cell has the form of a price, with either decimal mark."""
+    try:
+        number = _price(cell).number or ""
+    except ValueError:
+        return False
+    return re.fullmatch(NUMBER, number) is not None
 
 
 def _price(cell: str) -> _Price:

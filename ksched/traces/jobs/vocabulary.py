@@ -54,6 +54,7 @@ CAPACITY_TYPES = {word: words.split()[0] for words in _CAPACITY_SPELLINGS.split(
 SPOT_FLAGS = dict.fromkeys(("true", "yes", "1"), "spot") | dict.fromkeys(("false", "no", "0"), "on-demand")
 ARCHITECTURES = dict.fromkeys(("amd64", "x86_64", "x86-64", "x64", "x86"), "amd64")
 ARCHITECTURES |= dict.fromkeys(("arm64", "aarch64", "arm"), "arm64")
+ARCHITECTURES |= {name: name for name in ("ppc64le", "s390x", "riscv64")}
 
 YES = ("yes", "true", "1", "spot", "low", "preemptible")
 """Spellings of true, matched without case."""
@@ -219,13 +220,31 @@ NODE_COLUMNS = (
 
 PRICE_COLUMNS = (
     _meaning("instance_type", "text", "what is priced", "node.kubernetes.io/instance-type machine_type vm_size "
-             "api_name arm_sku_name instance instance_name flavor shape name sku type size"),
-    _meaning("arch", "text", "processor architecture", "architecture cpu_architecture"),
+             "instancetype machinetype vmsize api_name apiname arm_sku_name armskuname "
+             "instance instance_name flavor shape name sku type size"),
+    _meaning("arch", "text", "processor architecture", "kubernetes.io/arch architecture cpu_architecture "
+             "cpu_architecture_type processor_architecture"),
+    _meaning("built_in_disk", "memory", "built-in disks", "instance_storage instance_store temp_storage temp_disk "
+             "temporary_storage resource_disk_size resource_disk_size_in"),
+    _meaning("addresses", "number", "IPv4 addresses of all network interfaces", "max_ips"),
+    _meaning("interfaces", "number", "network interfaces", "max_enis"),
+    _meaning("supply", "number", "number of reserved machines", "reserved_count instance_count total_instance_count"),
+    _meaning("region", "text", "region", "arm_region_name region_code region_id"),
+    _meaning("os", "text", "operating system", "operating_system"),
+    _meaning("product_name", "text", "Azure's series and operating system", ""),
+    _meaning("meter", "text", "Azure's size and capacity type", "meter_name sku_name"),
     _meaning("on-demand", "price", "price of an on-demand node", _ON_DEMAND_PRICE),
     _meaning("spot", "price", "price of a spot node", "spot_price spot_cost price_spot linux_spot_average_cost "
              "linux_spot_cost linux_spot_minimum_cost preemptible_price"),
 )  # fmt: skip
 """What a price table has beside the columns of a node table."""
+EXPORTED_COLUMNS = (
+    _meaning("cpu", "cpu", "nominal cores", "vcpu(s) virtual_cpus number_of_cores guest_cpus"),
+    _meaning("memory", "memory", "nominal memory", "instance_memory memory_in"),
+    _meaning("gpu", "gpu", "accelerators", "accelerator_count"),
+    _meaning("gpu_model", "text", "their model", "accelerator_name accelerator_type"),
+)
+"""Further headers that price lists have for the columns of a node table."""
 
 NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}

@@ -84,8 +84,9 @@ def test_a_spot_node_at_the_general_price_is_reported(priced):
     ("text", "facts"),
     [
         (PLAIN + "M5,2", ("prices.csv:4", "another price", "prices.csv:2")),
-        (PLAIN + ",2", ("prices.csv:4", "instance type")),
-        (PLAIN + "c5,-2", ("prices.csv:4", "negative")),
+        (PLAIN + "m5,-2", ("prices.csv:4", "zero or more")),
+        ("name,cpu,price\nc5,x,1\nm5,two,1", ("prices.csv:3", "two", "a node needs")),
+        ("name,price\nc5,-1", ("no row", "prices.csv:2")),
         ("name,On Demand\nm5,1\nStandard_D4s_v5,4", ("m5", "spot, b")),
         ("name,capacity_type,price\nm5,sopt,1", ("prices.csv:2", "capacity type")),
         ("name,cpu\nm5,2", ("no column", "price")),
@@ -124,15 +125,25 @@ def test_the_spot_labels_of_the_clouds(exported, spot, other):
     ("prices", "expected", "warning"),
     [
         ({"apps": "$3/h", "cheap": "730/month"}, [3, 1, 1, 3], ()),
-        ({"apps": 3, "m5": 2, "cheap": 1}, [2, 1, 1, 3], ()),
-        ({"apps": 3, "m5": 2}, [2, 2, 2, 3], ("spot", "m5")),
+        ({"apps": 3, "m5": 2, "cheap": 1}, [3, 1, 1, 3], ("apps=3 before m5=2", "cheap=1 before m5=2")),
+        ({"standard_d4s_v5": 3, "m5": 2}, [2, 2, 2, 3], ("spot", "m5")),
         ({"apps": 3, "cheap": 1, "c5": 7, "r5": 8}, [3, 1, 1, 3], ("c5", "r5")),
     ],
 )
-def test_the_most_specific_name_wins(trace, prices, expected, warning):
+def test_prices_by_name(trace, prices, expected, warning):
     edited = edit_trace(trace, TraceEdits(prices=prices))
     assert column(edited.nodes, "price") == pytest.approx(expected)
     assert list(edited.manifest.applied.warnings) == ([Mentions(*warning)] if warning else [])
+
+
+@pytest.mark.parametrize("neighbour", ["m5", "c5"])
+@pytest.mark.parametrize(("label", "expected"), [("pool", 0), ("karpenter.sh/nodepool", 2), ("team", 2)])
+def test_a_price_follows_from_the_node_alone_in_names_and_files(tmp_path, label, neighbour, expected):
+    nodes = {"instance_type": [neighbour, "m5"], "labels": f"{label}=own", "cpu": 2}
+    trace = imported({"submit": [0], "cpu": 1}, nodes)
+    (tmp_path / "prices.csv").write_text("name,price\nm5,2\nc5,3\nown,0")
+    for prices in ({"m5": 2, "c5": 3, "own": 0}, tmp_path / "prices.csv"):
+        assert column(edit_trace(trace, TraceEdits(prices=prices)).nodes, "price")[1] == expected
 
 
 def test_a_missing_price_names_the_type(trace):

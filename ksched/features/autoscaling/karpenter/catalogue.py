@@ -36,7 +36,7 @@ class Offering(NamedTuple):
 
     node: Node
     labels: dict[str, str]
-    price: float
+    price: float | None
     is_recorded: bool
 
 
@@ -45,7 +45,7 @@ class RecordedMachine(NamedTuple):
 
     row: Row
     node: Node
-    price: float
+    price: float | None
 
 
 def identity_of(labels: Mapping[str, str]) -> tuple[str, str, str]:
@@ -91,7 +91,7 @@ class Catalogue:
         memory_b = (size["memory_b"] or 0) if size and not size["cpu_milli"] % 1000 else 0
         if memory_b > allocatable_amounts(node.status).get(MEMORY, math.inf):
             capacity[MEMORY] = Quantity.parse(memory_b)
-        implied = labels_of_type(name, cores=cores, memory_mib=memory_b // _MIB, gpus=size.get("gpu_count", 0))
+        implied = labels_of_type(name, cores=cores, memory_mib=memory_b // _MIB, gpus=size.get("gpu_count") or 0)
         labels = {key: value for key, value in implied.items() if key in self._wanted_keys}
         for row in (size, self._table.row_for(name, capacity_type, zone)):
             labels |= dict(row["labels"]) if row else {}
@@ -120,7 +120,7 @@ class Catalogue:
                     offerings[name, capacity_type, zone] = self._offering(node, labels, row["price"])
         return list(offerings.values())
 
-    def _offering(self, node: Node, labels: dict[str, str], price: float) -> Offering:
+    def _offering(self, node: Node, labels: dict[str, str], price: float | None) -> Offering:
         node = self.completed(node.replaced(metadata=node.metadata.replaced(labels=labels)))
         return Offering(node, dict(node.metadata.labels), price, labels[INSTANCE_TYPE_LABEL] in self._by_type)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
+from functools import partial
 from itertools import zip_longest
 from math import inf
 
@@ -15,10 +16,13 @@ from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
-from ksched.features.autoscaling.karpenter.packing import Claim, Packing, PoolOfferings
+from ksched.features.autoscaling.karpenter.packing import Packing
+from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
+from ksched.features.autoscaling.karpenter.replacement import cheaper_offerings, launchable_offerings
 from ksched.features.autoscaling.karpenter.termination import (
     DISRUPTED,
     is_held_by_budget,
+    may_be_evicted,
     protected_until,
 )
 from ksched.features.autoscaling.plugins import ScalingPlugins
@@ -95,6 +99,7 @@ class Consolidation:
         options: KarpenterOptions,
         offerings: PoolOfferings,
         plugins: ScalingPlugins,
+        going: Collection[str],
     ) -> None:
         self.protection_ends: int | None = None
         """The next time at which a node loses the protection of its pods."""
@@ -108,10 +113,14 @@ class Consolidation:
         self._options = options
         self._offerings = offerings
         self._plugins = plugins
+        self._going = going
         self._node_pods: dict[str, _NodePods] = {}
 
-    def candidate(self, name: str) -> DisruptionCandidate | None:
-        """Build a candidate, or return None if the node or one of its pods must not be disrupted."""
+    def candidate(self, name: str, *, has_deadline: bool = False) -> DisruptionCandidate | None:
+        """Build a candidate, or return None if the node or one of its pods must not be disrupted.
+
+        No pod keeps a drifted node whose drain ``has_deadline``.
+        """
         group = self._cloud.group_of(name)
         pool = None if group is None else self._options.pool_of(group)
         if group is None or pool is None:
@@ -121,15 +130,20 @@ class Consolidation:
             return None
         every = snapshot.pods_on(name)
         known = self._examine(name, every)
+        if has_deadline:
+            every = [pod for pod in every if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
+        elif self._is_kept_by_pods(known):
+            return None
+        pods = tuple(filter(known.moving.__contains__, every))
+        return DisruptionCandidate(name, pool, group, self._cloud.price(group), pods, known.cost, known.demand)
+
+    def _is_kept_by_pods(self, known: _NodePods) -> bool:
         now = self._clock.kernel.now
         if (until := known.protected_until) > now:
             if until < inf and not now < (self.protection_ends or 0) < until:
                 self.protection_ends = int(until)
-            return None
-        if known.is_held_by_budget:
-            return None
-        pods = tuple(filter(known.moving.__contains__, every))
-        return DisruptionCandidate(name, pool, group, self._cloud.price(group), pods, known.cost, known.demand)
+            return True
+        return known.is_held_by_budget
 
     def _examine(self, name: str, pods: Sequence[PodView]) -> _NodePods:
         """Return what follows from a node's ``pods``. Most nodes have not changed since the last scan."""
@@ -253,12 +267,9 @@ class Consolidation:
 
         The replacement of a ``proposed`` command is kept as long as the pods fit on it.
         """
-        saving = sum(one.price for one in candidates)
         offerings = self._offerings
-        cheaper = offerings.is_offered & (offerings.prices < saving)
-        wanted = cheaper
-        if self._are_spot(candidates):
-            wanted = cheaper & ~offerings.is_spot  # the feature gate SpotToSpotConsolidation is off by default
+        replaced = [offerings.rows[one.group] for one in candidates]
+        wanted = cheaper_offerings(offerings, replaced)
         sufficient = free.replacements({one.name: one.demand for one in candidates}, wanted)
         if sufficient is None:
             return None
@@ -270,13 +281,14 @@ class Consolidation:
             if packing is None or len(packing.claims) > 1:
                 return None
             for claim in packing.claims:
-                if not wanted[claim.row] or self._is_needless(packing, claim, candidates):
-                    return None
                 if proposed is None:
-                    packing.choose(claim, self._plugins, cheaper)
-                    replacement = claim.row
-                elif (replacement := packing.could_be(claim, self._rows_of(proposed.replacements))) is None:
+                    fits = partial(packing.could_be, claim)
+                    allowed = launchable_offerings(offerings, replaced, claim.possible, fits)
+                else:
+                    allowed = self._rows_of(proposed.replacements)
+                if not packing.narrow(claim, allowed):
                     return None
+                replacement = offerings.rows[packing.choose(claim, self._plugins)]
         uids = frozenset(pod.uid for pod in moving)
         is_accepted = proposed is not None and uids <= proposed.pods
         if not (is_accepted or self._plugins.accept(names, moving, replacement)):
@@ -296,13 +308,17 @@ class Consolidation:
         moving = [pod for one in candidates for pod in one.pods]
         for pod in moving:
             self._snapshot.take_off(pod)
-        remaining = set(places).difference(one.name for one in candidates)
-        packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, replacements)
+        leaving = {*self._going, *(one.name for one in candidates)}
+        remaining = set(places) - leaving
+        packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, leaving, replacements)
         # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
         nodes_of = {pod.uid: remaining for pod in self.in_flight}
         packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of)
         starting = {machine.name for machine in self._cloud.upcoming()}
         if packing.left or any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
+            return None
+        # At the launch, the candidates still count.
+        if any(self._offerings.exceeds_limits(claim.row, self._going) for claim in packing.claims):
             return None
         return packing
 
@@ -341,20 +357,6 @@ class Consolidation:
         mask = np.zeros(len(self._offerings.groups), dtype=np.bool_)
         mask[[self._offerings.rows[group] for group in groups]] = True
         return mask
-
-    def _are_spot(self, candidates: Sequence[DisruptionCandidate]) -> bool:
-        offerings = self._offerings
-        return all(offerings.is_spot[offerings.rows[one.group]] for one in candidates)
-
-    def _is_needless(self, packing: Packing, claim: Claim, candidates: Sequence[DisruptionCandidate]) -> bool:
-        """Test whether a replacement could be spot like all candidates, or of a type that could simply be kept."""
-        offerings = self._offerings
-        if self._are_spot(candidates) and packing.could_be(claim, offerings.is_spot) is not None:
-            return True
-        if len(candidates) == 1:
-            return False
-        present = self._rows_of(one.group for one in candidates)
-        return packing.could_be(claim, present & (offerings.prices <= offerings.prices[claim.row])) is not None
 
 
 def _orders_of_return(pods: Sequence[PodView]) -> list[list[PodView]]:

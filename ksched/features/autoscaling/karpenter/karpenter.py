@@ -25,15 +25,16 @@ from ksched.features.autoscaling.karpenter.consolidation import (
     Method,
 )
 from ksched.features.autoscaling.karpenter.cycles import Cycles
-from ksched.features.autoscaling.karpenter.packing import Packing, PoolOfferings
-from ksched.features.autoscaling.karpenter.termination import Termination, is_held_by_budget, protected_until
+from ksched.features.autoscaling.karpenter.packing import Packing
+from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
+from ksched.features.autoscaling.karpenter.termination import Termination, may_be_evicted
+from ksched.features.autoscaling.karpenter.ties import Ties
 from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.framework.plugin_record import PluginRecord
-from ksched.scaler_options.karpenter import KarpenterOptions, Reason
+from ksched.scaler_options.karpenter import KarpenterOptions, NodePool, Reason
 from ksched.sim.kernel import SECOND, Timer
-from ksched.tables import PodView
 
 POLLING = 10 * SECOND
 VALIDATION = 15 * SECOND
@@ -53,6 +54,7 @@ class Karpenter:
         cloud: Cloud,
         fleet: Fleet,
         implied: Sequence[PluginRecord],
+        seed: int,
     ) -> None:
         options = fleet.scaler
         assert isinstance(options, KarpenterOptions)
@@ -61,15 +63,17 @@ class Karpenter:
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
-        self._offerings = PoolOfferings(snapshot, cloud, options, fleet.drifted)
+        ties = Ties(cloud, None if fleet.has_fixed_order else seed)
+        self._offerings = PoolOfferings(snapshot, cloud, options, fleet.drifted, ties)
         self.plugins = ScalingPlugins(clock, snapshot, cloud, self._offerings, implied)
         self._ages = fleet.ages
+        self._former_pools = fleet.former_pools
         self._budgets = Budgets(options.node_pools.values(), fleet.origin)
-        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins)
         self._batch: tuple[Timer, int] | None = None
         """The batch's idle deadline and maximum deadline."""
         self._termination = Termination(clock, port, snapshot, cloud)
         self._going = self._termination.going
+        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins, self._going)
         self.cycles = Cycles(snapshot, cloud, self._going)
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
         self._nominated: dict[str, int] = {}
@@ -136,10 +140,10 @@ class Karpenter:
             places = [name for name in snapshot.table.index if name not in self._going]
             unreplaced = self._termination.unreplaced()
             leaving = [pod for name in sorted(self._going) for pod in snapshot.workload_on(name)]
-            leaving = [pod for pod in leaving if self._may_be_evicted(pod)]
+            leaving = [pod for pod in leaving if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
             for pod in leaving:
                 snapshot.take_off(pod)
-            packing = Packing(snapshot, self._cloud, self._options, self._offerings)
+            packing = Packing(snapshot, self._cloud, self._options, self._offerings, self._going)
             accepting = set(places)
             packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
             reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
@@ -190,14 +194,17 @@ class Karpenter:
             return None
         with self._expected_state() as (_, places):
             unexpecting = [name for name in drifted if self._nominated.get(name, 0) <= self._kernel.now]
-            outdated = list(filter(None, map(self._consolidation.candidate, unexpecting)))
+            outdated = list(filter(None, map(self._drift_candidate, unexpecting)))
             allowance = partial(self._allowed, nodes)
             return self._consolidation.find(self._candidates(nodes), outdated, allowance, places, first)
 
+    def _drift_candidate(self, name: str) -> DisruptionCandidate | None:
+        return self._consolidation.candidate(name, has_deadline=self._grace_period(name) is not None)
+
     def _nodes(self) -> list[str]:
-        """List the pools' nodes that have joined and are not terminating."""
-        table = self._snapshot.table
-        return [name for name in table.index if self._cloud.group_of(name) is not None and name not in self._going]
+        """List the pools' nodes that have joined and are not terminating. Their order breaks ties of candidates."""
+        names = [name for name in self._snapshot.table.index if name in self._cloud.present and name not in self._going]
+        return sorted(names, key=self._offerings.ties.of_node)
 
     def _pool(self, name: str) -> str | None:
         return self._options.pool_of(self._cloud.group_of(name) or "")
@@ -261,8 +268,8 @@ class Karpenter:
         """Drain expired nodes regardless of the budgets; return the next expiry time."""
         due = []
         for machine in tuple(self._cloud.present.values()):
-            pool = self._options.pool_of(machine.group)
-            after = None if pool is None else self._options.node_pools[pool].expire_after
+            pool = self._pool_at_launch(machine.group)
+            after = None if pool is None else pool.expire_after
             if machine.joining is None and after is not None:
                 expiry = machine.ordered - self._ages.get(machine.name, 0) + after
                 if expiry > self._kernel.now:
@@ -275,12 +282,15 @@ class Karpenter:
 
     def _remove(self, names: Sequence[str]) -> None:
         for name in names:
-            pool = self._pool(name)
-            self._termination.begin(
-                name, None if pool is None else self._options.node_pools[pool].termination_grace_period
-            )
+            self._termination.begin(name, self._grace_period(name))
 
-    def _may_be_evicted(self, pod: PodView) -> bool:
-        """Test whether a pod of a leaving node will need another one, rather than keep its node indefinitely."""
-        is_protected = protected_until(pod.pod, self._clock) > self._kernel.now
-        return not is_protected and not is_held_by_budget(pod.pod, self._snapshot.objects, for_ever=True)
+    def _grace_period(self, name: str) -> int | None:
+        pool = self._pool_at_launch(self._cloud.group_of(name) or "")
+        return None if pool is None else pool.termination_grace_period
+
+    def _pool_at_launch(self, group: str) -> NodePool | None:
+        """Return the NodePool as it was when a group's machines were launched. They keep its deadlines."""
+        if group in self._former_pools:
+            return self._former_pools[group]
+        name = self._options.pool_of(group)
+        return None if name is None else self._options.node_pools[name]

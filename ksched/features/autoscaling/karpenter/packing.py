@@ -14,68 +14,18 @@ from typing import Any
 import numpy as np
 
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS, Offerings, selected_keys
+from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
+from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS, selected_keys
 from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
 from ksched.framework.scaling import Purchase
 from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import PodSpec
-from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm
-from ksched.objects.resources import amount
-from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, HOSTNAME_LABEL
+from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.scaler_options.karpenter import KarpenterOptions
 from ksched.tables import PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
-from ksched.traces.price_table import SPOT
-
-NODES = "nodes"
-"""The limit of a pool on the number of its nodes."""
-_CAPACITY_TYPES = {"reserved": -2, SPOT: -1}
-"""The providers launch these before an on-demand machine, even a cheaper one."""
-
-
-class PoolOfferings(Offerings):
-    """The offerings in the order of preference, with the NodePools as masks over them.
-
-    Attributes:
-        pools: The offerings of each pool, by descending weight.
-        is_offered: Whether an offering is in any pool, and has not ``drifted`` from it.
-        is_spot: Whether its capacity type is spot.
-    """
-
-    def __init__(
-        self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, drifted: Collection[str]
-    ) -> None:
-        def preference(group: str) -> tuple[int, float]:
-            capacity_type = cloud.node(group, group).metadata.labels.get(CAPACITY_TYPE_LABEL, "")
-            return _CAPACITY_TYPES.get(capacity_type, 0), cloud.price(group)
-
-        super().__init__(snapshot, cloud, preference)
-        self.drifted = drifted
-        self._capacity: dict[str, Int64Array] = {NODES: np.ones(len(self.groups), dtype=np.int64)}
-        owners = [options.pool_of(group) for group in self.groups]
-        self.pools: dict[str, BoolArray] = {}
-        self._limits: dict[str, dict[str, int]] = {}
-        for name, pool in sorted(options.node_pools.items(), key=lambda entry: -entry[1].weight):
-            self.pools[name] = np.array([owner == name for owner in owners])
-            self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
-        self.is_offered: BoolArray = np.array([owner is not None for owner in owners])
-        self.is_offered[[self.rows[group] for group in drifted]] = False
-        self.is_spot: BoolArray = np.array([value == SPOT for value in self.label(CAPACITY_TYPE_LABEL)])
-
-    def counted(self, limit: str) -> Int64Array:
-        """Return what a machine of each offering counts towards a limit."""
-        if limit not in self._capacity:
-            capacities = (node.status.capacity.get(limit) for node in self._nodes)
-            amounts = [0 if capacity is None else amount(limit, capacity) for capacity in capacities]
-            self._capacity[limit] = np.array(amounts, dtype=np.int64)
-        return self._capacity[limit]
-
-    def remaining_limits(self, pool: str, sizes: Int64Array) -> dict[str, int]:
-        """Subtract a pool's machines from its limits."""
-        own = sizes * self.pools[pool]
-        return {name: limit - int(self.counted(name) @ own) for name, limit in self._limits[pool].items()}
 
 
 @dataclass(slots=True)
@@ -84,6 +34,7 @@ class Claim:
 
     Attributes:
         name: That of its node in the snapshot.
+        order: All offerings, as its launch would prefer them.
         possible: The offerings that it could still be.
         row: The first of these, which it is for now.
         pods: Its pods.
@@ -91,6 +42,7 @@ class Claim:
     """
 
     name: str
+    order: Int64Array
     possible: BoolArray
     row: int
     pods: list[PodView] = field(default_factory=list)
@@ -101,7 +53,7 @@ class Packing:
     """A placement of pods in the snapshot: on existing nodes, on claimed machines, then on new claims.
 
     Use inside ``snapshot.trying()``. ``claims`` are the machines to provision, ``used`` the existing nodes that got a
-    pod, and ``left`` the unplaced pods.
+    pod, and ``left`` the unplaced pods. The nodes that are ``leaving`` do not count towards the pools' limits.
 
     A consolidation can use at most one claim, of its ``replacements``. These do not affect any choice, but once that
     outcome is impossible, packing stops and all pods count as ``left``.
@@ -113,6 +65,7 @@ class Packing:
         cloud: Cloud,
         options: KarpenterOptions,
         offerings: PoolOfferings,
+        leaving: Collection[str],
         replacements: BoolArray | None = None,
     ) -> None:
         self.claims: list[Claim] = []
@@ -125,10 +78,9 @@ class Packing:
         self._cloud = cloud
         self._offerings = offerings
         self._replacements = replacements
-        sizes = offerings.sizes()
-        self._headroom = offerings.most - sizes
+        self._headroom = offerings.most - offerings.sizes()
         """How many more machines of each offering may be claimed."""
-        self._remaining_limits = {name: offerings.remaining_limits(name, sizes) for name in offerings.pools}
+        self._remaining_limits = offerings.remaining_limits(leaving)
 
     def place(
         self, pods: Iterable[PodView], nodes: Collection[str], nodes_of: Mapping[str, Collection[str]] = {}
@@ -162,21 +114,27 @@ class Packing:
             return False
         return len(self.claims) > 1 or not (self.claims[0].possible & self._replacements).any()
 
-    def could_be(self, claim: Claim, offerings: BoolArray) -> int | None:
-        """Return the first of some offerings on which all pods of a claim fit too."""
+    def could_be(self, claim: Claim, offerings: BoolArray) -> bool:
+        """Return whether all pods of a claim fit on one of some offerings."""
+        if offerings[claim.row]:
+            return True
         with self._snapshot.trying():
-            return self._first_fitting(claim, claim.possible & offerings, None)
+            return self._first_fitting(claim, claim.possible & offerings, None) is not None
 
-    def choose(self, claim: Claim, plugins: ScalingPlugins, allowed: BoolArray | None = None) -> str:
-        """Make a finished claim the offering with the best scores, of the ``allowed`` ones, and return its group."""
+    def narrow(self, claim: Claim, offerings: BoolArray) -> bool:
+        """Restrict the only claim to some offerings, and return whether its pods fit on one of them."""
+        claim.possible &= offerings
+        return bool(offerings[claim.row]) or self._change(claim, claim.possible.copy(), None)
+
+    def choose(self, claim: Claim, plugins: ScalingPlugins) -> str:
+        """Make a finished claim the offering with the best scores, and return its group."""
         if plugins.scores:
             self._headroom[claim.row] += 1
             candidates = claim.possible & (self._headroom > 0)
-            if allowed is not None:
-                candidates &= allowed
-            purchases = [Purchase(row, 1, claim.pods) for row in np.flatnonzero(candidates).tolist()]
+            ordered = claim.order[candidates[claim.order]]
+            purchases = [Purchase(row, 1, claim.pods) for row in ordered.tolist()]
             scores = np.zeros((len(plugins.scores), len(candidates)))
-            scores[:, candidates] = plugins.score(claim.pods, purchases, takes_first=True)
+            scores[:, ordered] = plugins.score(claim.pods, purchases, takes_first=True)
             # The present offering needs no test, and would win against all that are no better.
             while candidates.any():
                 rows = np.flatnonzero(candidates)
@@ -224,7 +182,7 @@ class Packing:
     def _find_place(self, pod: PodView, nodes: Collection[str]) -> str | Claim | None:
         """Return an existing node or a claim for the pod, changing or adding a claim if necessary."""
         fitting = self._snapshot.fitting(pod)
-        existing = next((name for name in fitting if name in nodes), None)
+        existing = min(filter(nodes.__contains__, fitting), key=self._offerings.ties.of_node, default=None)
         if existing is not None:
             return existing
         suitable = self._offerings.suiting(pod)
@@ -248,6 +206,9 @@ class Packing:
         candidates = claim.possible & self._offerings.suiting(pod) & self._offerings.holding(consumed)
         candidates &= self._headroom > 0
         candidates[claim.row] = False
+        return self._change(claim, candidates, pod)
+
+    def _change(self, claim: Claim, candidates: BoolArray, pod: PodView | None) -> bool:
         row = self._first_fitting(claim, candidates, pod)
         if row is None:
             return False
@@ -257,13 +218,14 @@ class Packing:
 
     def _settle(self, claim: Claim, row: int) -> None:
         claim.row = row
-        claim.possible[:row] = False
+        passed_over = claim.order[: (claim.order == row).argmax()]
+        claim.possible[passed_over] = False
         self._headroom[row] -= 1
 
     def _first_fitting(self, claim: Claim, candidates: BoolArray, pod: PodView | None) -> int | None:
         """Change a claim's node to the first candidate that passes all filters for its pods and a further one."""
         while candidates.any():
-            row = int(candidates.argmax())
+            row = _first(claim.order, candidates)
             with self._snapshot.trying() as keep:
                 if row != claim.row:
                     self._snapshot.change_new_node(self._cloud.node(self._offerings.groups[row], claim.name))
@@ -306,7 +268,8 @@ class Packing:
             possible &= offerings.counted(name) <= left
         if not possible.any():
             return None
-        claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", possible, int(possible.argmax()))
+        order = offerings.launch_order(pod)
+        claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", order, possible, _first(order, possible))
         with self._snapshot.trying() as keep:
             self._snapshot.add_new_node(self._cloud.node(offerings.groups[claim.row], claim.name))
             row = self._first_fitting(claim, possible.copy(), pod)
@@ -319,6 +282,10 @@ class Packing:
             # The offering is undecided until all pods are placed, so assume the largest.
             limits[name] -= int(offerings.counted(name)[claim.possible].max())
         return claim
+
+
+def _first(order: Int64Array, offerings: BoolArray) -> int:
+    return int(order[offerings[order].argmax()])
 
 
 def _size(pod: PodView) -> tuple[int, int, str, str]:

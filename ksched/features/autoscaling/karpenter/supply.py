@@ -214,7 +214,7 @@ class Supply:
         """Return whether an offering has a label, or is known to lack it."""
         return key in labels or key in self._table_keys or (offering.is_recorded and key in self._offered_keys)
 
-    def _add_group(self, name: str, shape: Node, price: float, members: Sequence[str]) -> str:
+    def _add_group(self, name: str, shape: Node, price: float | None, members: Sequence[str]) -> str:
         group = unused_name(" ".join([name, *identity_of(shape.metadata.labels)]), self.groups)
         start_up = self.groups[next(iter(members or self._given))].start_up
         self.groups[group] = NodeGroup.model_construct(max=UNBOUNDED, price=price, start_up=start_up)

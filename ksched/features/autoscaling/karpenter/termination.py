@@ -63,6 +63,12 @@ def is_held_by_budget(pod: Pod, objects: Listers, *, for_ever: bool = False) -> 
     return not budgets[0].status.disruptions_allowed
 
 
+def may_be_evicted(pod: Pod, clock: Clock, objects: Listers) -> bool:
+    """Test whether a pod of a leaving node will need another one, rather than stay for as long as it can."""
+    is_protected = protected_until(pod, clock) > clock.kernel.now
+    return not is_protected and not is_held_by_budget(pod, objects, for_ever=True)
+
+
 MIN_DRAIN = 5 * SECOND
 """Minimum duration of a drain, in which pods that were bound just before the taint become visible."""
 _CRITICAL = ("system-cluster-critical", "system-node-critical")

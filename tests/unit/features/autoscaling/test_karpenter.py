@@ -93,7 +93,7 @@ def oversized(budget="100%", least=0, cores=(2, 1.9, 1.8)):
     """Three large nodes each have a pod that fills a small one, and cannot join the others."""
     large = {"resources": {"cpu": 8, "memory": "8Gi"}, "start": 3, "min": least}
     groups = {"small": GROUPS["small"] | {"start_up": "90s"}, "large": GROUPS["large"] | large}
-    scaled = Scaled(groups, scaler=pool(budgets=[budget]))
+    scaled = Scaled(groups, scaler=pool(budgets=[budget]), fixed_order=True)
     for number, cpu in enumerate(cores):
         scaled.add(f"p{number}", cpu=cpu, memory="8Gi", node_name=f"large-{number}")
     return scaled

@@ -177,11 +177,38 @@ def machine(cpu, price, **keys):
     return {"resources": {"cpu": cpu}, "price": price, "max": 9, "start_up": "10s", **keys}
 
 
-def test_spot_is_bought_although_it_costs_more():
-    scaled = Scaled({"steady": machine(4, 1), "spot": machine(4, 2, labels={CAPACITY: "spot"})}, scaler="karpenter")
-    scaled.add("a", cpu=1)
-    scaled.run(600)
-    assert scaled.places == {"a": "spot-0"}
+@pytest.mark.parametrize(("price", "billed"), [(0, 0), (None, 0.1)])
+def test_zero_is_the_price_of_a_group_or_an_override(price, billed):
+    recorded = next(iter(fleet().recorded))
+    resolved = fleet(groups={"own": {"like": "a", "max": 1, "price": price}}, overrides={recorded: {"price": price}})
+    assert resolved.groups["own"].price == resolved.groups[recorded].price == billed
+
+
+def test_nodes_without_prices_keep_their_capacity_types():
+    nodes = [NODES[0] | {"name": kind, "capacity_type": kind, "count": n} for kind, n in [("spot", 2), ("od", 3)]]
+    resolved = fleet(trace=from_jobs(JOBS, nodes))
+    sizes = {resolved.shapes[name].metadata.labels[CAPACITY]: group.start for name, group in resolved.groups.items()}
+    assert sizes == {"spot": 2, "on-demand": 3}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("before", "after", "minutes"),
+    [
+        pytest.param({}, {"expireAfter": "2m", "terminationGracePeriod": "1m"}, 30, id="new deadlines"),
+        pytest.param({"terminationGracePeriod": "5m"}, {}, 5, id="the former grace period"),
+    ],
+)
+def test_a_node_keeps_the_deadlines_of_its_launch(monkeypatch, before, after, minutes):
+    recorded = yaml.safe_load(Path(manifest(template=before)).read_text())
+    monkeypatch.setattr("ksched.features.autoscaling.fleet.recorded_node_pools", lambda trace: [recorded])
+    resolved = fleet(manifest(template=after))
+    monkeypatch.setattr("ksched.features.autoscaling.feature.Fleet", lambda *arguments: resolved)
+    scaled = Scaled({"unused": machine(1, 1)}, scaler="karpenter")
+    node = scaled.cloud.machines[0]
+    scaled.add("a", cpu=1, node_name=node.name, annotations={"karpenter.sh/do-not-disrupt": "true"})
+    scaled.run(1800)
+    assert (node.returned or 1800e9) / 60e9 == pytest.approx(minutes, abs=1)
 
 
 def test_a_drifted_node_is_replaced_by_several_once_its_budget_allows():

@@ -1,0 +1,129 @@
+"""The offerings of Karpenter's NodePools, their limits, and the order in which a launch prefers them.
+
+Upstream: pkg/providers/instance of the provider for AWS.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.common import randomness
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.karpenter.ties import Ties
+from ksched.features.autoscaling.offerings import Offerings
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.objects import allocatable_amounts
+from ksched.objects.gpu import is_accelerator
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.resources import amount
+from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
+from ksched.scaler_options.karpenter import KarpenterOptions
+from ksched.tables import PodView
+from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.traces.pools import numbered
+from ksched.traces.price_table import RESERVED, SPOT
+
+NODES = "nodes"
+"""The limit of a pool on the number of its nodes."""
+
+
+class _Preference(NamedTuple):
+    """The stages of a launch. Each keeps the least value among the offerings that the earlier ones have left.
+
+    The provider drops spot offerings above the cheapest on-demand one and then prefers spot, which thus wins only ties.
+    """
+
+    is_unreserved: bool
+    is_exotic: bool
+    price: float
+    is_on_demand: bool
+
+
+class PoolOfferings(Offerings):
+    """The offerings in the order of preference, with the NodePools as masks over them.
+
+    Attributes:
+        pools: The offerings of each pool, by descending weight.
+        is_offered: Whether an offering is in any pool, and has not ``drifted`` from it.
+        is_spot: Whether its capacity type is spot.
+        is_reserved: Whether it is reserved.
+        ties: The order among equal zones, and among existing nodes.
+        types: The number of its instance type.
+    """
+
+    def __init__(
+        self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, drifted: Collection[str], ties: Ties
+    ) -> None:
+        super().__init__(snapshot, cloud, lambda group: _preference(cloud, group))
+        self._tiers = numbered(_tier(cloud, group) for group in self.groups)
+        self._zones = np.array([randomness.text_key(zone or "") for zone in self.label(ZONE_LABEL)], dtype=np.uint64)
+        self.drifted = drifted
+        self.ties = ties
+        self.types = self.domains(INSTANCE_TYPE_LABEL)
+        self._capacity: dict[str, Int64Array] = {NODES: np.ones(len(self.groups), dtype=np.int64)}
+        owners = [options.pool_of(group) for group in self.groups]
+        self.pools: dict[str, BoolArray] = {}
+        self._limits: dict[str, dict[str, int]] = {}
+        for name, pool in sorted(options.node_pools.items(), key=lambda entry: -entry[1].weight):
+            self.pools[name] = np.array([owner == name for owner in owners])
+            self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
+        self.is_offered: BoolArray = np.array([owner is not None for owner in owners])
+        self.is_offered[[self.rows[group] for group in drifted]] = False
+        self.is_spot: BoolArray = np.array([value == SPOT for value in self.label(CAPACITY_TYPE_LABEL)])
+        self.is_reserved: BoolArray = np.array([value == RESERVED for value in self.label(CAPACITY_TYPE_LABEL)])
+
+    def launch_order(self, pod: PodView) -> Int64Array:
+        """List the rows by preference. Among equals, the order of the zones is drawn for a machine's first pod."""
+        draws = self.ties.of_zones(self._zones, pod)
+        return np.lexsort((draws, self._tiers)).astype(np.int64)
+
+    def counted(self, limit: str) -> Int64Array:
+        """Return what a machine of each offering counts towards a limit."""
+        if limit not in self._capacity:
+            capacities = (node.status.capacity.get(limit) for node in self._nodes)
+            amounts = [0 if capacity is None else amount(limit, capacity) for capacity in capacities]
+            self._capacity[limit] = np.array(amounts, dtype=np.int64)
+        return self._capacity[limit]
+
+    def remaining_limits(self, leaving: Collection[str]) -> dict[str, dict[str, int]]:
+        """Subtract each pool's machines from its limits, apart from those that are ``leaving``."""
+        remaining: dict[str, dict[str, int]] = {pool: {} for pool in self.pools}
+        if not any(self._limits.values()):
+            return remaining
+        sizes = self.sizes()
+        for group in filter(None, map(self._cloud.group_of, leaving)):
+            sizes[self.rows[group]] -= 1
+        for pool, limits in self._limits.items():
+            for name, limit in limits.items():
+                remaining[pool][name] = limit - int(self.counted(name) @ (sizes * self.pools[pool]))
+        return remaining
+
+    def exceeds_limits(self, row: int, leaving: Collection[str]) -> bool:
+        """Return whether an offering's pool is above one of its limits already, so that it launches nothing."""
+        pool = next(name for name, own in self.pools.items() if own[row])
+        return any(left < 0 for left in self.remaining_limits(leaving)[pool].values())
+
+
+def _preference(cloud: Cloud, group: str) -> _Preference:
+    node = cloud.node(group, group)
+    capacity_type = node.metadata.labels.get(CAPACITY_TYPE_LABEL)
+    size = node.metadata.labels.get(INSTANCE_TYPE_LABEL, "").partition(".")[2]
+    has_accelerator = any(count and is_accelerator(name) for name, count in allocatable_amounts(node.status).items())
+    return _Preference(
+        is_unreserved=capacity_type != RESERVED,
+        is_exotic=has_accelerator or "metal" in size,
+        price=cloud.price(group),
+        is_on_demand=capacity_type != SPOT,
+    )
+
+
+def _tier(cloud: Cloud, group: str) -> Hashable:
+    """Return what the offerings share between which only the zone decides."""
+    preference = _preference(cloud, group)
+    if preference.price > 0:
+        return preference
+    # Without prices, the order of the sizes stands for that of their prices.
+    return preference, frozenset(allocatable_amounts(cloud.node(group, group).status).items())

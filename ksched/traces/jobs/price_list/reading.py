@@ -1,0 +1,136 @@
+"""Turn the file of a price list into the table ``prices``."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.common.nouns import count, first_of
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.errors import InputError
+from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
+from ksched.traces.jobs.from_jobs import node_notes
+from ksched.traces.jobs.price_list.columns import Columns, find_columns, lacks
+from ksched.traces.jobs.price_list.machines import read_machines
+from ksched.traces.jobs.price_list.selection import relevant_rows
+from ksched.traces.jobs.price_list.unreadable import Needs, readable_rows, without_remarks
+from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.table_files import rows_of
+from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
+from ksched.traces.jobs.vocabulary import (
+    NODE_COLUMNS,
+    NODE_MEANINGS,
+    PRICE_COLUMNS,
+)
+from ksched.traces.price_table import RESERVED, PricedNode, Row, described_machine
+from ksched.traces.rows import Rows
+from ksched.traces.schema import PRICES
+from ksched.traces.validate import conform
+
+
+def read_prices(
+    file: str, nodes: Sequence[PricedNode], resources: Collection[str]
+) -> tuple[pa.Table, tuple[WarningRecord, ...]]:
+    """Return the table ``prices`` for a trace with these nodes and extended resources, and notes on how it was read.
+
+    A name that differs from a node's only in case gets that spelling.
+
+    Raises:
+        InputError: The file lacks types or prices, or a row that a node needs is invalid or contradicts another.
+    """
+    rows = rows_of(file, usual_names([*NODE_COLUMNS, *PRICE_COLUMNS]), called="nodes").without_labelled_totals()
+    own = assign(rows, PRICE_COLUMNS, {}, {})
+    if "instance_type" not in own:
+        raise lacks(rows, "instance_type")
+    rows = relevant_rows(rows, own, nodes)
+    if not len(rows):
+        raise InputError("has no prices of machines with Linux", where=file, hint="export these too")
+    columns = find_columns(rows, own, resources)
+    rows = without_remarks(rows, columns)
+
+    needs = Needs(nodes)
+    spellings = {name.casefold(): name for node in nodes for name in (*node.pools, node.instance_type)}
+    placed = []
+    for capacity_type, price in columns.prices.items():
+        readable = readable_rows(rows, columns, capacity_type, needs)
+        if not len(readable):
+            continue
+        for number, row in enumerate(read_machines(readable, columns, price, nodes)):
+            _identify(row, capacity_type, spellings)
+            _keep_reserved_supply(row, rows, columns)
+            placed.append((row, readable.place(number)))
+    distinct = _distinct(placed, rows, columns, needs)
+    if not distinct:
+        raise InputError("no row can be read", where=file, hint="; ".join(note.text for note in _notes(rows, columns)))
+    _warn_of_free_types(distinct, rows, columns, needs)
+    return _as_table(distinct, file), _notes(rows, columns)
+
+
+def _notes(rows: Rows, columns: Columns) -> tuple[WarningRecord, ...]:
+    labels = {key: Taken(NODE_MEANINGS["labels"], key) for key in columns.labels}
+    used = columns.machine | columns.further | columns.prices | labels
+    return tuple(node_notes(InputTable(rows, {}, {}), used, "prices"))
+
+
+def _keep_reserved_supply(row: Row, rows: Rows, columns: Columns) -> None:
+    """Drop the count of any other row, where it says how many machines ran and not how many can be had."""
+    if row.get("supply") is not None and row["labels"].get(CAPACITY_TYPE_LABEL) != RESERVED:
+        row["supply"] = None
+        rows.note(columns.further["supply"].column, "read only for reserved machines")
+
+
+def _distinct(placed: Sequence[tuple[Row, str]], rows: Rows, columns: Columns, needs: Needs) -> list[Row]:
+    """Merge equal rows, and leave out those that contradict each other. Each comes with its place in the file."""
+    firsts: dict[str, tuple[Row, str]] = {}
+    contradicted: dict[str, str] = {}
+    for row, place in placed:
+        first, first_place = firsts.setdefault(row["name"], (row, place))
+        if row == first:
+            continue
+        if needs.include(*_key(row)):
+            differing = "price" if row["price"] != first["price"] else "size or label"
+            hint = "keep one region, and one row for each instance type, capacity type and zone"
+            raise InputError(f"{row['name']} has another {differing} at {first_place}", where=place, hint=hint)
+        contradicted.setdefault(row["name"], place)
+    if contradicted:
+        machines = count(len(contradicted), "machine")
+        text = f"the rows of {machines} disagree, and are skipped; first: {next(iter(contradicted.values()))}"
+        rows.note(columns.machine["instance_type"].column, text)
+    return [row for name, (row, _) in firsts.items() if name not in contradicted]
+
+
+def _warn_of_free_types(machines: Sequence[Row], rows: Rows, columns: Columns, needs: Needs) -> None:
+    """Zero is a price, but some exports write it for one that they lack."""
+    free = [row for row in machines if row["price"] == 0 and row["labels"].get(CAPACITY_TYPE_LABEL) != RESERVED]
+    if names := [row["name"] for row in free if not needs.include(*_key(row))]:
+        text = f"Karpenter can buy {first_of(names, 4)} for nothing; if 0 stands for no price, empty these cells"
+        rows.warn(columns.machine["instance_type"].column, "free-machines", text, Rank.DECISIVE)
+
+
+def _identify(row: Row, capacity_type: str, spellings: dict[str, str]) -> None:
+    """Settle a row's instance type, capacity type and zone, and name it after them."""
+    labels = row["labels"]
+    written = labels[INSTANCE_TYPE_LABEL]
+    labels[INSTANCE_TYPE_LABEL] = spellings.setdefault(written.casefold(), written)
+    if capacity_type:
+        labels[CAPACITY_TYPE_LABEL] = capacity_type
+    row["zone"] = labels.pop(ZONE_LABEL, None) or row.get("zone")
+    row["name"] = described_machine(*_key(row))
+
+
+def _key(row: Row) -> tuple[str, str, str]:
+    labels = row["labels"]
+    return labels[INSTANCE_TYPE_LABEL], labels.get(CAPACITY_TYPE_LABEL, ""), row["zone"] or ""
+
+
+def _as_table(rows: list[Row], where: str) -> pa.Table:
+    for row in rows:
+        row["labels"] = sorted(row["labels"].items())
+    given = set().union(*rows)
+    columns = {"node_id": np.arange(len(rows)), "count": np.ones(len(rows), dtype=np.int32)}
+    for column in PRICES.columns:
+        if column.name in given:
+            columns[column.name] = pa.array([row.get(column.name) for row in rows], column.type)
+    return conform(pa.table(columns), PRICES, where)
