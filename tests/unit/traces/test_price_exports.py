@@ -37,7 +37,7 @@ def new_type(trace):
         ("disk", "20Gi", {"local_disk_b": None, "disk_b": 20 * GIB}),
         ("GPUs", "", {"gpu_count": 0}),
         ("GPUs", "4X V100", {"gpu_count": 4, "gpu_resource": None}),
-        ("nvidia.com/gpu,amd.com/gpu", "0,2", {"gpu_count": 2, "gpu_resource": "amd.com/gpu", "extended": None}),
+        ("nvidia.com/gpu,AMD.COM/GPU", "0,2", {"gpu_count": 2, "gpu_resource": "amd.com/gpu", "extended": None}),
         ("GPUs,GPU model", "6,AWS Inferentia2", {"gpu_count": 0, "aws.amazon.com/neuron": 6}),
         ("habana.ai/gaudi,example.com/card", "0,3", {"habana.ai/gaudi": 0, "example.com/card": 3}),
         ("Max IPs,Max ENIs", "30,3", {"max_pods": 29}),

@@ -76,7 +76,9 @@ def find_columns(rows: Rows, own: Mapping[str, Taken], known_resources: Collecti
         machine.pop("gpu_memory", None)
 
     read = {taken.column for taken in (*machine.values(), *further.values())}
-    qualified = [header for header in rows.names.values() if header not in read and _is_qualified(header)]
+    # Spreadsheets capitalize headers, which a key's domain never is.
+    keys = [header if _is_qualified(header) else header.lower() for header in rows.names.values() if header not in read]
+    qualified = list(filter(_is_qualified, keys))
     resources = [header for header in qualified if _is_resource(rows, header, known_resources)]
     labels = [header for header in qualified if header not in resources]
     return Columns(_without_options(machine), _without_options(further), _without_options(prices), labels, resources)

@@ -69,8 +69,8 @@ def read_prices(
 
 
 def _notes(rows: Rows, columns: Columns) -> tuple[WarningRecord, ...]:
-    labels = {key: Taken(NODE_MEANINGS["labels"], key) for key in columns.labels}
-    used = columns.machine | columns.further | columns.prices | labels
+    keys = {key: Taken(NODE_MEANINGS["labels"], key) for key in (*columns.labels, *columns.resources)}
+    used = columns.machine | columns.further | columns.prices | keys
     return tuple(node_notes(InputTable(rows, {}, {}), used, "prices"))
 
 
