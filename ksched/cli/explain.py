@@ -65,10 +65,13 @@ def explain(
     """Explain a pod's placement: the filter that rejected each node, and every plugin's scores.
 
     Works on a recorded run (ksched explain RESULTS --pod ...) or on manifests (ksched explain -f FILE --pod ...).
-    --profile and --kubernetes apply to manifests.
+    --profile and --kubernetes apply to manifests. With --node and no pod, it says why Karpenter kept that node.
     """
     if (results is None) == (not manifests):
         raise InputError("give either a result directory or manifests with -f", where="ksched explain")
+    if results is not None and node and not pod:
+        typer.echo(_of_kept_nodes(results, node, run, only or [], output))
+        return
     if not pod:
         raise InputError("which pod?", where="--pod", hint="for example --pod default/web-0")
     if results is not None:
@@ -98,6 +101,16 @@ def explain(
     from ksched.cli.explain_text import print_explanation
 
     print_explanation(explanation, wanted, limit=limit, seed=seed if results is None else None)
+
+
+def _of_kept_nodes(results: Path, nodes: list[str], run: str | None, only: list[str], output: str) -> str:
+    from ksched.inspection.kept_nodes import described, reasons_for_keeping
+    from ksched.inspection.reopen import find_run
+
+    reasons = reasons_for_keeping(find_run(results, run, only=only), nodes)
+    if output == "json":
+        return json.dumps(reasons, indent=2)
+    return "\n".join(described(name, rows) for name, rows in reasons.items())
 
 
 def _of_manifests(

@@ -112,10 +112,16 @@ def there_at_start(trace: Trace) -> Array:
 
 def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[NodeChange]:
     """List the node changes after the first submission, in time order."""
+    return list(_node_changes(trace, max_pods))
+
+
+@per_trace
+def _node_changes(trace: Trace, max_pods: int) -> list[NodeChange]:
     origin, recorded = first_submission(trace), _has_recorded_nodes(trace)
     changes, named_gpus = [], names_gpus(trace)
+    identities = trace.nodes.select(["name", "count"])
     for number, events in _histories(trace).items():
-        names = node_names(trace.nodes.slice(number, 1).to_pylist()[0])
+        names = node_names(identities.slice(number, 1).to_pylist()[0])
         for t_us, action, machine, departure in _life(_Machine(trace, number, events), events, origin):
             node = Node.model_validate(_node(machine, max_pods, recorded, named_gpus))
             for name in names:
@@ -295,11 +301,18 @@ def _histories(trace: Trace) -> dict[int, list[Row]]:
     return dict(sorted(found.items()))
 
 
+@per_trace
+def _first_hardware(trace: Trace) -> dict[int, Row]:
+    """Return the row of each node that has events, without what sets it apart from others of its kind."""
+    rows = list(_histories(trace))
+    return dict(zip(rows, trace.nodes.drop_columns(INDIVIDUAL).take(rows).to_pylist(), strict=True))
+
+
 class _Machine:
     """The state of one node after some of its events."""
 
     def __init__(self, trace: Trace, row: int, events: Sequence[Row]) -> None:
-        hardware = trace.nodes.slice(row, 1).drop_columns(INDIVIDUAL).to_pylist()[0]
+        hardware = _first_hardware(trace)[row]
         self.hardware: dict[str, Any] = hardware
         # A node that joins before anything else happens to it was not there until then.
         self.there = not events or events[0]["kind"] != NodeEventKind.ADD

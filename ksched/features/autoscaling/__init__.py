@@ -8,4 +8,4 @@ Where to change what:
 - An autoscaler's loop: its folder. Its options are in :mod:`ksched.scaler_options`.
 """
 
-TABLES = ("node_costs", "offerings", "recorded_groups", "node_pools")
+TABLES = ("node_costs", "offerings", "recorded_groups", "node_pools", "kept_nodes")

@@ -16,6 +16,8 @@ from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
 from ksched.features.autoscaling.fleet import Fleet
+from ksched.features.autoscaling.karpenter import instance_types
+from ksched.features.autoscaling.karpenter.supply import AddedGroup
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.recorded import (
     groups_table,
@@ -30,7 +32,7 @@ from ksched.framework.strategy_args import ported_args
 from ksched.objects import CPU, MEMORY, node_devices
 from ksched.objects.core.node import Node
 from ksched.objects.resources import allocatable_amounts
-from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.objects.wellknown import HOSTNAME_LABEL, INSTANCE_TYPE_LABEL
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.ledger import Attempt, Replica
@@ -39,6 +41,7 @@ from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import Source, expected_pods
 from ksched.tables import ExpectedPod, SpecInfo
 from ksched.traces.pod_metadata import gang_count
+from ksched.traces.trace import column
 from ksched.traces.traits import has_virtual_machines
 
 if TYPE_CHECKING:
@@ -279,10 +282,15 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return [] if scaler is None else list(scaler.plugins.effects())
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        from ksched.features.autoscaling.karpenter.karpenter import Karpenter
+
         tables = {}
+        if isinstance(self.components.scaler, Karpenter):
+            tables["kept_nodes"] = self.components.scaler.kept.table()
         if self._fleet.groups:
             tables["node_costs"] = node_costs(self.components.cloud, end_ns)
-            tables["offerings"] = offerings_table(self.components.cloud)
+            needs_disk = bool(self._fleet.added and column(self.setup.trace().pods, "disk_b").any())
+            tables["offerings"] = offerings_table(self.components.cloud, self._fleet.added, needs_disk=needs_disk)
         if self._fleet.recorded:
             kept = self.components.cloud.kept_by_minimum
             tables["recorded_groups"] = groups_table(
@@ -323,11 +331,17 @@ def node_costs(cloud: Cloud, end_ns: int) -> pa.Table:
     )
 
 
-def offerings_table(cloud: Cloud) -> pa.Table:
-    """Tabulate the price and size of each group that may have a machine."""
+def offerings_table(cloud: Cloud, added: Mapping[str, AddedGroup], *, needs_disk: bool) -> pa.Table:
+    """Tabulate the price and size of each group that may have a machine, and what is uncertain about it."""
     groups = [name for name, group in cloud.groups.items() if group.max or group.at_start]
     nodes = [cloud.node(name, name) for name in groups]
     allocatable = [allocatable_amounts(node.status) for node in nodes]
+    doubts: dict[str, dict[str, str]] = {"assumed": {}, "unknown": {}, "untried": {}}
+    for name, (offering, untried) in added.items():
+        doubts["untried"][name] = ", ".join(untried)
+        for source in (instance_types.Source.ASSUMED, instance_types.Source.UNKNOWN):
+            topics = [topic for topic in offering.properties(source) if needs_disk or topic != instance_types.DISK]
+            doubts[source][name] = ", ".join(topics)
     return pa.table(
         {
             "group": pa.array(groups, pa.string()),
@@ -335,6 +349,8 @@ def offerings_table(cloud: Cloud) -> pa.Table:
             "cpu_milli": pa.array([amounts.get(CPU, 0) for amounts in allocatable], pa.int64()),
             "memory_b": pa.array([amounts.get(MEMORY, 0) for amounts in allocatable], pa.int64()),
             "gpu_count": pa.array([node_devices(node).count for node in nodes], pa.int32()),
+            "instance_type": pa.array([node.metadata.labels.get(INSTANCE_TYPE_LABEL) for node in nodes], pa.string()),
+            **{key: pa.array([texts.get(name, "") for name in groups], pa.string()) for key, texts in doubts.items()},
         }
     )
 

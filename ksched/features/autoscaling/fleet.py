@@ -12,7 +12,8 @@ from ksched.common.nouns import did_you_mean, first_of
 from ksched.common.times import EPOCH
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
-from ksched.features.autoscaling.karpenter.catalogue import Catalogue, RecordedMachine
+from ksched.features.autoscaling.karpenter.catalogue import Catalogue
+from ksched.features.autoscaling.karpenter.instance_types import RecordedMachine
 from ksched.features.autoscaling.karpenter.node_pools import (
     ChosenPool,
     todays_pools,
@@ -20,9 +21,10 @@ from ksched.features.autoscaling.karpenter.node_pools import (
     with_other_groups,
     with_policy,
 )
-from ksched.features.autoscaling.karpenter.supply import Supply
+from ksched.features.autoscaling.karpenter.reservations import Reservation, reservations
+from ksched.features.autoscaling.karpenter.supply import AddedGroup, Supply
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
-from ksched.features.autoscaling.recorded import recorded_groups, recorded_scaler, with_variants
+from ksched.features.autoscaling.recorded import UNBOUNDED, recorded_groups, recorded_scaler, with_variants
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
@@ -51,6 +53,8 @@ class Fleet:
         shapes: Their template nodes.
         scaler: The options of the autoscaler, if there is one.
         recorded: The pool of the trace behind each group that was derived from one.
+        added: The groups of the offerings that NodePools have added.
+        reservations: The supply of Karpenter's reserved machines.
         successors: For each recorded node, the machine that takes its place at the start.
         drifted: The groups whose nodes no longer suit their NodePool.
         former_pools: For these, the NodePool that launched their nodes, if the trace shows one.
@@ -66,6 +70,8 @@ class Fleet:
         self.groups = options.groups
         self.has_fixed_order = options.fixed_order
         self.recorded: dict[str, ScaledPool] = {}
+        self.added: dict[str, AddedGroup] = {}
+        self.reservations: list[Reservation] = []
         self.successors: dict[str, str] = {}
         self.drifted: frozenset[str] = frozenset()
         self.former_pools: dict[str, NodePool] = {}
@@ -87,6 +93,7 @@ class Fleet:
         self._check_scaler()
         if isinstance(self.scaler, KarpenterOptions):
             self._apply_node_pools(self.scaler)
+            self.reservations = self._reservations() if self.recorded else []
         self.shapes = {name: self._finished(name, shape) for name, shape in self.shapes.items()}
 
     @property
@@ -163,10 +170,19 @@ class Fleet:
                     self.ages |= ages.get(group, {})
         self.groups = supply.groups
         self.shapes = supply.shapes
+        self.added = supply.added
         self.scaler = scaler.model_copy(update={"pools": supply.pools})
         self.drifted = frozenset(supply.drifted)
         self.pool_rows = supply.rows
         self.warnings += dict.fromkeys(supply.warnings)
+
+    def _reservations(self) -> list[Reservation]:
+        sizes = {}
+        for group, pool in self.recorded.items():
+            most = self.groups[group].max
+            sizes[group] = max(pool.sizes) if most == UNBOUNDED else most
+        shapes = {group: self.shapes[group] for group in (*self.recorded, *self.added)}
+        return reservations(shapes, sizes, price_table(self._setup.trace()))
 
     def _ages_by_group(self) -> dict[str, dict[str, int]]:
         known = node_ages_us(self._setup.trace()) if self.recorded else {}
@@ -205,12 +221,11 @@ class Fleet:
         if machines and self._setup.replay is not None:
             nodes = [*self._setup.nodes(), *self.shapes.values()]
             offerings = catalogue.offerings(self._setup.trace(), nodes, self._setup.replay["max_pods"])
-        if catalogue.sizeless:
-            types = first_of(catalogue.sizeless, _MOST_NAMES)
-            text = f"Karpenter cannot buy {types}: give the price table their cpu and memory"
+        for columns, types in catalogue.unbuyable.items():
+            text = f"Karpenter cannot buy {first_of(list(types), _MOST_NAMES)}: give the price table their {columns}"
             self.warnings.append(WarningRecord("sizeless-types", text))
         shapes = {group: catalogue.completed(shape) for group, shape in self.shapes.items()}
-        return Supply(chosen, self.groups, shapes, offerings, catalogue.table_keys, oldest)
+        return Supply(chosen, self.groups, shapes, offerings, oldest)
 
     def _finished(self, group: str, shape: Node) -> Node:
         """Give a group's template its price, and the labels that Karpenter gives every node."""

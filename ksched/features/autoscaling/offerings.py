@@ -89,8 +89,18 @@ class Offerings:
         kind = kind_of(pod)
         suitable = self._suitable.get(kind)
         if suitable is None:
-            suitable = self._suitable[kind] = self._machines.passes_local_filters(pod)
+            suitable = self._suitable[kind] = self._passing(pod)
         return suitable
+
+    def _passing(self, pod: PodView) -> BoolArray:
+        return self._machines.passes_local_filters(pod)
+
+    def taking(self, pod: PodView, consumed: Mapping[str, int]) -> BoolArray:
+        """Mark the offerings that suit a pod, and hold it beside the amounts that others have ``consumed``."""
+        amounts = dict(consumed)
+        for resource, amount in self._snapshot.consumed_resources(pod):
+            amounts[resource] = amounts.get(resource, 0) + amount
+        return self.suiting(pod) & self.holding(amounts)
 
     def holding(self, amounts: Mapping[str, int]) -> BoolArray:
         """Mark the offerings that have these amounts free beside their DaemonSets."""

@@ -23,7 +23,7 @@ from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
 from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pod_templates import with_pods
-from ksched.traces.price_table import price_table
+from ksched.traces.price_table import RESERVED, capacity_type_of, price_table
 from ksched.traces.replay import Arrival, Replay
 from ksched.traces.scaled_pools import ScaledPool, recorded_autoscaler, scaled_pools
 
@@ -80,6 +80,9 @@ def recorded_groups(
         # Recorded sizes are outcomes of the recorded policy. They are bounds only where the autoscaler stopped at them.
         least = min(pool.sizes) if has_bounds and pool.shows_minimum else 0
         is_capped = (is_fixed and not is_on_offer) or (has_bounds and pool.shows_maximum)
+        # Karpenter's groups share their reservations instead.
+        if capacity_type_of(dict(pool.machine["labels"] or ())) == RESERVED:
+            is_capped = not isinstance(scaler, KarpenterOptions)
         most = max(pool.sizes) if is_capped else UNBOUNDED
         groups[name] = _group(pool, overrides[name], (least, most), len(first_nodes), is_karpenter=is_karpenter)
         successors |= {node: f"{name}-{number}" for number, node in enumerate(first_nodes)}

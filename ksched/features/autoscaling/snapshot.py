@@ -19,6 +19,7 @@ from ksched.cluster.scaling_port import ScalingPort
 from ksched.cluster.scheduler.port import Handlers
 from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.cache import node_table
+from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import PlainEvaluation
 from ksched.framework.jobs.node_limits import Labels
@@ -35,7 +36,7 @@ from ksched.objects.resources import PODS
 from ksched.objects.wellknown import FINISHED, MIRROR_POD
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, NodeTable, NodeView, PodView, SpecInfo
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 
 _NODE_FILTERS = frozenset({"NodeAffinity", "NodeUnschedulable", "TaintToleration"})
 """These read only the Node object, so no placement changes their results."""
@@ -71,6 +72,7 @@ class Trials:
             profile.scheduler_name: Framework(profile, table, seed=seed, objects=objects)
             for profile in configuration.profiles
         }
+        self._subsets: dict[tuple[str, ...], DecidingPlugins] = {}
         self._undo: list[Callable[[], object]] = []
         self._required: Memo[SpecInfo, _Required] = Memo()
 
@@ -120,12 +122,15 @@ class Trials:
         return names if outcome.node_names is None else [name for name in names if name in outcome.node_names]
 
     @ignoring_division_by_zero
-    def rejecting_filter(self, pod: PodView, node_name: str) -> str | None:
-        """Name the first filter that rejects one node for a pod; "" if the reason is another, and None if it fits."""
+    def rejecting_filter(self, pod: PodView, node_name: str, names: Collection[str] | None = None) -> str | None:
+        """Name the first filter, of all or of ``names``, that rejects one node for a pod.
+
+        Return "" if the reason is another, and None if it fits.
+        """
         framework = self._frameworks.get(pod.scheduler_name)
         if framework is None:
             return ""
-        evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._kernel.now))
+        evaluation = self._evaluation(framework, pod, names)
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
             return outcome.status.plugin
@@ -137,20 +142,13 @@ class Trials:
     @ignoring_division_by_zero
     def passes_local_filters(self, pod: PodView, names: Collection[str] | None = None) -> BoolArray:
         """Mark the nodes that pass those of a pod's filters which read nothing but the node, or some of them."""
-
-        def is_asked(plugin: PluginRecord) -> bool:
-            return plugin.node_local and (names is None or plugin.name in names)
-
         nowhere = np.zeros(self.table.n, dtype=np.bool_)
         framework = self._frameworks.get(pod.scheduler_name)
         if framework is None or not self.table.n:
             return nowhere
-        local = replace(
-            framework.deciding,
-            pre_filters=[plugin for plugin in framework.deciding.pre_filters if is_asked(plugin)],
-            filters=[(order, plugin) for order, plugin in framework.deciding.filters if is_asked(plugin)],
-        )
-        evaluation = PlainEvaluation(local, pod, framework.new_cycle(pod, now=self._kernel.now))
+        plugins = [*framework.deciding.pre_filters, *(plugin for _, plugin in framework.deciding.filters)]
+        local = [plugin.name for plugin in plugins if plugin.node_local and (names is None or plugin.name in names)]
+        evaluation = self._evaluation(framework, pod, local)
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
             return nowhere
@@ -158,6 +156,41 @@ class Trials:
         if outcome.node_names is None:
             return passes
         return passes & np.isin(self.table.node_names, list(outcome.node_names))
+
+    @ignoring_division_by_zero
+    def passing_rows(self, pod: PodView, rows: IntArray, names: Collection[str]) -> IntArray:
+        """Select the rows that pass some filters, which must not narrow the nodes by name."""
+        evaluation = self._evaluation(self._frameworks[pod.scheduler_name], pod, names)
+        if evaluation.pre_filter().status is not None:
+            return rows[:0]
+        return evaluation.filter(rows).feasible_rows()
+
+    def _evaluation(self, framework: Framework, pod: PodView, names: Collection[str] | None) -> PlainEvaluation:
+        """Begin to evaluate all of a profile's filters, or those with these names."""
+        cycle = framework.new_cycle(pod, now=self._kernel.now)
+        if names is None:
+            return framework.evaluation(pod, cycle)
+        key = (pod.scheduler_name, *names)
+        if key not in self._subsets:
+            self._subsets[key] = replace(
+                framework.deciding,
+                pre_filters=[plugin for plugin in framework.deciding.pre_filters if plugin.name in names],
+                filters=[(order, plugin) for order, plugin in framework.deciding.filters if plugin.name in names],
+            )
+        return PlainEvaluation(self._subsets[key], pod, cycle)
+
+    def filters_beyond_resources(self, pod: PodView) -> set[str]:
+        """Name the filters that may read more for a pod than labels, taints and the sum of the consumed resources."""
+        framework = self._frameworks.get(pod.scheduler_name)
+        if framework is None:
+            return set()
+        required = self._required_by(pod)
+        is_summed = required is not None and required.amounts.sum() == sum(dict(required.consumed).values())
+        filters = [plugin for _, plugin in framework.deciding.filters]
+        names = {plugin.name for plugin in filters if not (is_summed and plugin.filters_only_by_resources)}
+        if not pod.info.spec.node_name:
+            names.discard("NodeName")
+        return names - self._evaluation(framework, pod, None).pre_filter().skipped - _NODE_FILTERS
 
     def plugins_at(self, point: str) -> list[PluginRecord]:
         """List the plugins of all profiles at an extension point, each once."""
@@ -226,6 +259,11 @@ class Trials:
         self._undo.append(partial(self.table.remove_node, node.name))
         self.put_copies(own, node.name)
 
+    def remove_node(self, name: str) -> None:
+        """Remove a tentative node. Undoing this makes it the last."""
+        self._undo.append(partial(self.table.add_node, self.node(name)))
+        self.table.remove_node(name)
+
     def put_copies(self, pods: Iterable[Pod], node_name: str) -> None:
         """Put a copy of each pod on a node, whether it fits or not."""
         for pod in pods:
@@ -264,6 +302,11 @@ class Daemons:
 
     def __bool__(self) -> bool:
         return bool(self._by_uid)
+
+    @property
+    def pods(self) -> list[Pod]:
+        """One pod of each DaemonSet."""
+        return [daemon.pod for daemon in self._by_uid.values()]
 
     def on(self, node: Node) -> list[Pod]:
         """Return one pod of each DaemonSet whose selector, affinity and tolerations admit the node."""
@@ -362,6 +405,7 @@ class ClusterSnapshot(Trials):
         self.lowest_priority = 0
         """Of all pods so far, and at most 0."""
         self._excluded: Memo[str, frozenset[str]] = Memo()
+        self._admitting: Memo[str, tuple[object, BoolArray]] = Memo()
         self._has_daemons: dict[str, int] = {}
         """The nodes known to run all their DaemonSets, and the version of these."""
         self.daemons = Daemons(port, on_change)
@@ -400,9 +444,18 @@ class ClusterSnapshot(Trials):
         rules = _node_rules(pod.info)
         excluded = self._excluded.get(rules)
         if excluded is None:
-            rejected = compress(self.table.node_names, ~self.passes_local_filters(pod, _NODE_FILTERS))
+            rejected = compress(self.table.node_names, ~self.admitting(pod))
             excluded = self._excluded[rules] = frozenset(name for name in rejected if name in self.actual.index)
         return excluded
+
+    def admitting(self, pod: PodView) -> BoolArray:
+        """Mark the nodes, also tentative ones, whose labels and taints admit a pod. No trial may have changed one."""
+        rules = _node_rules(pod.info)
+        versions = (self.version, self.table.structure)
+        known = self._admitting.get(rules)
+        if known is None or known[0] != versions:
+            known = self._admitting[rules] = (versions, self.passes_local_filters(pod, _NODE_FILTERS))
+        return known[1]
 
     def add_new_node(self, node: Node) -> None:
         """Tentatively add a node with the DaemonSet pods that it would run."""

@@ -15,6 +15,18 @@ recorded:
       cpu_milli: [integer, "Allocatable CPU of one node.", millicores]
       memory_b: [integer, "Its allocatable memory.", bytes]
       gpu_count: [integer, "Its GPUs.", GPUs]
+      instance_type: [text, "Its instance type."]
+      assumed: [text, "The properties that it is assumed to share with recorded nodes of other types; the disk only if a pod requests some."]
+      unknown: [text, "The properties that nothing tells. It is not bought for a pod that depends on one."]
+      untried: [text, "Its architecture, and `spot`, if the recorded nodes of its NodePool have others."]
+  kept_nodes:
+    row: "One row per node and reason for which Karpenter did not consolidate it. Requires Karpenter."
+    columns:
+      node: [text, "Name."]
+      reason: [text, "Why it stayed."]
+      searches: [integer, "The searches with this result. An unchanged cluster is not searched again."]
+      t_first_us: [time, "When the first took place."]
+      t_last_us: [time, "When the last did."]
   recorded_groups:
     row: "One row per node group derived from a cluster's history. Requires `autoscaling` with `recorded`."
     columns:

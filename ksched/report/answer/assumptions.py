@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from statistics import fmean
+from typing import Any
 
 from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, autoscaling_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
@@ -37,6 +38,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     )
     assumptions = _about_traces(comparison, assumptions)
     assumptions = _about_node_pools(comparison, assumptions)
+    assumptions = _about_purchases(comparison, assumptions)
     if comparison.question.topic is SNAPSHOT:
         assumptions = _about_snapshot(comparison, assumptions)
     runs = [own[0] for by_policy in comparison.runs.values() for own in list(by_policy.values())[:1]]
@@ -78,18 +80,39 @@ def _about_node_pools(comparison: Comparison, assumptions: Assumptions) -> Assum
     runs = [own[0] for by_policy in comparison.runs.values() for own in by_policy.values()]
     tables = [run.table("node_pools") for run in runs if "node_pools" in run.counts]
     pools = [row for table in tables for row in table.to_dict("records")]
-
-    def listed_in(column: str) -> tuple[str, ...]:
-        return tuple(sorted({name for pool in pools for name in pool[column].split(", ") if name}))
-
     return replace(
         assumptions,
         guessed_pools=tuple(sorted({pool["pool"] for pool in pools if pool["source"] == "guessed"})),
         estimated_types=max((pool["estimated_types"] for pool in pools), default=0),
-        lacking_labels=listed_in("lacking_labels"),
+        lacking_labels=_listed_in(pools, "lacking_labels"),
         drifted_nodes=max((int(table["drifted_nodes"].sum()) for table in tables), default=0),
-        unmodelled_fields=listed_in("unmodelled"),
+        unmodelled_fields=_listed_in(pools, "unmodelled"),
     )
+
+
+def _about_purchases(comparison: Comparison, assumptions: Assumptions) -> Assumptions:
+    """Add what is uncertain about the machines that were bought. Earlier releases only stored what was on offer."""
+    bought = []
+    for run in {run.run_id: run for run in _all_runs(comparison) if "node_pools" in run.counts}.values():
+        tables = comparison.tables(run).replay
+        offerings = tables.optional("offerings")
+        costs = tables.optional("node_costs")
+        if offerings is None or costs is None or "assumed" not in offerings or offerings["assumed"].isna().any():
+            return replace(assumptions, assumed_properties=("allocatable resources",))
+        bought += offerings[offerings["group"].isin(costs["group"])].to_dict("records")
+    untried = _listed_in(bought, "untried")
+    if "architecture" in _listed_in(bought, "unknown"):
+        untried += ("an unknown architecture",)
+    return replace(
+        assumptions,
+        estimated_types=len({offering["instance_type"] for offering in bought if offering["assumed"]}),
+        assumed_properties=_listed_in(bought, "assumed"),
+        untried=untried,
+    )
+
+
+def _listed_in(rows: Sequence[Mapping[Any, Any]], column: str) -> tuple[str, ...]:
+    return tuple(sorted({name for row in rows for name in row[column].split(", ") if name}))
 
 
 def _about_snapshot(comparison: Comparison, assumptions: Assumptions) -> Assumptions:

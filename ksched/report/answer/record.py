@@ -234,7 +234,9 @@ class Assumptions:
         unscaled_s: The time until the last arrival, if the autoscaler removed no node in it under any policy.
         guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
         guessed_pools: The NodePools whose settings were not recorded.
-        estimated_types: How many instance types a NodePool may buy that the trace lacks, at most.
+        estimated_types: How many instance types were bought that the trace lacks.
+        assumed_properties: What they are assumed to share with the recorded nodes.
+        untried: The architectures, and spot, that were bought for a NodePool whose recorded nodes have others.
         lacking_labels: The labels that a NodePool requires, and that are unknown for some offering.
         drifted_nodes: How many of the initial nodes the NodePools of a policy have to replace, at most.
         unmodelled_fields: The fields of NodePools that have no effect.
@@ -264,6 +266,8 @@ class Assumptions:
     guessed_bounds: tuple[GuessedBound, ...] = ()
     guessed_pools: tuple[str, ...] = ()
     estimated_types: int = 0
+    assumed_properties: tuple[str, ...] = ()
+    untried: tuple[str, ...] = ()
     lacking_labels: tuple[str, ...] = ()
     drifted_nodes: int = 0
     unmodelled_fields: tuple[str, ...] = ()

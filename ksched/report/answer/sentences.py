@@ -597,7 +597,12 @@ def _node_pools(answer: Answer) -> Iterator[Sentence]:
         yield Advised(guess, "`--baseline FILE` gives the real ones")
     if assumptions.estimated_types:
         types = count(assumptions.estimated_types, "instance type")
-        yield f"The reservations of recorded nodes are assumed for {types} that the trace lacks."
+        properties = listed(assumptions.assumed_properties)
+        yield f"For {types} that the trace lacks, the {properties} are assumed from recorded nodes."
+    if architectures := [name for name in assumptions.untried if name != "spot"]:
+        yield f"Pods move to {listed(architectures)}, where their images may not start."
+    if "spot" in assumptions.untried:
+        yield "Pods move to spot machines, which the model never interrupts."
     if assumptions.lacking_labels:
         lack = f"A NodePool requires {listed(assumptions.lacking_labels)}, which the price table lacks"
         yield Advised(lack, "`--verbose` says how that is handled")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from functools import partial
-from itertools import zip_longest
+from itertools import chain, zip_longest
 from math import inf
 
 import numpy as np
@@ -16,6 +16,8 @@ from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
+from ksched.features.autoscaling.karpenter.claim_nodes import STAND_IN, ClaimNodes, StandIns
+from ksched.features.autoscaling.karpenter.kept_nodes import Kept, KeptNodes
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
 from ksched.features.autoscaling.karpenter.replacement import cheaper_offerings, launchable_offerings
@@ -107,6 +109,9 @@ class Consolidation:
         """Pods of earlier disruptions that are expected back, and that every trial has to place as well."""
         self.settling: Collection[str] = ()
         """Nodes within their ``consolidate_after``. They take pending pods, but none from a consolidation."""
+        self.kept = KeptNodes(clock.kernel)
+        self._own_nodes = ClaimNodes(snapshot, cloud, offerings)
+        self._stand_ins = StandIns(snapshot, cloud, offerings)
         self._clock = clock
         self._snapshot = snapshot
         self._cloud = cloud
@@ -127,23 +132,25 @@ class Consolidation:
             return None
         snapshot = self._snapshot
         if snapshot.node(name).metadata.annotations.get(DO_NOT_DISRUPT) == "true":
+            self.kept.note(name, Kept.PROTECTED_NODE)
             return None
         every = snapshot.pods_on(name)
         known = self._examine(name, every)
         if has_deadline:
             every = [pod for pod in every if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
-        elif self._is_kept_by_pods(known):
+        elif reason := self._kept_by_pods(known):
+            self.kept.note(name, reason)
             return None
         pods = tuple(filter(known.moving.__contains__, every))
         return DisruptionCandidate(name, pool, group, self._cloud.price(group), pods, known.cost, known.demand)
 
-    def _is_kept_by_pods(self, known: _NodePods) -> bool:
+    def _kept_by_pods(self, known: _NodePods) -> Kept | None:
         now = self._clock.kernel.now
         if (until := known.protected_until) > now:
             if until < inf and not now < (self.protection_ends or 0) < until:
                 self.protection_ends = int(until)
-            return True
-        return known.is_held_by_budget
+            return Kept.PROTECTED_POD
+        return Kept.POD_BUDGET if known.is_held_by_budget else None
 
     def _examine(self, name: str, pods: Sequence[PodView]) -> _NodePods:
         """Return what follows from a node's ``pods``. Most nodes have not changed since the last scan."""
@@ -190,9 +197,14 @@ class Consolidation:
             if command is not None:
                 return command
         allowed = allowance("Underutilized")
-        used = [
-            one for one in by_worth if self._may_move(one) and allowed.pools[one.pool] and allowed.groups[one.group] > 0
-        ]
+        used = []
+        for one in by_worth:
+            if not allowed.pools[one.pool] or allowed.groups[one.group] <= 0:
+                self.kept.note(one.name, Kept.POOL_BUDGET)
+            elif self._may_move(one):
+                used.append(one)
+            elif not one.is_empty:
+                self.kept.note(one.name, Kept.NOT_EMPTY)
         free = self._free_capacity(places)
         if first <= Method.SEVERAL:
             several = self._several(_within(used, allowed)[:_MOST_AT_ONCE], places, free)
@@ -200,7 +212,12 @@ class Consolidation:
                 return several
         # Every candidate is tried alone, and the pools take turns.
         turns = zip_longest(*([one for one in used if one.pool == pool] for pool in allowed.pools))
-        return next(filter(None, (self._without([one], places, free) for turn in turns for one in turn if one)), None)
+        for one in filter(None, chain.from_iterable(turns)):
+            outcome = self._without([one], places, free)
+            if isinstance(outcome, Command):
+                return outcome
+            self.kept.note(one.name, outcome)
+        return None
 
     def still_holds(
         self,
@@ -218,7 +235,7 @@ class Consolidation:
         if len(current) < len(command.nodes) or not all(map(self._may_move, current)):
             return None
         found = self._without(current, places, self._free_capacity(places), command)
-        return command if found is not None and found.replacements == command.replacements else None
+        return command if isinstance(found, Command) and found.replacements == command.replacements else None
 
     def _replace_drifted(
         self, drifted: Sequence[DisruptionCandidate], allowed: Allowance, places: Collection[str]
@@ -228,8 +245,8 @@ class Consolidation:
             if not _within([one], allowed):
                 continue
             with self._snapshot.trying():
-                packing = self._repack([one], places, (), None)
-                if packing is not None:
+                packing = self._repack([one], places, (), None, self._own_nodes)
+                if isinstance(packing, Packing):
                     groups = tuple(packing.choose(claim, self._plugins) for claim in packing.claims)
                     return Command(Method.DRIFT, (one.name,), groups)
         return None
@@ -250,7 +267,7 @@ class Consolidation:
         while low <= high:
             middle = (low + high) // 2
             command = self._without(candidates[:middle], places, free)
-            if command is None:
+            if isinstance(command, Kept):
                 high = middle - 1
             else:
                 low, found = middle + 1, command
@@ -262,8 +279,8 @@ class Consolidation:
         places: Collection[str],
         free: FreeCapacity,
         proposed: Command | None = None,
-    ) -> Command | None:
-        """Plan the removal of these nodes; return None if one cheaper machine cannot replace them.
+    ) -> Command | Kept:
+        """Plan the removal of these nodes, with at most one cheaper machine in their place, or say why they stay.
 
         The replacement of a ``proposed`` command is kept as long as the pods fit on it.
         """
@@ -272,14 +289,17 @@ class Consolidation:
         wanted = cheaper_offerings(offerings, replaced)
         sufficient = free.replacements({one.name: one.demand for one in candidates}, wanted)
         if sufficient is None:
-            return None
+            return Kept.NO_ROOM
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
         replacement = None
+        packed = [*moving, *self.in_flight]
+        claim_nodes = self._stand_ins if all(map(self._stand_ins.suffice_for, packed)) else self._own_nodes
+        claim_nodes.prepare(packed)  # outside the trial, so that the next one finds the table as it is
         with self._snapshot.trying():
-            packing = self._repack(candidates, places, self.settling, sufficient)
-            if packing is None or len(packing.claims) > 1:
-                return None
+            packing = self._repack(candidates, places, self.settling, sufficient, claim_nodes)
+            if isinstance(packing, Kept):
+                return packing
             for claim in packing.claims:
                 if proposed is None:
                     fits = partial(packing.could_be, claim)
@@ -287,15 +307,15 @@ class Consolidation:
                 else:
                     allowed = self._rows_of(proposed.replacements)
                 if not packing.narrow(claim, allowed):
-                    return None
+                    return Kept.NO_SAVING
                 replacement = offerings.rows[packing.choose(claim, self._plugins)]
         uids = frozenset(pod.uid for pod in moving)
         is_accepted = proposed is not None and uids <= proposed.pods
         if not (is_accepted or self._plugins.accept(names, moving, replacement)):
-            return None
+            return Kept.PLUGIN
         groups = () if replacement is None else (offerings.groups[replacement],)
         command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, groups, uids)
-        return command if self._scheduler_agrees(command, moving, places) else None
+        return command if self._scheduler_agrees(command, moving, places) else Kept.SCHEDULER
 
     def _repack(
         self,
@@ -303,23 +323,26 @@ class Consolidation:
         places: Collection[str],
         closed: Collection[str],
         replacements: BoolArray | None,
-    ) -> Packing | None:
-        """Move the candidates' pods to the ``places`` that are not ``closed``, or to claims; None if one finds none."""
+        claim_nodes: ClaimNodes,
+    ) -> Packing | Kept:
+        """Move the candidates' pods to the ``places`` that are not ``closed``, or to claims."""
         moving = [pod for one in candidates for pod in one.pods]
         for pod in moving:
             self._snapshot.take_off(pod)
         leaving = {*self._going, *(one.name for one in candidates)}
         remaining = set(places) - leaving
-        packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, leaving, replacements)
+        packing = Packing(self._snapshot, claim_nodes, self._options, self._offerings, leaving, replacements)
         # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
         nodes_of = {pod.uid: remaining for pod in self.in_flight}
         packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of)
         starting = {machine.name for machine in self._cloud.upcoming()}
-        if packing.left or any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
-            return None
+        if packing.left:
+            return Kept.NO_PACKING
+        if any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
+            return Kept.STARTING_NODE
         # At the launch, the candidates still count.
         if any(self._offerings.exceeds_limits(claim.row, self._going) for claim in packing.claims):
-            return None
+            return Kept.LIMITS
         return packing
 
     def _scheduler_agrees(self, command: Command, moving: Sequence[PodView], places: Collection[str]) -> bool:
@@ -334,6 +357,8 @@ class Consolidation:
         with snapshot.trying():
             for pod in moving:
                 snapshot.take_off(pod)
+            for name in [name for name in snapshot.table.node_names if name.endswith(STAND_IN)]:
+                snapshot.remove_node(name)
             for node in [
                 node for node in snapshot.table.nodes if node.name in command.nodes or node.name not in places
             ]:

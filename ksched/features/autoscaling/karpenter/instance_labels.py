@@ -15,6 +15,15 @@ _AWS_NAME = re.compile(
     r"(?P<family>(?P<category>[a-z]+)(?:-\d+tb)?(?P<generation>\d+)(?P<options>[\w-]*))\.(?P<size>[\w-]+)"
 )
 _AZURE_NAME = re.compile(r"Standard_(?P<family>[A-Z])[A-Z]*\d+(?:-\d+)?(?P<options>[a-z]*)\w*?(?:_v(?P<version>\d+))?")
+_GOOGLE_NAME = re.compile(r"(?P<series>[a-z]\d[a-z]?)-(standard|high|ultra|mega|custom|micro|small|medium)[\w-]*")
+_GOOGLE_SERIES = {
+    "arm64": "t2a c4a n4a a4x",
+    "amd64": "e2 n1 n2 n2d n4 n4d t2d c2 c2d c3 c3d c4 c4d h3 m1 m2 m3 m4 z3 a2 a3 g2",
+}
+OF_GPUS = (*(f"{prefix}gpu-" for prefix in (*_AWS, _AZURE)), "nvidia.com/gpu.", MODEL_LABEL, GPU_MEMORY_LABEL)
+OF_ACCELERATORS = tuple(f"{prefix}accelerator-" for prefix in _AWS)
+LOCAL_DISK_LABELS = tuple(f"{prefix}local-nvme" for prefix in _AWS)
+ARCHITECTURE_LABELS = (ARCH_LABEL, "beta.kubernetes.io/arch")
 _OF_TYPE = (
     *(*_AWS, _AZURE, "kubernetes.azure.com/sku-", "nvidia.com/gpu.", "feature.node.kubernetes.io/"),
     *("beta.kubernetes.io/instance-type", "beta.kubernetes.io/arch"),
@@ -50,13 +59,43 @@ def labels_of_type(name: str, *, cores: int, memory_mib: int, gpus: int) -> dict
     labels = {prefix + key: str(size) for prefix in (*_AWS, _AZURE) for key, size in sizes.items() if size}
     if parts := _AWS_NAME.fullmatch(name):
         labels |= {prefix + key: parts[key] for prefix in _AWS for key in ("family", "category", "generation", "size")}
-        is_arm = parts["options"].startswith("g") or parts["family"] == "a1"  # Graviton
-        labels[ARCH_LABEL] = "arm64" if is_arm else "amd64"
     elif parts := _AZURE_NAME.fullmatch(name):
         labels |= {
             f"{_AZURE}name": name,
             f"{_AZURE}family": parts["family"],
             f"{_AZURE}version": parts["version"] or "1",
         }
-        labels[ARCH_LABEL] = "arm64" if "p" in parts["options"] else "amd64"
+    if architecture := architecture_of(name):
+        labels[ARCH_LABEL] = architecture
     return labels
+
+
+def architecture_of(name: str) -> str | None:
+    """Return the architecture that a type's name tells, if any."""
+    if (parts := _AWS_NAME.fullmatch(name)) and parts["category"] != "mac":
+        is_graviton = parts["options"].startswith("g") or parts["family"] == "a1"
+        return "arm64" if is_graviton else "amd64"
+    if parts := _AZURE_NAME.fullmatch(name):
+        return "arm64" if "p" in parts["options"] else "amd64"
+    parts = _GOOGLE_NAME.fullmatch(name)
+    for architecture, series in _GOOGLE_SERIES.items():
+        if architecture in name.split("-") or (parts and parts["series"] in series.split()):
+            return architecture
+    return None
+
+
+def is_without_devices(name: str) -> bool:
+    """Return whether a type is of one of AWS's categories that have neither GPUs nor other accelerators."""
+    parts = _AWS_NAME.fullmatch(name)
+    return parts is not None and parts["category"] in ("c", "m", "r", "t", "i", "x", "z")
+
+
+def has_local_disk(name: str) -> bool | None:
+    """Return whether a type of AWS has an instance store, or None if its name does not tell."""
+    parts = _AWS_NAME.fullmatch(name)
+    if parts is None:
+        return None
+    if "d" in parts["options"] or parts["category"] in ("i", "im", "is", "d", "h"):
+        return True
+    is_plain = parts["category"] == "t" or (parts["category"] in ("c", "m", "r") and int(parts["generation"]) > 3)
+    return False if is_plain else None

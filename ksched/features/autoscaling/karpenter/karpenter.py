@@ -17,6 +17,7 @@ from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import needs_a_node
 from ksched.features.autoscaling.fleet import Fleet
 from ksched.features.autoscaling.karpenter.budgets import Budgets
+from ksched.features.autoscaling.karpenter.claim_nodes import ClaimNodes
 from ksched.features.autoscaling.karpenter.consolidation import (
     Allowance,
     Command,
@@ -64,7 +65,7 @@ class Karpenter:
         self._cloud = cloud
         self._options = options
         ties = Ties(cloud, None if fleet.has_fixed_order else seed)
-        self._offerings = PoolOfferings(snapshot, cloud, options, fleet.drifted, ties)
+        self._offerings = PoolOfferings(snapshot, cloud, options, fleet, ties)
         self.plugins = ScalingPlugins(clock, snapshot, cloud, self._offerings, implied)
         self._ages = fleet.ages
         self._former_pools = fleet.former_pools
@@ -74,6 +75,7 @@ class Karpenter:
         self._termination = Termination(clock, port, snapshot, cloud)
         self._going = self._termination.going
         self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins, self._going)
+        self.kept = self._consolidation.kept
         self.cycles = Cycles(snapshot, cloud, self._going)
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
         self._nominated: dict[str, int] = {}
@@ -143,7 +145,8 @@ class Karpenter:
             leaving = [pod for pod in leaving if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
             for pod in leaving:
                 snapshot.take_off(pod)
-            packing = Packing(snapshot, self._cloud, self._options, self._offerings, self._going)
+            claim_nodes = ClaimNodes(snapshot, self._cloud, self._offerings)
+            packing = Packing(snapshot, claim_nodes, self._options, self._offerings, self._going)
             accepting = set(places)
             packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
             reserved = [snapshot.place(pod, accepting) for pod in unreplaced]

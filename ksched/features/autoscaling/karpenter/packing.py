@@ -5,17 +5,15 @@ Karpenter treats a pod's preferences as requirements, and drops them one by one 
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Mapping
-from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
 import numpy as np
 
-from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.karpenter.claim_nodes import Claim, ClaimNodes
 from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
-from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS, selected_keys
+from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS
 from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
 from ksched.framework.scaling import Purchase
@@ -26,27 +24,6 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.scaler_options.karpenter import KarpenterOptions
 from ksched.tables import PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
-
-
-@dataclass(slots=True)
-class Claim:
-    """A machine to be bought.
-
-    Attributes:
-        name: That of its node in the snapshot.
-        order: All offerings, as its launch would prefer them.
-        possible: The offerings that it could still be.
-        row: The first of these, which it is for now.
-        pods: Its pods.
-        consumed: The resources that they take.
-    """
-
-    name: str
-    order: Int64Array
-    possible: BoolArray
-    row: int
-    pods: list[PodView] = field(default_factory=list)
-    consumed: Counter[str] = field(default_factory=Counter)
 
 
 class Packing:
@@ -62,7 +39,7 @@ class Packing:
     def __init__(
         self,
         snapshot: ClusterSnapshot,
-        cloud: Cloud,
+        claim_nodes: ClaimNodes,
         options: KarpenterOptions,
         offerings: PoolOfferings,
         leaving: Collection[str],
@@ -75,10 +52,10 @@ class Packing:
         self._fixed: dict[str, int] = {}
         """For each topology key, the number of claims whose domain can no longer change."""
         self._snapshot = snapshot
-        self._cloud = cloud
+        self._claim_nodes = claim_nodes
         self._offerings = offerings
         self._replacements = replacements
-        self._headroom = offerings.most - offerings.sizes()
+        self._headroom = offerings.headroom()
         """How many more machines of each offering may be claimed."""
         self._remaining_limits = offerings.remaining_limits(leaving)
 
@@ -91,8 +68,7 @@ class Packing:
         ``nodes_of`` replaces ``nodes`` for some pods, by uid.
         """
         queue = sorted(pods, key=_size)
-        if spreading := {pod.info for pod in queue if pod.spec.topology_spread_constraints}:
-            self._add_offered_domains(key for info in spreading for key in _selected_labels(info))
+        self._claim_nodes.prepare(queue)
         while queue:
             left: list[PodView] = []
             without: set[Hashable] = set()
@@ -129,7 +105,7 @@ class Packing:
     def choose(self, claim: Claim, plugins: ScalingPlugins) -> str:
         """Make a finished claim the offering with the best scores, and return its group."""
         if plugins.scores:
-            self._headroom[claim.row] += 1
+            self._count(claim.row, -1)
             candidates = claim.possible & (self._headroom > 0)
             ordered = claim.order[candidates[claim.order]]
             purchases = [Purchase(row, 1, claim.pods) for row in ordered.tolist()]
@@ -146,21 +122,11 @@ class Packing:
                 if (row := self._first_fitting(claim, best, None)) is not None:
                     claim.row = row
                     break
-            self._headroom[claim.row] -= 1
+            self._count(claim.row, 1)
         return self._offerings.groups[claim.row]
 
-    def _add_offered_domains(self, selected: Iterable[str]) -> None:
-        """Add an empty node, which takes no pods, for each domain and each value of the ``selected`` labels.
-
-        Spread constraints then count every zone that the pools offer, and their minimum per hostname is always 0.
-        """
-        offerings = self._offerings
-        rows = np.flatnonzero(offerings.is_offered & (offerings.most > 0))
-        _, firsts = np.unique(offerings.topology_classes(selected)[rows], return_index=True)
-        for group in (offerings.groups[row] for row in rows[firsts]):
-            name = f"{group}/offered"
-            if name not in self._snapshot.table.index:
-                self._snapshot.add_node(self._cloud.node(group, name))
+    def _count(self, row: int, machines: int) -> None:
+        self._headroom[self._offerings.sharing_supply(row)] -= machines
 
     def _place(self, pod: PodView, nodes: Collection[str]) -> bool:
         for strict in relaxations(pod) if self._respects_preferences else [pod]:
@@ -168,7 +134,7 @@ class Packing:
             if found is not None:
                 # The pod itself is placed, as its preferences do not bind other pods.
                 if isinstance(found, Claim):
-                    self._snapshot.put(pod, found.name)
+                    self._snapshot.put(pod, self._claim_nodes.node_of(found, found.row))
                     found.pods.append(pod)
                     found.consumed.update(dict(self._snapshot.consumed_resources(pod)))
                     found.possible &= self._offerings.suiting(pod) & self._offerings.holding(found.consumed)
@@ -181,7 +147,7 @@ class Packing:
 
     def _find_place(self, pod: PodView, nodes: Collection[str]) -> str | Claim | None:
         """Return an existing node or a claim for the pod, changing or adding a claim if necessary."""
-        fitting = self._snapshot.fitting(pod)
+        fitting = self._claim_nodes.fitting(pod, nodes)
         existing = min(filter(nodes.__contains__, fitting), key=self._offerings.ties.of_node, default=None)
         if existing is not None:
             return existing
@@ -190,7 +156,7 @@ class Packing:
             return None
         ready = set(fitting)
         for claim in sorted(self.claims, key=lambda claim: len(claim.pods)):
-            if claim.name in ready or self._enlarge(claim, pod):
+            if self._claim_nodes.takes(claim, pod, ready) or self._enlarge(claim, pod):
                 return claim
         for pool in self._offerings.pools:
             for wanted in (in_emptiest_domain(pod), pod):
@@ -202,9 +168,7 @@ class Packing:
         """Make a claim the first other offering that fits a further pod, and return whether there is one."""
         if np.count_nonzero(claim.possible) < 2:  # most claims are full, and there may be thousands of them
             return False
-        consumed = claim.consumed + Counter(dict(self._snapshot.consumed_resources(pod)))
-        candidates = claim.possible & self._offerings.suiting(pod) & self._offerings.holding(consumed)
-        candidates &= self._headroom > 0
+        candidates = claim.possible & self._offerings.taking(pod, claim.consumed) & (self._headroom > 0)
         candidates[claim.row] = False
         return self._change(claim, candidates, pod)
 
@@ -212,7 +176,7 @@ class Packing:
         row = self._first_fitting(claim, candidates, pod)
         if row is None:
             return False
-        self._headroom[claim.row] += 1
+        self._count(claim.row, -1)
         self._settle(claim, row)
         return True
 
@@ -220,7 +184,7 @@ class Packing:
         claim.row = row
         passed_over = claim.order[: (claim.order == row).argmax()]
         claim.possible[passed_over] = False
-        self._headroom[row] -= 1
+        self._count(row, 1)
 
     def _first_fitting(self, claim: Claim, candidates: BoolArray, pod: PodView | None) -> int | None:
         """Change a claim's node to the first candidate that passes all filters for its pods and a further one."""
@@ -228,8 +192,8 @@ class Packing:
             row = _first(claim.order, candidates)
             with self._snapshot.trying() as keep:
                 if row != claim.row:
-                    self._snapshot.change_new_node(self._cloud.node(self._offerings.groups[row], claim.name))
-                rejecting = self._rejecting_filter(claim, pod)
+                    self._claim_nodes.change(claim, row)
+                rejecting = self._claim_nodes.rejecting_filter(claim, row, pod)
                 if rejecting is None:
                     keep()
                     return row
@@ -237,18 +201,6 @@ class Packing:
             if rejecting in TOPOLOGY_FILTERS:
                 classes = self._offerings.topology_classes()
                 candidates &= classes != classes[row]
-        return None
-
-    def _rejecting_filter(self, claim: Claim, further: PodView | None) -> str | None:
-        """Test a further pod on a claim's changed node, and its own pods, which the labels may no longer suit."""
-        snapshot = self._snapshot
-        if further is not None and (rejecting := snapshot.rejecting_filter(further, claim.name)) is not None:
-            return rejecting
-        for pod in {kind_of(pod): pod for pod in claim.pods}.values():
-            with snapshot.trying():
-                snapshot.take_off(pod)
-                if (rejecting := snapshot.rejecting_filter(pod, claim.name)) is not None:
-                    return rejecting
         return None
 
     def _fix_domains(self, keys: Iterable[str]) -> None:
@@ -271,7 +223,7 @@ class Packing:
         order = offerings.launch_order(pod)
         claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", order, possible, _first(order, possible))
         with self._snapshot.trying() as keep:
-            self._snapshot.add_new_node(self._cloud.node(offerings.groups[claim.row], claim.name))
+            self._claim_nodes.add(claim)
             row = self._first_fitting(claim, possible.copy(), pod)
             if row is None:
                 return None
@@ -291,13 +243,6 @@ def _first(order: Int64Array, offerings: BoolArray) -> int:
 def _size(pod: PodView) -> tuple[int, int, str, str]:
     created = pod.pod.metadata.creation_timestamp or ""
     return -pod.requests.get(CPU, 0), -pod.requests.get(MEMORY, 0), created, pod.uid
-
-
-@lru_cache(maxsize=4096)
-def _selected_labels(info: SpecInfo) -> frozenset[str]:
-    """Return the node labels that decide which domains a pod's spread constraints count."""
-    affinity = info.spec.affinity and info.spec.affinity.node_affinity
-    return frozenset({*info.spec.node_selector, *selected_keys(affinity.to_dict() if affinity else None)})
 
 
 _HARD = "DoNotSchedule"

@@ -12,8 +12,10 @@ import numpy as np
 
 from ksched.common import randomness
 from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.fleet import Fleet
+from ksched.features.autoscaling.karpenter.instance_labels import describes_type
 from ksched.features.autoscaling.karpenter.ties import Ties
-from ksched.features.autoscaling.offerings import Offerings
+from ksched.features.autoscaling.offerings import Offerings, selected_keys
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects import allocatable_amounts
 from ksched.objects.gpu import is_accelerator
@@ -21,7 +23,7 @@ from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import amount
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
 from ksched.scaler_options.karpenter import KarpenterOptions
-from ksched.tables import PodView
+from ksched.tables import Memo, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.traces.pools import numbered
 from ksched.traces.price_table import RESERVED, SPOT
@@ -55,12 +57,15 @@ class PoolOfferings(Offerings):
     """
 
     def __init__(
-        self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, drifted: Collection[str], ties: Ties
+        self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, fleet: Fleet, ties: Ties
     ) -> None:
         super().__init__(snapshot, cloud, lambda group: _preference(cloud, group))
         self._tiers = numbered(_tier(cloud, group) for group in self.groups)
         self._zones = np.array([randomness.text_key(zone or "") for zone in self.label(ZONE_LABEL)], dtype=np.uint64)
-        self.drifted = drifted
+        self._added = {self.rows[group]: added.offering for group, added in fleet.added.items()}
+        self._reservations = [([self.rows[group] for group in one.groups], one.size) for one in fleet.reservations]
+        self._representatives: Memo[bytes, list[str]] = Memo()
+        self.drifted = fleet.drifted
         self.ties = ties
         self.types = self.domains(INSTANCE_TYPE_LABEL)
         self._capacity: dict[str, Int64Array] = {NODES: np.ones(len(self.groups), dtype=np.int64)}
@@ -71,9 +76,44 @@ class PoolOfferings(Offerings):
             self.pools[name] = np.array([owner == name for owner in owners])
             self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
         self.is_offered: BoolArray = np.array([owner is not None for owner in owners])
-        self.is_offered[[self.rows[group] for group in drifted]] = False
+        self.is_offered[[self.rows[group] for group in self.drifted]] = False
         self.is_spot: BoolArray = np.array([value == SPOT for value in self.label(CAPACITY_TYPE_LABEL)])
         self.is_reserved: BoolArray = np.array([value == RESERVED for value in self.label(CAPACITY_TYPE_LABEL)])
+
+    def headroom(self) -> Int64Array:
+        """Count the further machines that each offering's group and reservation allow."""
+        sizes = self.sizes()
+        headroom = self.most - sizes
+        for rows, size in self._reservations:
+            headroom[rows] = np.minimum(headroom[rows], size - sizes[rows].sum())
+        return headroom
+
+    def sharing_supply(self, row: int) -> list[int]:
+        """List the offerings whose headroom a machine of this one takes."""
+        return next((rows for rows, _ in self._reservations if row in rows), [row])
+
+    def representatives(self, keys: frozenset[str]) -> list[str]:
+        """Name for each offering the first group on offer with the same domains and values of some labels, or ""."""
+        classes = self.topology_classes(keys)
+        groups = self._representatives.get(classes.tobytes())
+        if groups is None:
+            firsts: dict[int, str] = {}
+            for row in np.flatnonzero(self.is_offered & (self.most > 0)).tolist():
+                firsts.setdefault(classes[row], self.groups[row])
+            groups = self._representatives[classes.tobytes()] = [firsts.get(number, "") for number in classes]
+        return groups
+
+    def _passing(self, pod: PodView) -> BoolArray:
+        """Also leave out the offerings for which a label is unknown that the pod requires or rules out."""
+        passing = super()._passing(pod).copy()
+        affinity = pod.spec.affinity and pod.spec.affinity.node_affinity
+        if not affinity or (required := affinity.required_during_scheduling_ignored_during_execution) is None:
+            return passing
+        for key in filter(describes_type, selected_keys(required.to_dict())):
+            values = self.label(key)
+            if any(values):  # otherwise the cluster does not set this label
+                passing[[row for row, one in self._added.items() if not values[row] and key not in one.absent]] = False
+        return passing
 
     def launch_order(self, pod: PodView) -> Int64Array:
         """List the rows by preference. Among equals, the order of the zones is drawn for a machine's first pod."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
 from ksched.common import limits
 from ksched.common.nouns import count, first_of
@@ -12,18 +12,38 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL
 from ksched.features.autoscaling.karpenter.catalogue import Offering, identity_of
-from ksched.features.autoscaling.karpenter.instance_labels import describes_offering, is_set_by_provider
+from ksched.features.autoscaling.karpenter.instance_labels import (
+    ARCHITECTURE_LABELS,
+    describes_offering,
+    is_set_by_provider,
+)
+from ksched.features.autoscaling.karpenter.instance_types import ARCHITECTURE, Source
 from ksched.features.autoscaling.karpenter.node_pools import ChosenPool, in_order, taints_of
 from ksched.features.autoscaling.options import NodeGroup
 from ksched.features.autoscaling.recorded import UNBOUNDED, unused_name
 from ksched.objects import Node
 from ksched.objects.node_labels import with_well_known_labels
-from ksched.objects.wellknown import HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, NODE_POOL_LABEL
+from ksched.objects.wellknown import (
+    ARCH_LABEL,
+    CAPACITY_TYPE_LABEL,
+    HOSTNAME_LABEL,
+    INSTANCE_TYPE_LABEL,
+    NODE_POOL_LABEL,
+)
 from ksched.scaler_options.karpenter import NodePool, Requirement
 from ksched.traces.pod_metadata import label_text
+from ksched.traces.price_table import SPOT
 
 _MOST_NAMES = 4
 _LIMITED = ("cpu", "memory", "ephemeral-storage", "pods", "nodes")
+
+
+class AddedGroup(NamedTuple):
+    """The ``offering`` behind a group, and what is ``untried`` about it: an architecture that is new to its pool, or
+    spot."""
+
+    offering: Offering
+    untried: tuple[str, ...]
 
 
 class Supply:
@@ -32,6 +52,7 @@ class Supply:
     Attributes:
         groups: The given groups, and those of further offerings.
         shapes: Their template nodes.
+        added: The groups of further offerings.
         pools: The pools in the order in which they are tried, each with its groups.
         drifted: The groups that their pool no longer describes. They are replaced, and never bought.
         rows: The rows of the table ``node_pools``.
@@ -44,11 +65,11 @@ class Supply:
         groups: Mapping[str, NodeGroup],
         shapes: Mapping[str, Node],
         offerings: Sequence[Offering],
-        table_keys: Collection[str],
         oldest: Mapping[str, int],
     ) -> None:
         self.groups = dict(groups)
         self.shapes = dict(shapes)
+        self.added: dict[str, AddedGroup] = {}
         self.pools: dict[str, NodePool] = {}
         self.drifted: set[str] = set()
         self.rows: list[dict[str, Any]] = []
@@ -58,7 +79,7 @@ class Supply:
         self._lacking: dict[str, set[str]] = {name: set() for name in chosen}
         self._oldest = oldest
         self._offerings = offerings
-        self._table_keys = table_keys
+        self._absent_keys = {key for offering in offerings for key in offering.absent}
         self._offered_keys = {key for offering in offerings for key in offering.labels}
         self._given_keys = {key for shape in shapes.values() for key in shape.metadata.labels}
         owners = {group: self._owner(group) for group in groups}
@@ -134,8 +155,8 @@ class Supply:
                 for offering in self._admitted(name, common | labels):
                     shape = _new_shape(offering, name, pool, common | labels)
                     if _variant(shape, labels) not in present:
-                        offered.append(self._add_group(name, shape, offering.price, members))
-                    if not offering.is_recorded:
+                        offered.append(self._add_group(name, shape, offering, members))
+                    if offering.properties(Source.ASSUMED):
                         estimated.add(offering.labels[INSTANCE_TYPE_LABEL])
         if is_decidable and not offered:
             self._report_empty(name, common | free_labels[0])
@@ -176,8 +197,9 @@ class Supply:
 
     def _check_labels(self, name: str, own_keys: Collection[str]) -> bool:
         """Return whether anything tells the labels that a pool requires, and report it if not."""
+        known = {*own_keys, *self._offered_keys, *self._absent_keys, *self._given_keys}
         for requirement in self._chosen[name].pool.requirements or ():
-            if not any(requirement.key in keys for keys in (own_keys, self._offered_keys, self._given_keys)):
+            if requirement.key not in known:
                 problem = f"requires {requirement}, but neither the price table nor a node has this label"
                 self._refuse(name, problem, f"give the table of --price a column {requirement.key}")
                 self._lacking[name].add(requirement.key)
@@ -192,13 +214,17 @@ class Supply:
 
     def _admitted(self, name: str, labels: Mapping[str, str]) -> list[Offering]:
         """Select the offerings that are known to meet a pool's requirements."""
-        pool = self._chosen[name].pool
+        pool, source, _, _ = self._chosen[name]
         admitted = []
         undecided: dict[str, dict[str, None]] = {}
         for offering in self._offerings:
-            own = with_well_known_labels({**labels, **offering.labels, **pool.labels}, "")
-            unknown = [one for one in pool.requirements or () if not self._is_known(one.key, own, offering)]
-            if not all(one.matches(own) for one in pool.requirements or () if one not in unknown):
+            own = _registered({**labels, **offering.labels, **pool.labels})
+            requirements = list(pool.requirements or ())
+            if source in ("guessed", "default") and offering.sources[ARCHITECTURE] is Source.ASSUMED:
+                # The requirement is the same guess: that all machines are like the recorded ones.
+                requirements = [one for one in requirements if one.key != ARCH_LABEL]
+            unknown = [one for one in requirements if one.key not in own and one.key not in offering.absent]
+            if not all(one.matches(own) for one in requirements if one not in unknown):
                 continue
             if unknown:
                 undecided.setdefault(unknown[0].key, {})[own[INSTANCE_TYPE_LABEL]] = None
@@ -210,22 +236,31 @@ class Supply:
             self._warn(name, f"leaves out {names}, whose label {key} is unknown: give the price table this column")
         return admitted
 
-    def _is_known(self, key: str, labels: Mapping[str, str], offering: Offering) -> bool:
-        """Return whether an offering has a label, or is known to lack it."""
-        return key in labels or key in self._table_keys or (offering.is_recorded and key in self._offered_keys)
-
-    def _add_group(self, name: str, shape: Node, price: float | None, members: Sequence[str]) -> str:
+    def _add_group(self, name: str, shape: Node, offering: Offering, members: Sequence[str]) -> str:
         group = unused_name(" ".join([name, *identity_of(shape.metadata.labels)]), self.groups)
         start_up = self.groups[next(iter(members or self._given))].start_up
-        self.groups[group] = NodeGroup.model_construct(max=UNBOUNDED, price=price, start_up=start_up)
+        self.groups[group] = NodeGroup.model_construct(max=UNBOUNDED, price=offering.price, start_up=start_up)
         self.shapes[group] = shape
+        self.added[group] = AddedGroup(offering, self._untried(offering, members))
         limits.NODES.check(len(self.groups), f"the offerings of NodePool {name}")
         return group
+
+    def _untried(self, offering: Offering, members: Sequence[str]) -> tuple[str, ...]:
+        """Compare an offering with its pool's recorded nodes. A new pool may get the pods of any node."""
+        traits = {ARCH_LABEL: offering.labels.get(ARCH_LABEL, "")}
+        if offering.labels[CAPACITY_TYPE_LABEL] == SPOT:
+            traits[CAPACITY_TYPE_LABEL] = SPOT
+        untried = []
+        for key, value in traits.items():
+            is_equal = [self._given[group].metadata.labels.get(key) == value for group in members or self._given]
+            if value and not (any(is_equal) if members else all(is_equal)):
+                untried.append(value)
+        return tuple(untried)
 
     def _report_empty(self, name: str, labels: Mapping[str, str]) -> None:
         """Name the requirement at which the last offering drops out."""
         pool = self._chosen[name].pool
-        left = [with_well_known_labels({**labels, **offering.labels}, "") for offering in self._offerings]
+        left = [_registered({**labels, **offering.labels}) for offering in self._offerings]
         left += [dict(shape.metadata.labels) for shape in self._given.values()]
         for requirement in pool.requirements or ():
             values = sorted({own.get(requirement.key, "no value") for own in left})
@@ -248,12 +283,20 @@ class Supply:
         self.warnings.append(WarningRecord("node-pool", f"NodePool {name} {text}", name, rank))
 
 
+def _registered(labels: Mapping[str, str]) -> dict[str, str]:
+    """Add the well-known labels, but no architecture that is unknown."""
+    completed = with_well_known_labels(labels, "")
+    if ARCH_LABEL in labels:
+        return completed
+    return {key: value for key, value in completed.items() if key not in ARCHITECTURE_LABELS}
+
+
 def _in_pool(shape: Node, name: str, pool: NodePool, further: Mapping[str, str]) -> Node:
     """Give a node a pool's labels and taints, and the ``further`` labels that it lacks."""
     labels = {NODE_POOL_LABEL: label_text(name), **further, **shape.metadata.labels, **pool.labels}
     taints = [taint.as_taint() for taint in pool.taints if taint not in taints_of(shape)]
     return shape.replaced(
-        metadata=shape.metadata.replaced(labels=with_well_known_labels(labels, "")),
+        metadata=shape.metadata.replaced(labels=_registered(labels)),
         spec=shape.spec.replaced(taints=(*shape.spec.taints, *taints)),
     )
 
