@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal, NamedTuple, Protocol
 
+from ksched import features
+
 IDLE: Final = "idle_final"
 NODES_IN_USE: Final = "nodes_in_use_mean"
 IN_USE: Final = (NODES_IN_USE, "capacity_in_use", "cost_in_use")
@@ -20,8 +22,10 @@ FEW_WAITING = 0.01
 SUGGESTED_CELLS = 8
 """What an answer advises where separate periods miss most of a change."""
 
-TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "other"]
-RiskName = Literal["unserved_cpu", "unserved_cpu_worst", "memory_evictions", "oom_kills"]
+TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "outages", "other"]
+RiskName = Literal[
+    "unserved_cpu", "unserved_cpu_worst", "memory_evictions", "oom_kills", "service_outage", "service_degraded"
+]
 """The metrics that declare an allowance."""
 Replicates = Literal["periods", "separate_periods", "draws"]
 
@@ -55,6 +59,8 @@ COST = Topic(("cost", "node_hours", MEAN_WAIT), ("node_count", "nodes"), rival="
 SNAPSHOT = Topic(_OF_SNAPSHOT, is_about_times=False)
 _RISKS = ("unserved_cpu", "unserved_cpu_worst", "memory_evictions")
 OVERLOAD = Topic(_RISKS, ("cpu_by_node", "memory_by_node"), rival="LoadVariationRiskBalancing", is_about_times=False)
+_OF_OUTAGES = ("service_outage", "service_degraded", NODES_IN_USE)
+OUTAGES = Topic(_OF_OUTAGES, ("outages", "nodes"), rival="PodTopologySpread", is_about_times=False)
 OTHER = Topic(("job_completion_mean", MEAN_WAIT, *_TIMES))
 TOPICS: Mapping[TopicName, Topic] = {
     "waits": WAITS,
@@ -63,12 +69,12 @@ TOPICS: Mapping[TopicName, Topic] = {
     "cost": COST,
     "snapshot": SNAPSHOT,
     "overload": OVERLOAD,
+    "outages": OUTAGES,
     "other": OTHER,
 }
 
-_METRICS_OF_KEYS = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
-"""An experiment with one of these keys is about its metrics."""
-_WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
+_OF_ENERGY = ("energy", "power_final")
+WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
 _OF_MONEY = ("cost", "cost_per_finished_pod", "cost_in_use", "cost_provisioned")
 _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
@@ -98,6 +104,7 @@ class TraceTraits(NamedTuple):
         unequal_resources: The resources by which to weigh its nodes; none if these are all of one size.
         kubernetes: The modelled version that is nearest to its nodes', if they record one.
         allows_cells: Whether :data:`SUGGESTED_CELLS` cells could replace its separate periods, if it has those.
+        has_services: Whether it has workloads, other than DaemonSets, that run until they are deleted.
     """
 
     own_metric: str = ""
@@ -106,6 +113,7 @@ class TraceTraits(NamedTuple):
     unequal_resources: tuple[str, ...] = ()
     kubernetes: str = ""
     allows_cells: bool = False
+    has_services: bool = False
 
 
 def shared_traits(traits: Sequence[TraceTraits]) -> TraceTraits:
@@ -128,6 +136,7 @@ class Workload(NamedTuple):
         filled: The resource of which pods arrive until the cluster is full, if they do.
         has_node_groups: Whether nodes are paid for while they exist.
         keys: The keys and axes that its experiment sets.
+        clusters: The options of each run's cluster.
         has_waits: False if replays have shown that nearly no job waits under the baseline.
         is_batch: Whether replays have shown that most jobs run after the last arrival.
     """
@@ -138,6 +147,7 @@ class Workload(NamedTuple):
     filled: str
     has_node_groups: bool
     keys: frozenset[str]
+    clusters: tuple[Mapping[str, Any], ...]
     has_waits: bool
     is_batch: bool = False
 
@@ -167,6 +177,7 @@ def workload_of(
         filled=resources.pop() if is_filled else "",
         has_node_groups=all(map(has_node_groups, configs)),
         keys=frozenset(key for key, value in settings.items() if value),
+        clusters=tuple(config.get("cluster") or {} for config in configs),
         has_waits=waiting_share >= FEW_WAITING,
     )
 
@@ -220,8 +231,8 @@ def choose_question(
 ) -> Question:
     """Return the question of the ``named`` metrics, or else the ``stored`` one, or else that of the workload."""
     metrics = tuple(named or stored) or usual_metrics(workload)
-    if workload.is_batch and not named and metrics[0] in _WHOLE_BILLS:
-        named = metrics = (_WHOLE_BILLS[metrics[0]],)
+    if workload.is_batch and not named and metrics[0] in WHOLE_BILLS:
+        named = metrics = (WHOLE_BILLS[metrics[0]],)
     question = Question(metrics, further=() if named else _further_metrics(workload))
     if first := known.get(question.metric):
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)
@@ -239,8 +250,16 @@ def choose_question(
 
 def usual_metrics(workload: Workload) -> tuple[str, ...]:
     """Return the metrics that a workload asks about, if the user names none."""
-    of_keys = [metric for key, metrics in _METRICS_OF_KEYS.items() if key in workload.keys for metric in metrics]
-    return (*of_keys, *_own_metrics(workload))
+    return (*metrics_of_features(workload), *_own_metrics(workload))
+
+
+def metrics_of_features(workload: Workload) -> tuple[str, ...]:
+    """Return what an experiment is about by what it adds to the model."""
+    metrics = list(_OF_ENERGY) if "energy" in workload.keys else []
+    for feature in features.modules():
+        if hasattr(feature, "question"):
+            metrics += feature.question(workload)
+    return tuple(metrics)
 
 
 def _own_metrics(workload: Workload) -> tuple[str, ...]:

@@ -266,6 +266,7 @@ class _Policy:
     hashes: dict[str, str]
     is_oracle: bool = False
     routes: tuple[Route, ...] = ()
+    decision_ns: int | None = None
 
 
 @dataclass(frozen=True)
@@ -312,6 +313,9 @@ class _Resolver:
         traits = trace.traits.in_replay(replay)
         self.first_cluster = self.first_cluster or traits
         policy = self._policy(cell.policy, kubernetes, traits)
+        if policy.decision_ns is not None:
+            decision = {"scheduler": {"decision": f"{policy.decision_ns}ns"}}
+            cell = replace(cell, cluster=cell.cluster.with_keys(decision))
         for route in policy.routes:
             self.choices[Choice("schedulerName", route.profile, str(route))] = None
         if policy.is_oracle and replay["mode"] == "timestamp":
@@ -390,6 +394,7 @@ class _Resolver:
                 loaded.source_hashes(),
                 completed.is_oracle,
                 completed.routes,
+                given.fragment.decision_time,
             )
         try:
             canonical_json(policy.canonical)

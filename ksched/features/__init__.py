@@ -2,15 +2,16 @@
 
 A feature's package has:
 
-- ``__init__.py`` with ``TABLES``, the names of the result tables it records;
+- ``__init__.py`` with ``TABLES``, the names of the result tables it records. If an experiment that uses the feature
+  is about it, ``question(workload)`` returns the metrics to ask for (see :mod:`ksched.question`);
 - ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
 - ``tables.yaml``, which describes those tables under ``recorded`` and the section's data under ``report``, in the
   format of ``ksched/report/data/tables.yaml``;
-- ``report.py``, which runs never import, with ``METRICS`` and ``section(comparison, workload)`` (see
+- ``report.py``, which runs never import, with ``METRICS``, ``COSTS`` (groups of the metrics that a gain may cost)
+  and ``section(comparison, workload)`` (see
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``SUMMARY_METRICS`` (those that the full terminal summary shows) and ``explanation(comparison)`` (sentences
   below the answer; those of ``advice(comparison)`` stay on a full screen).
-  ``COSTS`` adds groups of its metrics to what a gain may cost, and
   ``figures(comparison, workload)`` draws what may explain an answer. Each metric declares its own needs and wording.
 """
 
@@ -21,6 +22,7 @@ from types import ModuleType
 
 NAMES = (
     "faults",
+    "outages",
     "traffic",
     "autoscaling",
     "run_time",

@@ -62,6 +62,9 @@ class PolicyFragment(Options):
         description="its autoscaler's settings: the keys of `autoscaling.scaler` that it changes, `karpenter` or "
         "`cluster-autoscaler`, or a file with NodePools or the cluster-autoscaler's flags. That file is a policy too",
     )
+    decision_time: Duration | None = Field(
+        None, description="how long it takes to place one pod, such as `20ms`, instead of `cluster.scheduler.decision`"
+    )
     oracle: bool = Field(
         False,
         description="its `estimates` are the true run times, unless `replay` sets others. The names that end in "
@@ -101,8 +104,8 @@ class PolicyFragment(Options):
     def _times_need_a_command(self) -> Self:
         if self.command is None and (self.skip_after or self.timeout):
             raise ValueError("'skip_after' and 'timeout' apply only to a policy with a 'command'")
-        if self.command is not None and self.autoscaler:
-            raise ValueError("a policy with a 'command' cannot set 'autoscaler'")
+        if self.command is not None and (self.autoscaler or self.decision_time is not None):
+            raise ValueError("a policy with a 'command' cannot set 'autoscaler' or 'decision_time'")
         return self
 
     @model_validator(mode="before")

@@ -254,10 +254,10 @@ class Timestamp(Driver):
             self._count_submission()
             return
         self._ledger.submit(arrival)
-        if arrival.delete_ns is None:
+        due = arrival.deletion_time(self.kernel.now)
+        if due is None:
             self._submit(arrival)
             return
-        due = arrival.delete_ns + (self.kernel.now - arrival.time_ns if arrival.after else 0)
         self._end.expected += 1
         deletion = self.kernel.call_at(max(due, self.kernel.now), self._expire, arrival, priority=END)
 

@@ -122,6 +122,12 @@ class Arrival:
     pod_rows: Sequence[int] = field(default=(), compare=False, repr=False)
     """The row of each pod in the trace's table ``pods``, by which its usage is found."""
 
+    def deletion_time(self, submitted_ns: int) -> int | None:
+        """Return when to delete the objects. The wait for dependencies postpones that."""
+        if self.delete_ns is None or not self.after:
+            return self.delete_ns
+        return self.delete_ns + submitted_ns - self.time_ns
+
     def with_objects(self, objects: tuple[Any, ...]) -> Arrival:
         """Return a copy with other objects."""
         rest = self.run_ns, self.delete_ns, self.workload, self.censored, self.workload_id, self.after, self.groups

@@ -7,6 +7,7 @@ from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named_workloads import named_workload_of
 from ksched.traces.nodes import VM_SLOTS
 from ksched.traces.pools import SIZE_TOLERANCE
+from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import Trace, column
 
 _SIZES = {"gpu": "gpu_count", "cpu": "cpu_milli", "memory": "memory_b"}
@@ -20,7 +21,13 @@ def question_traits(trace: Trace) -> TraceTraits:
         is_cluster=is_cluster(trace),
         has_prices=bool(column(trace.nodes, "price").any()) and not trace.nodes["price"].null_count,
         unequal_resources=_unequal_resources(trace),
+        has_services=has_services(trace),
     )
+
+
+def has_services(trace: Trace) -> bool:
+    """Return whether a trace has services other than DaemonSets."""
+    return bool((column(trace.workloads, "kind") == WorkloadKind.SERVICE.value).any())
 
 
 def _unequal_resources(trace: Trace) -> tuple[str, ...]:

@@ -100,6 +100,7 @@ def nodes_mean(run: RunTables) -> float:
 
 SUMMARY_METRICS = ("cost",)
 METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
+COSTS = (("cost_provisioned",),)
 
 
 def explanation(comparison: Comparison) -> list[str]:

@@ -46,7 +46,7 @@ _NODE_FILTERS = frozenset({"NodeAffinity", "NodeUnschedulable", "TaintToleration
 def _node_rules(info: SpecInfo) -> str:
     """Return a key shared by specs that are equivalent to :data:`_NODE_FILTERS`."""
     spec = info.spec.to_dict()
-    node_affinity = spec.get("affinity", {}).get("nodeAffinity")
+    node_affinity = (spec.get("affinity") or {}).get("nodeAffinity")
     return repr((spec.get("schedulerName"), spec.get("nodeSelector"), node_affinity, spec.get("tolerations")))
 
 

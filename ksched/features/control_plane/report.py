@@ -23,7 +23,7 @@ from ksched.report.charts.spec import (
 )
 from ksched.report.data.columns import read_tables
 from ksched.report.data.results import RunTables, once_a_run
-from ksched.report.metrics.needs import feature_need
+from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import REDUCED, Metric, metric
 from ksched.report.page.numbers import change, listed, scale
 from ksched.report.page.tables import Section, metric_table
@@ -123,8 +123,17 @@ def etcd_write_mean(run: RunTables) -> float:
     return float(np.average(written["etcd_write_mean_us"], weights=written["etcd_writes"])) / 1e6
 
 
+@metric("rejected_pods", title="Pods rejected by a kubelet", unit="pods", better="lower", needs=(TIMED,))
+def rejected_pods(run: RunTables) -> float:
+    """Pods that were bound to a node whose kubelet did not admit them, as when two schedulers race for its room."""
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    return float((run.pods["t_scheduled_us"].notna() & ~run.held_node).sum())
+
+
 SUMMARY_METRICS = ("startup_mean",)
-METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean)
+METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean, rejected_pods)
+COSTS = ((rejected_pods.name,), ("startup_mean",))
 
 SLOWEST = 0.01
 """The share of pods whose start is shown beside that of all."""

@@ -5,4 +5,25 @@ Where to change what:
 - To add a kind of fault: ``kinds.py``, and its key in ``options.py``.
 """
 
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ksched.question import Workload
+
 TABLES = ("faults", "losses")
+
+
+def question(workload: Workload) -> tuple[str, ...]:
+    """Ask about outages if the nodes of services fail."""
+    has_failures = any(node_failures(cluster, key) for cluster in workload.clusters for key in ("schedule", "rates"))
+    return ("service_outage",) if has_failures and workload.traits.has_services else ()
+
+
+def node_failures(cluster: Mapping[str, Any], key: str) -> list[Mapping[str, Any]]:
+    """List the targets of those faults under ``schedule`` or ``rates`` that take nodes out of service."""
+    entries = (cluster.get("faults") or {}).get(key) or ()
+    targets = [entry.get(kind) for entry in entries for kind in ("node_crash", "kubelet_stall", "partition")]
+    return [target for target in targets if target and not target.get("component")]

@@ -15,8 +15,8 @@ from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import described_nodes, has_prices
 from ksched.report.metrics.needs import feature_need, trace_need
 from ksched.report.metrics.registry import metric
-from ksched.report.page.numbers import listed, scale
-from ksched.report.page.tables import Cell, Matrix, Section
+from ksched.report.page.numbers import listed
+from ksched.report.page.tables import Section, means_table
 
 _MOST_SERVICES = 10
 _NEED = feature_need("freed_nodes", "a snapshot of a Kubernetes cluster", "compare on the output of `ksched snapshot`")
@@ -168,6 +168,7 @@ METRICS = (
     services_on_one_node,
     services_in_one_zone,
 )
+COSTS = (("cost_kept",),)
 
 
 def explanation(comparison: Comparison) -> list[str]:
@@ -205,7 +206,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     pools |= {
         p: sum(freed(run.optional("node_replicas"), "replicas") for run in own) / len(own) for p, own in runs.items()
     }
-    tables = [_matrix("Nodes without replicas, by pool", pd.DataFrame(pools), "pool", "nodes")]
+    tables = [means_table("Nodes without replicas, by pool", pd.DataFrame(pools), "pool", "nodes")]
     for domain, place in (("node", "on one node"), ("zone", "in one zone")):
         if (recorded := _shares(first, domain, "recorded_")) is not None:
             own = {
@@ -215,12 +216,6 @@ def section(comparison: Comparison, workload: str) -> Section | None:
             rise = shares[list(own)].max(axis=1) - shares["snapshot"]
             worst = shares.loc[rise[rise > 0].nlargest(_MOST_SERVICES).index]
             tables += [
-                _matrix(f"Largest share {place}: the services where it rises most", worst, "service", "%")
+                means_table(f"Largest share {place}: the services where it rises most", worst, "service", "%")
             ] * bool(len(worst))
     return Section("Pools and services", tables=tables)
-
-
-def _matrix(title: str, frame: pd.DataFrame, corner: str, unit: str) -> Matrix:
-    shown = scale(unit, *frame.to_numpy(dtype=float).ravel().tolist())
-    rows = [(str(name), [Cell(shown.value(float(value))) for value in row]) for name, *row in frame.itertuples()]
-    return Matrix(title, [str(name) for name in frame.columns], rows, corner, "Means over the seeds.")

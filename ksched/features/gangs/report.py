@@ -130,6 +130,7 @@ METRICS = (
     groups_in_part,
     groups_never_complete,
 )
+COSTS = ((group_wait_mean.name,),)
 
 
 PHASES = ("no pod has a node", "some have, and wait for the others", "enough have, and start")

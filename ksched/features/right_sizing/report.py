@@ -43,6 +43,7 @@ def resized_pods(run: RunTables) -> float:
 
 
 METRICS = (resized_pods,)
+COSTS = ()  # the resized pods are among the evicted ones
 
 
 def _containers(comparison: Comparison, workload: str) -> dict[str, list[Row]]:

@@ -64,6 +64,7 @@ def _slowdown(run: RunTables, statistic: str) -> float:
 
 
 METRICS = (interference_mean, interference_p99, run_time_factor)
+COSTS = ((interference_mean.name,),)
 
 
 def section(comparison: Comparison, workload: str) -> Section:

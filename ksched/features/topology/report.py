@@ -80,6 +80,7 @@ def _covered(rows: pd.DataFrame, domains: dict[str, str], begin: int, end: int) 
 
 
 METRICS = (domains_spanned, gangs_in_one_domain, empty_domains)
+COSTS = ((domains_spanned.name,),)
 
 
 def section(comparison: Comparison, workload: str) -> Section:

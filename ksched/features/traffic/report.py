@@ -92,6 +92,7 @@ def _answered(run: RunTables) -> pd.DataFrame | None:
 
 SUMMARY_METRICS = ("lost_requests", "traffic_between_zones")
 METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_between_nodes, traffic_between_zones)
+COSTS = ((lost_requests.name,), (request_latency_mean.name, request_latency_p99.name), (traffic_between_zones.name,))
 
 
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")

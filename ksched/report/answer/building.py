@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ksched.question import FILL
+from ksched.question import FILL, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.conflicts import rule_conflict
 from ksched.report.answer.assumptions import assumptions_of
@@ -141,7 +141,7 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
             if gain > 0 and not gaps_beside(comparison, policy, workload, column):
                 return False
             result = from_baseline(comparison, policy, workload, column)
-            if result is not None and _opposite(comparison, result):
+            if result is not None and (_opposite(comparison, result) or _contrary_bill(comparison, result)):
                 return False
     return True
 
@@ -171,7 +171,17 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
         recorded_value(comparison, result.workload, result.column),
         value_placed_again(comparison, result),
         tuple(rival_costs),
+        _contrary_bill(comparison, result),
     )
+
+
+def _contrary_bill(comparison: Comparison, result: Difference) -> Difference | None:
+    """Return the change in the whole bill if the hourly one goes the other way, as when lost work is repeated late."""
+    for column in columns_of(comparison, [(WHOLE_BILLS.get(result.metric.name, ""), "")]):
+        bill = from_baseline(comparison, result.policy, result.workload, column)
+        if bill is not None and not (bill.is_noise or result.is_zero) and bill.is_worse != result.is_worse:
+            return bill
+    return None
 
 
 def _opposite(comparison: Comparison, result: Difference) -> Difference | None:

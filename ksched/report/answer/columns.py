@@ -10,6 +10,7 @@ from ksched import features
 from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, has_node_groups
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
+from ksched.report.analysis.risks import risk_metrics
 from ksched.report.answer.record import MetricColumn
 
 PREFERENCES = ("preferences_met", "untolerated_taints")
@@ -132,7 +133,7 @@ def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
 
 
 def _costs_of_features() -> list[tuple[str, ...]]:
-    return [group for module in features.modules("report") for group in getattr(module, "COSTS", ())]
+    return [group for module in features.modules("report") for group in module.COSTS]
 
 
 def _restates(comparison: Comparison, metric: str, other: str) -> bool:
@@ -149,7 +150,7 @@ def key_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[Me
     # Less overload, fewer evictions and shorter waits for new nodes may be what a higher bill buys.
     is_scaled = any(has_node_groups(run.config) for run in comparison.results.finished)
     wait = MEAN_WAIT if _restates(comparison, "pending_mean", MEAN_WAIT) else "pending_mean"
-    risks = [*(group[0] for group in _costs_of_features()), "evicted_pods"]
+    risks = [*(group[0] for group in _costs_of_features() if group[0] in risk_metrics()), "evicted_pods"]
     for name in (*risks, wait) if is_scaled else risks:
         if rows_of(comparison.per_replay, MetricColumn(name, "", ""))["value"].any():
             keys.append((name, ""))

@@ -152,6 +152,7 @@ class Finding:
         recorded: The value in the cluster's own record; NaN without one.
         placed_again: The policy's value once all pods have been placed again; NaN unless that was replayed too.
         rival_costs: The costs in which it is worse than a rival that it does not lose to, unless they are noise.
+        whole_bill: Its difference in the bill of the whole run, if that of the hourly one has the other sign.
         chosen_from: The number of variants of which it is the best.
     """
 
@@ -164,6 +165,7 @@ class Finding:
     recorded: float = math.nan
     placed_again: float = math.nan
     rival_costs: tuple[Difference, ...] = ()
+    whole_bill: Difference | None = None
     chosen_from: int = 1
 
     @property

@@ -115,6 +115,7 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
             lead += _in_brief(answer, findings[0])
         else:
             lead += _on_one_workload(answer, findings[0], MOST_WORDS - _words([*lead, *less_work]))
+        lead += _whole_bills(answer, findings)
         others += _beside_others(answer, findings)
     if len(answer.leading) == 1:
         others.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
@@ -192,6 +193,12 @@ def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]
         if costs := [cost for finding in findings for cost in finding.rival_costs if cost.other == name]:
             text += f"; with {_counted_costs(answer, costs)}"
         yield f"{text}."
+
+
+def _whole_bills(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
+    for bill in filter(None, (finding.whole_bill for finding in findings)):
+        place = f" on {_places(answer, [bill.workload])}" if len(answer.workloads) > 1 else ""
+        yield f"But until the last job ends{place}, it has {clause(bill)} ({_values(bill)})."
 
 
 def _disagreement(result: Difference, opposite: Difference) -> str:

@@ -13,7 +13,7 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.report.data.occupancy import measured_us, state_series
-from ksched.report.data.results import RunTables, last_attempts, once_a_run
+from ksched.report.data.results import RunTables, is_among, last_attempts, once_a_run
 from ksched.report.data.windows import has_horizon
 from ksched.report.metrics import bounds
 from ksched.report.metrics.capacity import CAPACITY
@@ -26,6 +26,8 @@ from ksched.report.metrics.needs import FILLED, TIMED
 from ksched.report.metrics.placement import PLACEMENT
 from ksched.report.metrics.registry import REDUCED, RESOURCE_NAMES, Better, Covers, Metric, metric
 
+_LONGEST_LATENCY_S = 60
+"""A longer wait is a backlog, even if only the scheduler's speed causes it."""
 SECOND_US = 1_000_000
 _RESOURCES = tuple(RESOURCE_NAMES)
 
@@ -176,17 +178,28 @@ def _of_times(name: str, statistic: str) -> Metric:
 
 
 def waiting_share(run: RunTables) -> float:
-    """Return the share of a run's jobs that waited. Without a horizon, one that never started fits nowhere."""
+    """Return the share of a run's jobs that queued. A short wait without a failed attempt may be mere latency."""
     jobs = run.job_records
-    counts = jobs["t_start_us"].notna() | has_horizon(run)
-    return float((counts & (jobs["wait_s"] > 0)).mean()) if len(jobs) else 0.0
+    has_waited = _has_waited(run)
+    if "startup" in run.run.counts:  # the cluster has latencies
+        has_failed = is_among(jobs["job"], run.pods["job"][run.pods["attempts"] != 1])
+        has_waited &= has_failed | (jobs["wait_s"] > _LONGEST_LATENCY_S)
+    return float(has_waited.mean()) if len(jobs) else 0.0
+
+
+def _has_waited(run: RunTables) -> pd.Series[bool]:
+    """Mark the jobs that waited. Without a horizon, one that never started fits nowhere."""
+    jobs = run.job_records
+    return (jobs["t_start_us"].notna() | has_horizon(run)) & (jobs["wait_s"] > 0)
 
 
 @metric("waiting_jobs", title="Waiting jobs", unit="%", better="lower", is_plural=True, needs=(TIMED,))
 def waiting_jobs(run: RunTables) -> float:
     """Share of the jobs that were without a node for some time. One that never started counts only if the run has a
     horizon, since otherwise it fits nowhere."""
-    return 100 * waiting_share(run) if run.run.pending_time_meaningful else math.nan
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    return 100 * float(_has_waited(run).mean()) if len(run.job_records) else 0.0
 
 
 @metric(

@@ -411,3 +411,10 @@ def _statistics(comparison: Comparison, row: Mapping[str, Any], shown: Scale) ->
         verdict_text(difference),
         str(row["note"]),
     ]
+
+
+def means_table(title: str, frame: pd.DataFrame, corner: str, unit: str) -> Matrix:
+    """Show a frame of means over the seeds, which share a unit."""
+    shown = scale(unit, *frame.to_numpy(dtype=float).ravel().tolist())
+    rows = [(str(name), [Cell(shown.value(float(value))) for value in row]) for name, *row in frame.itertuples()]
+    return Matrix(title, [str(name) for name in frame.columns], rows, corner, "Means over the seeds.")

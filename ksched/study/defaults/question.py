@@ -6,7 +6,16 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ksched.policies.names import DEFAULT
-from ksched.question import FEW_WAITING, MEAN_WAIT, PROVISIONED, WAITS, Question, Workload, choose_question
+from ksched.question import (
+    FEW_WAITING,
+    MEAN_WAIT,
+    PROVISIONED,
+    WAITS,
+    Question,
+    Workload,
+    choose_question,
+    metrics_of_features,
+)
 from ksched.study.draft import Explained, Setting, Step
 from ksched.study.facts import Fact, Facts, Purpose, Stops
 from ksched.study.flags import advice
@@ -29,6 +38,13 @@ class Asked(NamedTuple):
 
 def ask(request: Request, facts: Facts) -> Asked:
     """Return a study's question. A fact is looked up only if the question depends on it, since it costs a replay."""
+    asked = _ask_workload(request, facts)
+    if request.metrics.names or not metrics_of_features(request.workload):
+        return asked
+    return asked._replace(reason="the experiment adds this to the model", is_unexpected=False)
+
+
+def _ask_workload(request: Request, facts: Facts) -> Asked:
     known, named = request.metrics
     workload = request.workload
     usual = choose_question(named, workload, known)
@@ -108,7 +124,7 @@ def title(request: Request, question: Question, baseline: str) -> str:
     subject = " or ".join(request.studied)
     workload = request.workload
     metric = request.metrics.known.get(question.metric)
-    if metric and metric.topic in ("placement", "cost", "overload"):
+    if metric and metric.topic in ("placement", "cost", "overload", "outages"):
         setting = "under an autoscaler" if workload.has_node_groups else "on this trace"
         return f"Is {subject or 'another policy'} better than {baseline} in {metric.noun()} {setting}?"
     if subject:

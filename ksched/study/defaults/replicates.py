@@ -7,8 +7,9 @@ from typing import Any
 
 from ksched.common.nouns import rounded
 from ksched.common.significance import fewest_replicates
-from ksched.common.warning_record import WarningRecord
-from ksched.question import WAITS, Question
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.features.faults import node_failures
+from ksched.question import OUTAGES, WAITS, Question
 from ksched.study.draft import Setting, Step
 from ksched.study.facts import Fact, Facts, Purpose
 from ksched.study.flags import advice
@@ -52,6 +53,9 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
 
 def choose_replicates(request: Request, facts: Facts, question: Question, rival_count: int) -> Iterator[Step]:
     """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts."""
+    if question.topic is OUTAGES and _has_failures(request) and not _draws_failures(request):
+        text = "every replicate loses the same nodes, so a policy may be lucky; `share` or `rates` draws them"
+        yield WarningRecord("fixed-failures", text, rank=Rank.DECISIVE)
     for given in request.traces:
         if given.values("replicates") == [ONE_REPLAY]:
             # The cells of a named workload stay, since they set the size of its cluster.
@@ -64,6 +68,10 @@ def choose_replicates(request: Request, facts: Facts, question: Question, rival_
                 yield Setting("trace.replicates", given.own_cells, _REASONS["cells"], of=given.name)
         return
 
+    # Draws of a recorded trace would only give the error of one replay's value, with its one set of failures.
+    if question.topic is OUTAGES and _draws_failures(request):
+        yield Setting("axes.seed", list(range(1, DRAWS + 1)), "each seed draws other failures, which all policies meet")
+        return
     if request.rolls_out_requests:
         seeds = list(range(1, fewest_replicates(max(len(question.metrics), rival_count)) + 1))
         yield Setting("axes.seed", seeds, "one rollout is judged, and a seed breaks ties between equally good nodes")
@@ -94,6 +102,16 @@ def choose_replicates(request: Request, facts: Facts, question: Question, rival_
         yield Setting("axes.seed", [RECORDED_SEED], "the trace itself gives the value")
     elif is_resampled and _tests_waits(request, question) and not _anyone_waits(facts):
         yield Setting("axes.seed", [RECORDED_SEED], "no job waits, so only the trace itself is replayed")
+
+
+def _has_failures(request: Request) -> bool:
+    return any(node_failures(cluster, "schedule") for cluster in request.workload.clusters)
+
+
+def _draws_failures(request: Request) -> bool:
+    clusters = request.workload.clusters
+    scheduled = [target for cluster in clusters for target in node_failures(cluster, "schedule")]
+    return any(node_failures(cluster, "rates") for cluster in clusters) or any(one.get("share") for one in scheduled)
 
 
 def _obstacle_to_periods(request: Request, facts: Facts, question: Question, replicates: dict[str, Any]) -> str:

@@ -20,7 +20,7 @@ from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.scaled_pools import recorded_autoscaler
 from ksched.traces.times import services, usage_span
 from ksched.traces.trace import valid
-from ksched.traces.traits import has_virtual_machines
+from ksched.traces.traits import has_services, has_virtual_machines
 from ksched.traces.usage_windows import has_pod_usage
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
@@ -139,7 +139,8 @@ def choose_risk_limits(request: Request) -> Iterator[Step]:
     """Keep a policy from winning by what it risks."""
     if "risk_limits" in request.keys or not request.is_timed:
         return
-    if request.cluster_values("usage") or any(has_pod_usage(given.trace) for given in request.traces):
+    has_risks = any(has_pod_usage(given.trace) or has_services(given.trace) for given in request.traces)
+    if has_risks or request.cluster_values("usage"):
         yield Setting("risk_limits", {}, "a policy that risks much more than the baseline cannot win")
 
 

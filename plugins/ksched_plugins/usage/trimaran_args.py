@@ -56,7 +56,8 @@ class LoadWatcher:
         """Return when the plugin's values were taken from the provider (ns)."""
         # The watcher sleeps after each answer, so the plugin's poll of the same instant still gets the previous one.
         seen = max(cycle.now - _PLUGIN_PERIOD, 0)
-        return seen - seen % _WATCHER_PERIOD
+        # A real watcher has values from before the start, for which those of the first minute stand.
+        return max(seen - seen % _WATCHER_PERIOD, min(cycle.now, _WATCHER_PERIOD))
 
     def mean(self, cycle: Cycle, nodes: NodeView, resource: str) -> FloatArray:
         """Return what Trimaran takes for the mean usage, float64[n]."""

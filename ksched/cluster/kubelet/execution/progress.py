@@ -90,6 +90,9 @@ class WorkProgress:
         """Whether a pod is the latest attempt of its replica. A stalled kubelet may start one that was replaced."""
         self.on_settled: Callable[[str, int, int, int | None], object] = lambda uid, useful, wasted, stopped: None
         """Receives the useful and wasted work of each execution, and the virtual time at which it stopped (ns)."""
+        self.on_service_started: Callable[[Pod], object] = lambda pod: None
+        self.on_service_stopped: Callable[[str], object] = lambda uid: None
+        """These are told of each execution of a process that runs until it is deleted."""
         self._kernel = kernel
         self._clock = clock or (lambda uid: kernel.now)
         self.rules = rules
@@ -112,6 +115,7 @@ class WorkProgress:
         since = self._clock(uid) if since is None else since
         run = self._runs[uid] = _Run(pod, work, since, 0, None, 0, self.is_current(uid))
         if run_ns is None:
+            self.on_service_started(pod)
             return None
         if run.was_current:
             if work in self._latest:  # its predecessor still runs on an unreachable node
@@ -141,6 +145,8 @@ class WorkProgress:
         run = self._runs.get(uid)
         if run is not None and run.until is None:
             run.until, run.stopped_ns = self._clock(uid), self._kernel.now
+            if run.left is None:
+                self.on_service_stopped(uid)
 
     def is_executing(self, uid: str) -> bool:
         """Test whether a pod's process is working toward its end."""
@@ -194,6 +200,8 @@ class WorkProgress:
 
     def _settle(self, uid: str, run: _Run, elapsed: int) -> None:
         del self._runs[uid]
+        if run.left is None and run.until is None:
+            self.on_service_stopped(uid)
         if self._latest.get(run.work) is run:
             del self._latest[run.work]
         useful = elapsed if run.left is None else run.saved

@@ -1,0 +1,117 @@
+"""Report the outages of services: in total, for each service, and over time."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+
+import numpy as np
+import pandas as pd
+
+from ksched.accounting.arrays import Bools
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.charts.curves import time_figures
+from ksched.report.charts.figure import Figure
+from ksched.report.data.nodes_in_use import sum_steps
+from ksched.report.data.occupancy import measured_us
+from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.metrics.needs import TIMED, feature_need
+from ksched.report.metrics.registry import metric
+from ksched.report.page.tables import Section, means_table, metric_table
+from ksched.report.views.series import Floats, bin_means, binned
+
+_NEED = feature_need("outages", "services", "replay a cluster's history, or a table with a column that names services")
+_LEAST_ALLOWANCE_S = 60
+_MOST_SERVICES = 10
+_PANELS = ("Services without a replica", "Services short of replicas")
+
+
+@once_a_run
+def seconds_by_service(run: RunTables) -> pd.DataFrame | None:
+    """Sum the measured time in which each service wanted replicas, had none, and had too few."""
+    rows = run.optional("availability")
+    if rows is None:
+        return None
+    seconds = measured_us(run, rows["t_from_us"].to_numpy(np.int64), rows["t_to_us"].to_numpy(np.int64)) / 1e6
+    is_down, is_short = _states(rows)
+    times = pd.DataFrame({"wanted_s": seconds, "outage_s": seconds * is_down, "degraded_s": seconds * is_short})
+    return times.groupby(rows["job"].to_numpy(str)).sum()
+
+
+def _states(rows: pd.DataFrame) -> tuple[Bools, Bools]:
+    ready = rows["ready"].to_numpy(np.int64)
+    return ready == 0, ready < rows["wanted"].to_numpy(np.int64)
+
+
+def _total(run: RunTables, column: str) -> float:
+    times = seconds_by_service(run)
+    return math.nan if times is None else round(float(times[column].sum()), 6)
+
+
+def _share_of_time(run: RunTables, share: float) -> float:
+    return max(share * _total(run, "wanted_s"), _LEAST_ALLOWANCE_S)
+
+
+_outage = partial(metric, unit="s", better="lower", covers="total", topic="outages", needs=(_NEED, TIMED))
+
+
+@_outage("service_outage", title="Outage time", allowance=partial(_share_of_time, share=0.001))
+def service_outage(run: RunTables) -> float:
+    """Time in which a service had no ready replica, summed over services. The wait for its first one does not count."""
+    return _total(run, "outage_s")
+
+
+@_outage("service_degraded", title="Time short of replicas", allowance=partial(_share_of_time, share=0.1))
+def service_degraded(run: RunTables) -> float:
+    """Time in which a service had fewer ready replicas than it wanted, summed over services. It includes outages."""
+    return _total(run, "degraded_s")
+
+
+@_outage("service_outage_worst", title="Outage time of the worst service")
+def service_outage_worst(run: RunTables) -> float:
+    """The most time that any one service was without a ready replica."""
+    times = seconds_by_service(run)
+    return math.nan if times is None else round(float(times["outage_s"].to_numpy().max(initial=0)), 6)
+
+
+METRICS = (service_outage, service_degraded, service_outage_worst)
+COSTS = ((service_outage.name, service_degraded.name),)
+
+
+def _has_any(comparison: Comparison, workload: str) -> bool:
+    return any(comparison.mean(policy, workload, service_degraded.name) > 0 for policy in comparison.policies)
+
+
+def figures(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw the affected services over time."""
+    if not _has_any(comparison, workload):
+        return []
+    frame = binned(comparison, workload, "availability", _PANELS, _affected, max)
+    return time_figures(comparison, workload, frame, "outages", "Outages over time")
+
+
+def _affected(run: RunTables, edges: Floats) -> tuple[Floats, ...]:
+    rows = run.run.table("availability")
+    begins, ends = (rows[name].to_numpy(np.int64) for name in ("t_from_us", "t_to_us"))
+    steps = [sum_steps(begins, ends, is_affected.astype(np.int64)) for is_affected in _states(rows)]
+    return tuple(bin_means(times / 1e6, counts.astype(np.float64), edges) for times, counts in steps)
+
+
+def section(comparison: Comparison, workload: str) -> Section | None:
+    """Compare the outages in total and by service; return None if no service lacked a replica."""
+    if not _has_any(comparison, workload):
+        return None
+    means = {}
+    for policy, runs in comparison.runs[workload].items():
+        times = [own for run in runs if (own := seconds_by_service(comparison.tables(run))) is not None]
+        if times:
+            means[policy] = pd.concat(times).groupby(level=0).sum() / len(times)
+    services = pd.concat(means, names=["policy", "job"]).reset_index()
+    tables = list(metric_table(comparison, workload, [one.name for one in METRICS]))
+    for column, shown in (("outage_s", service_outage), ("degraded_s", service_degraded)):
+        by_policy = pd.DataFrame({policy: own[column] for policy, own in means.items()})
+        longest = by_policy.max(axis=1).nlargest(_MOST_SERVICES)
+        if longest.any():
+            worst = by_policy.loc[longest[longest > 0].index]
+            tables.append(means_table(f"{shown.title}: the most affected services", worst, "service", "s"))
+    return Section("Outages", tables=tables, data={"service_outages": services})
