@@ -15,7 +15,7 @@ from random import Random
 from ksched.traces.jobs.placement import parse_placement, required_affinity, with_preferences
 
 from .observer import HOOKS, plugin_source
-from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario, merged
+from .scenario import CATALOGUE, INSTANCE_TYPE, QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario, merged
 
 RACK = "ksched.dev/rack"
 RETRY_S = 60
@@ -661,6 +661,11 @@ def scheduler_latency(s, rng):
     s.lag += 1
 
 
+@feature(0.3, needs="scheduler_latency", full_model=True)
+def decision_time(s, rng):
+    s.policy |= {"decision_time": "20ms"}
+
+
 @feature(0.12, full_model=True)
 def realistic_preset(s, rng):
     s.configure(preset="realistic")
@@ -831,6 +836,20 @@ def recorded_autoscaler(s, rng):
     scaler = rng.choice([None, "karpenter", {"kind": "cluster-autoscaler", "scale_down_unneeded_time": "30s"}])
     overrides = {"elastic": {"min": 0, "max": rng.randint(1, 3), "start_up": "20s"}}
     s.configure(autoscaling={"recorded": True, "scaler": scaler, "overrides": overrides})
+
+
+@feature(0.5, needs="recorded_autoscaler")
+def catalogue(s, rng):
+    """Karpenter may buy the types of :data:`CATALOGUE`, of which the cheapest is reserved."""
+    for node in s.nodes:
+        node.labels[INSTANCE_TYPE] = "recorded"
+        if node.name == "elastic1":
+            node.labels["karpenter.sh/capacity-type"] = "reserved"
+    rows = ["instance_type,capacity_type,cpu,mem_gb,pods,supply,price", "recorded,,,,,,5"]
+    for name, (cores, pods, supply) in CATALOGUE.items():
+        rows.append(f"{name},{'reserved' if supply else 'on-demand'},{cores},64,{pods},{supply or ''},{cores / 10}")
+    s.files["prices.csv"] = "\n".join(rows) + "\n"
+    s.cluster["autoscaling"]["scaler"] = "karpenter"
 
 
 def _scaling_plugins(s, rng):

@@ -16,7 +16,7 @@ from .reference import (
     expected_metrics,
     summarise,
 )
-from .scenario import US, Job
+from .scenario import CATALOGUE, US, Job
 
 TOLERANCE_S = 1e-3
 RESTART_LIMIT = 99
@@ -37,6 +37,35 @@ def node_capacity(run: Observed):
 def _surely_holds(run: Observed, pod: dict, time: int) -> bool:
     """Tell whether a bound pod counts: racing schedulers may overbook a node until its kubelet admits the pods."""
     return not run.scenario.has("schedulers") or (pod["t_running_us"] is not None and pod["t_running_us"] <= time)
+
+
+def purchases(run: Observed):
+    """Each bought node is on offer, is no larger than its type, has a slot for each pod, and is within the supply."""
+    offerings = {row["group"]: row for row in run.tables.get("offerings", ())}
+    machines = {row["node"]: row | offerings[row["group"]] for row in run.tables.get("node_costs", ())}
+    for node in run.tables["nodes"]:
+        if (machine := machines.get(node["node"])) is None:
+            continue
+        if any(node[column] != machine[column] for column in ("cpu_milli", "memory_b", "gpu_count")):
+            yield f"{node['node']} differs from its offering"
+        cores, slots, supply = CATALOGUE.get(machine["instance_type"], (math.inf, node["pods"], None))
+        own = [pod for pod in run.tables["pods"] if pod["node"] == node["node"] and pod["t_running_us"] is not None]
+        most = max(
+            (sum(one["t_running_us"] <= pod["t_running_us"] < end_of(one) for one in own) for pod in own), default=0
+        )
+        if node["cpu_milli"] > 1000 * cores or most > slots:
+            yield f"{node['node']} has {node['cpu_milli']} millicores and {most} pods"
+        alike = [one for one in machines.values() if one["instance_type"] == machine["instance_type"]]
+        if supply and sum(one["t_from_us"] <= machine["t_from_us"] < one["t_to_us"] for one in alike) > supply:
+            yield f"{node['node']} exceeds the supply of {supply}"
+
+
+def availability(run: Observed):
+    """A service has no more ready replicas than pods on nodes, unless one that was given up runs on."""
+    for row in () if run.tables.get("faults") else run.tables.get("availability", ()):
+        placed = sum(pod["job"] == row["job"] for pod in run.holding(row["t_from_us"]))
+        if not 0 <= row["ready"] <= placed:
+            yield f"{row['job']} has {row['ready']} ready replicas and {placed} pods at {row['t_from_us'] / US} s"
 
 
 def placement(run: Observed):
@@ -247,5 +276,18 @@ def _differences(prefix: str, actual: dict, expected: dict):
             yield f"{prefix}{key} is {value}, expected {wanted}"
 
 
-RUN_INVARIANTS = (node_capacity, placement, work, quotas, gangs, racks, submissions, completion, tables, metrics)
+RUN_INVARIANTS = (
+    node_capacity,
+    purchases,
+    availability,
+    placement,
+    work,
+    quotas,
+    gangs,
+    racks,
+    submissions,
+    completion,
+    tables,
+    metrics,
+)
 COMPARISON_INVARIANTS = (paired_differences, verdicts, rules)

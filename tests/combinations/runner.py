@@ -27,6 +27,7 @@ EVENT_BUDGET = 200_000
 """Events that one run may schedule. A typical run needs a few thousand."""
 CYCLE_COST = 40
 """Events charged for a scheduling cycle; cycles can follow each other without an event."""
+_OPTIONAL = ("job_events", "faults", "node_costs", "offerings", "availability")
 
 
 class BudgetExceeded(BaseException):
@@ -120,7 +121,7 @@ def _observe(scenario: Scenario, run, comparison) -> Observed:
         end_us=run.t_end_us,
         warnings=run.facts.get("warnings", []),
         tables={name: run.arrow(name).to_pylist() for name in ("pods", "nodes", "replicas", "jobs")}
-        | {name: run.arrow(name).to_pylist() for name in ("job_events", "faults") if name in run.facts["counts"]},
+        | {name: run.arrow(name).to_pylist() for name in _OPTIONAL if name in run.facts["counts"]},
         metrics={(row.metric, row.part): row.value for row in values.itertuples()},
     )
 

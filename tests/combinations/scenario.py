@@ -14,6 +14,9 @@ from ksched.traces import Trace, write_trace
 from ksched.traces.build import table_of
 from ksched.traces.schema import TABLES, Manifest, WorkloadKind
 
+INSTANCE_TYPE = "node.kubernetes.io/instance-type"
+CATALOGUE = {"scarce": (4, 8, 1), "few-slots": (6, 2, None)}
+"""The cores, the pod limit and the supply of the types that only a price table has."""
 US = 1_000_000
 GIB = 1 << 30
 WINDOW_S = 10**7

@@ -128,8 +128,12 @@ def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
     has_window = comparison.metrics[answer_column(comparison).metric].covers == "arrivals"
     if not has_window or _restates(comparison, "moved_pods_in_window", "moved_pods"):
         unwanted.add("moved_pods_in_window")
-    groups = ([(name, "") for name in group if name not in unwanted] for group in (*_costs_of_features(), *COSTS))
-    return [columns_of(comparison, keys) for keys in groups]
+    keys_by_metric: dict[str, list[Key]] = {}
+    for key in sorted(comparison.defined):
+        if key[0] not in unwanted:
+            keys_by_metric.setdefault(key[0], []).append(key)
+    groups = (*_costs_of_features(), *COSTS)
+    return [columns_of(comparison, [key for name in group for key in keys_by_metric.get(name, ())]) for group in groups]
 
 
 def _costs_of_features() -> list[tuple[str, ...]]:

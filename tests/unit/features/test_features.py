@@ -31,6 +31,7 @@ from ksched.report import Metric
 from ksched.report.page.tables import Section
 
 METRICS = (Metric("toy_size", "Toy size", "", "none", lambda run: run.optional("toys")["size"].sum()),)
+COSTS = ()
 
 def section(comparison, workload):
     return Section("Toys", [f"Total size {comparison.mean('default', workload, 'toy_size'):g}."])

@@ -7,6 +7,7 @@ import pytest
 
 from ksched.features.autoscaling.karpenter import consolidation
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
+from ksched.features.autoscaling.karpenter.claim_nodes import StandIns
 from ksched.features.autoscaling.karpenter.consolidation import Consolidation
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.offerings import Offerings
@@ -156,6 +157,7 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
     examine = Consolidation._examine
     monkeypatch.setattr(Consolidation, "_examine", lambda self, *args: self._node_pods.clear() or examine(self, *args))
     monkeypatch.setattr(FreeCapacity, "replacements", lambda self, leaving, offered: offered)
+    monkeypatch.setattr(StandIns, "suffice_for", lambda self, pod: False)
     monkeypatch.setattr(Packing, "_has_failed", lambda self: False)
     expected_record, expected_searches, all_trials = decisions(tmp_path, monkeypatch, seed, is_mixed)
 
@@ -171,6 +173,7 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
 @pytest.mark.filterwarnings("ignore:.*Karpenter had to buy back a node")  # with and without the masks
 def test_masks_choose_the_machines_that_trying_every_offering_does(tmp_path, monkeypatch, seed):
     record = random_play(tmp_path, seed, workloads=6)
+    monkeypatch.setattr(StandIns, "suffice_for", lambda self, pod: False)
     monkeypatch.setattr(Offerings, "holding", lambda self, amounts: np.ones(len(self.groups), dtype=bool))
     monkeypatch.setattr(Offerings, "topology_classes", lambda self, keys=(): np.arange(len(self.groups)))
     assert random_play(tmp_path, seed, workloads=6) == record

@@ -1,0 +1,83 @@
+"""What features add to the question of a study, and to the costs in its answer."""
+
+from dataclasses import replace
+
+import pytest
+
+import ksched
+from ksched import features
+from ksched.report import all_metrics
+from tests.unit.features.usage.traces import Replica, trace_of
+
+pytestmark = pytest.mark.slow
+QUIET = {"jobs": 1, "progress": False, "seed": 1}
+MAIN_METRICS = {
+    "faults": "lost_pods",
+    "outages": "service_outage",
+    "traffic": "lost_requests",
+    "autoscaling": "cost_provisioned",
+    "run_time": "interference_mean",
+    "usage": "unserved_cpu",
+    "right_sizing": "evicted_pods",
+    "gangs": "group_wait_mean",
+    "topology": "domains_spanned",
+    "job_policy": "lost_pods",
+    "preemption": "lost_pods",
+    "control_plane": "rejected_pods",
+    "freed_nodes": "cost_kept",
+}
+
+
+def jobs():
+    return trace_of(*(Replica(f"j{number}", submit=100 * number, run=350) for number in range(8)), nodes=4)
+
+
+@pytest.fixture(scope="module")
+def packed():
+    return ksched.evaluate({"default": {}, "packed": "FirstFit"}, jobs(), defaults="fixed", **QUIET).results
+
+
+@pytest.mark.parametrize("feature", sorted(set(features.NAMES) - {"rules"}))  # a broken rule bars a policy instead
+def test_a_saving_is_stated_with_a_loss_in_a_features_main_metric(packed, feature):
+    metric = all_metrics()[MAIN_METRICS[feature]]
+    part = "rack" if feature == "topology" else ""
+    planted = replace(metric, function=lambda run: {part: 9 if run.run.axes["policy"] == "packed" else 1})
+    (finding,) = ksched.compare(packed, metrics=[planted]).answer.findings
+    assert finding.result.value < finding.result.other_value
+    assert metric.name in [cost.metric.name for cost in finding.named_costs]
+
+
+@pytest.mark.parametrize(
+    ("cluster", "metric"), [({"preset": "realistic"}, "nodes_in_use_mean"), ({"images": {}}, "startup_mean")]
+)
+def test_latency_is_no_queueing_but_images_ask_about_start_up(cluster, metric):
+    results = ksched.evaluate("FirstFit", jobs(), cluster=cluster, defaults="auto", rivals=[], **QUIET).results
+    assert ksched.compare(results).answer.column.metric == metric
+
+
+@pytest.mark.parametrize("defaults", ["fixed", "auto"])
+def test_a_policy_has_its_own_decision_time(defaults):
+    policies = {"default": {}, "slow": {"profile": "FirstFit", "decision_time": "20ms"}}
+    cluster = {"scheduler": {"decision": "500us"}}
+    result = ksched.evaluate(policies, jobs(), cluster=cluster, defaults=defaults, **QUIET)
+    waits = result.summary(["job_wait_mean"])["job_wait_mean"]
+    assert waits[["default", "slow"]].tolist() == pytest.approx([0.0005, 0.02])
+
+
+class Calm:
+    name = "Calm"
+
+    def accept_consolidation(self, proposal, nodes):
+        return not len(proposal.pods)
+
+
+def test_the_whole_bill_is_given_if_it_contradicts_the_hourly_cost():
+    hour = 3600
+    ticks = [Replica(f"t{number}", cpu=0.1, submit=number * hour, run=60) for number in range(1, 11)]
+    trace = trace_of(Replica("long", cpu=3, run=10 * hour), Replica("short", cpu=3, run=8 * hour), *ticks)
+    groups = {f"m{cpu}": {"resources": {"cpu": cpu, "memory": "8Gi"}, "price": cpu, "max": 2} for cpu in (4, 8)}
+    keys = {"autoscaling": {"groups": groups, "scaler": "karpenter"}, "defaults": "fixed"}
+    answer = ksched.compare(ksched.evaluate({"default": {}, "calm": Calm()}, trace, **keys, **QUIET).results).answer
+    bill = answer.findings[0].whole_bill
+    assert answer.findings[0].result.is_worse
+    assert (bill.value, bill.other_value) == pytest.approx((10 * 8, 8 * 8 + 10 * 4), rel=0.02)
