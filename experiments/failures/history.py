@@ -56,7 +56,9 @@ def changes() -> Iterator[tuple[int, str, Manifest]]:
             yield 0, "LISTED", pod(service, number, millicores, -60, next(places))
         begin = rng.randrange(60, (HOURS - 2) * 3600)
         further = pod(service, replicas, millicores, begin, next(places))
-        yield begin, "ADDED", further
+        pending = {"spec": {"containers": further["spec"]["containers"]}, "status": {"phase": "Pending"}}
+        yield begin, "ADDED", further | pending
+        yield begin, "MODIFIED", further
         yield begin + 2 * 3600, "DELETED", further
 
 

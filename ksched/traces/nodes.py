@@ -302,7 +302,7 @@ def _histories(trace: Trace) -> dict[int, list[Row]]:
 
 
 @per_trace
-def _first_hardware(trace: Trace) -> dict[int, Row]:
+def _first_hardware(trace: Trace) -> dict[int, dict[str, Any]]:
     """Return the row of each node that has events, without what sets it apart from others of its kind."""
     rows = list(_histories(trace))
     return dict(zip(rows, trace.nodes.drop_columns(INDIVIDUAL).take(rows).to_pylist(), strict=True))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from itertools import pairwise
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import pyarrow as pa
 
@@ -19,6 +19,7 @@ from ksched.traces.traits import has_services
 
 if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster
+    from ksched.runs.builder import AssembledCluster
     from ksched.runs.recording.recorder import Recorder
 
 _SCHEMA = pa.schema({"job": pa.string(), **dict.fromkeys(("t_from_us", "t_to_us", "wanted", "ready"), pa.int64())})
@@ -48,7 +49,7 @@ class OutagesFeature(Feature[None]):
         recorder.ledger.progress.on_service_started = self._started
         recorder.ledger.progress.on_service_stopped = self._stopped
         if self.setup.options.has_faults:  # only then can a running pod's node become unreachable
-            cluster.pod_observers.changed.append(self._pod_changed)
+            cast("AssembledCluster", cluster).pod_observers.changed.append(self._pod_changed)
 
     def _submitted(self, arrival: Arrival) -> None:
         if arrival.run_ns[0] is not None:

@@ -138,7 +138,7 @@ class _NodeSums:
                 self._sums[:, column] = np.where(np.isnan(values), self._fills, values).sum(axis=1)
             self._end = window.end
         if revised := window.revised[self._revisions :]:
-            for row in np.isin(self._slots, revised).any(axis=1).nonzero()[0].tolist():
+            for row in np.flatnonzero(np.isin(self._slots, revised).any(axis=1)).tolist():
                 self._sum_again(window, row)
             self._revisions = len(window.revised)
         changed = table.rows_with_other_pods(self._version)

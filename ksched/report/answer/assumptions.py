@@ -202,6 +202,8 @@ def _mismatches(comparison: Comparison, findings: Sequence[Finding]) -> Iterator
     """Set the baseline against the record, and against the policy of the answer. The worst would hide a poor replay."""
     firsts = {finding.result.workload: finding for finding in reversed(findings)}
     for workload in comparison.workloads:
+        if any(run.counts.get("faults") for run in comparison.runs[workload].get(comparison.baseline, ())):
+            continue  # the recorded cluster did not have them
         finding = firsts.get(workload)
         rival = finding.result.policy if finding else None
         if finding is not None and not math.isnan(finding.recorded):

@@ -267,7 +267,8 @@ class RunTables:
         begin_us = self.run.replicate["measure_from_us"]
 
         def seconds(times_us: pd.Series[Any]) -> npt.NDArray[np.float64]:
-            return times_us.to_numpy(dtype="float64", na_value=self.run.t_end_us).clip(min=begin_us) / 1e6
+            known_us = times_us.to_numpy(dtype="float64", na_value=self.run.t_end_us)
+            return np.asarray(known_us.clip(min=begin_us) / 1e6, dtype=np.float64)
 
         pods = self.pods[self.held_node & (self.replica_rows >= 0)]
         rows = self.replica_rows[self.held_node & (self.replica_rows >= 0)]

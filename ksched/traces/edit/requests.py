@@ -236,5 +236,5 @@ def _container_requests(text: str | None) -> list[tuple[str, str, int]]:
         amounts = _amounts(dict(container.resources.requests))
         for resource, name in zip(_COLUMNS, MEANS, strict=True):
             if resource in amounts:
-                requests.append((container.name, name, amounts[resource]))
+                requests.append((container.name or "", name, amounts[resource]))
     return requests

@@ -64,7 +64,7 @@ def container_windows(samples: Sequence[Samples], containers: Sequence[str], beg
     for name, grid in grids.items():
         if not sampled[name].any():
             continue
-        is_stopped = is_sampled & ~_with_neighbours(sampled[name])
+        is_stopped = is_sampled & ~_with_neighbours(np.asarray(sampled[name]))
         for values in grid:
             _fill(values, is_stopped)
         peaks = grid[_PEAK]

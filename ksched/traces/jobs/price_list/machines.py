@@ -136,7 +136,7 @@ def _add_devices(machines: Sequence[Row], rows: Rows, columns: Columns) -> None:
             resource = _counted_resource(gpus.column, machine.get("gpu_model") or "")
             devices[resource] = devices.get(resource) or machine["gpu_count"]
             devices.setdefault("", 0)
-        of_gpus = {name: devices.pop(name) for name in (*WHOLE_GPU_RESOURCES, "") if name in devices}
+        of_gpus: dict[str, int] = {name: devices.pop(name) for name in (*WHOLE_GPU_RESOURCES, "") if name in devices}
         vendor = next((name for name, amount in of_gpus.items() if amount), "")
         machine["gpu_count"] = of_gpus.get(vendor, 0) if of_gpus else None
         machine["gpu_resource"] = vendor or None

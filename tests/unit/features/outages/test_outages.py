@@ -37,7 +37,9 @@ def test_the_pods_of_an_unreachable_node_count_while_they_are_marked_unready(las
 def test_a_drained_replica_is_missing_until_another_node_has_room():
     trace = trace_of(Replica("web", cpu=3), Replica("batch", cpu=3, submit=1, run=499), nodes=2)
     kinds = [NodeEventKind.CORDON.value, NodeEventKind.DRAIN.value]
-    events = table_of(TABLES["node_events"], {"t": [200 * US] * 2, "node_id": [0, 0], "kind": kinds})
+    events = table_of(
+        TABLES["node_events"], {"t": [200 * US] * 2, "node_id": [0, 0], "kind": kinds, "synthetic": [False] * 2}
+    )
     drained = Trace.from_tables(trace.manifest, trace.tables() | {"node_events": events}, "drained")
     assert values(replay(drained, "FirstFit"), *OUTAGES) == pytest.approx([300, 300])
 
