@@ -63,9 +63,7 @@ def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[F
     name = RESOURCE_NAMES.get(use.resource, use.resource)
     caption = f"One row per node ({use.replicate}); blank is empty."
     if use.is_merged:
-        caption = (
-            f"Each row is the mean of about {use.labels[-1]}, the fullest first ({use.replicate}); blank is empty."
-        )
+        caption = f"A row is the mean of one or more nodes, the fullest first ({use.replicate}); blank is empty."
     if use.groups:
         caption += " Nodes are grouped by pool, and by the labels that pods prefer."
     if use.timed and len(faults):

@@ -171,7 +171,7 @@ def _objections(comparison: Comparison) -> Iterator[str]:
     names_by_reason: dict[str, list[str]] = {}
     for policy, workload in cells_of(comparison):
         difference = from_baseline(comparison, policy, workload, answer.column)
-        if difference and difference.evidence.significance is Significance.CONTRADICTED:
+        if difference and difference.evidence.significance in (Significance.CONTRADICTED, Significance.LIKELY):
             where = f" on {answer.workloads[workload]}" if len(answer.workloads) > 1 else ""
             names_by_reason.setdefault(caveat(difference), []).append(f"{policy}{where}")
     stated = {caveat(finding.result) for finding in answer.findings if len(answer.workloads) == 1}

@@ -124,7 +124,7 @@ def import_notes(comparison: Comparison) -> list[str]:
     for name, record in import_records(comparison.results.plan):
         if record.rank is Rank.NOTE and record.kind != "named-workload":
             paragraphs.setdefault(name, []).append(f"{capitalised(record.text)}.")
-    return [f"Trace {name}, as imported. {' '.join(notes)}" for name, notes in paragraphs.items()]
+    return [f"Trace {name}, before any edit. {' '.join(notes)}" for name, notes in paragraphs.items()]
 
 
 def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRecord]:

@@ -18,6 +18,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.common import nouns
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
 from ksched.report.data.nodes_in_use import last_arrival_us
@@ -112,7 +113,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     is_first = ~nodes["group"].duplicated().to_numpy()
     groups = dict(zip(nodes["group"][is_first].astype(str), row_of[is_first].tolist(), strict=True))
     counts = np.bincount(row_of)
-    labels = [f"{count} nodes" for count in counts] if is_merged else nodes["node"].astype(str).tolist()
+    labels = [nouns.count(int(size), "node") for size in counts] if is_merged else nodes["node"].astype(str).tolist()
     replicate = "whole replay" if workload in comparison.of_whole_replays else f"seed {first.run.axes.get('seed', '')}"
     return NodeUse(
         replicate,
