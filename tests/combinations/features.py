@@ -43,6 +43,9 @@ REFUSED_PAIRS = (
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
+    # A rollout has one set of requests, and so no replicates but seeds.
+    *(("rollout", name) for name in ("window", "window_of_replay", "period_of_replay", "separate_period")),
+    *(("rollout", name) for name in ("draw_of_trace", "cell_of_trace")),
 )
 """Features or groups that ksched may refuse to combine. Any other refusal is a violation."""
 

@@ -219,6 +219,8 @@ def metrics(run: Observed):
 
 def paired_differences(runs: list[Observed], comparison):
     """Policies are compared on the replicas and jobs that have a value under both."""
+    if runs[0].scenario.has("rollout"):  # the reference has the times of the whole run
+        return
     for baseline, rival in _pairs(runs):
         if not all(any(map(accepted, run.tables["pods"])) for run in (baseline, rival)):
             continue

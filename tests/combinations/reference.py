@@ -224,6 +224,10 @@ def summarise(family: str, values) -> dict[tuple[str, str], float | None]:
 
 def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
     """Return the report's values by metric and part; None means undefined."""
+    if run.scenario.has("rollout"):
+        begin_us = int(run.scenario.cluster["right_sizing"]["after"].removesuffix("s")) * US
+        measured = [row for row in run.replicas.values() if end_of(row) >= begin_us]
+        return {("finished_pods", ""): sum(row["state"] == "completed" for row in measured)}
     jobs, replicas = list(run.jobs.values()), list(run.replicas.values())
     all_done = all(row["state"] in ("completed", "deleted") for row in replicas)
     all_done = all_done and all(accepted(run.pods(job, i)[-1]) for job in run.submitted for i in range(job.size))

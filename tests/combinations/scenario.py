@@ -155,7 +155,7 @@ class Scenario:
         }
         if self.rival is not None:
             experiment["focus"] = ["rival"]
-        if self.has("price_table"):
+        if "prices.csv" in self.files:
             experiment["prices"] = "prices.csv"
         if self.has("scaled_requests"):
             experiment["trace"]["edit"] = {"requests": {"cpu": 2}}

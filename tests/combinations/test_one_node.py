@@ -12,6 +12,7 @@ NEED_OTHER_NODES = {
     "cell_of_trace",
     *(name for name, feature in FEATURES.items() if feature.group == "autoscaler"),
 }
+NEED_OTHER_NODES |= {name for name, feature in FEATURES.items() if feature.needs in NEED_OTHER_NODES}
 
 
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 40), marks=pytest.mark.release)], ids=str)

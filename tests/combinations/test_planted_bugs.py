@@ -68,6 +68,12 @@ BUGS = {
         "ksched.cluster.kubelet.node.admission.NodeAllocation.refusal",
         do_nothing,
     ),
+    "reservations have no end": Bug(
+        "purchases", "catalogue replicas", "ksched.features.autoscaling.fleet.reservations", lambda *args: []
+    ),
+    "a stopped replica stays ready": Bug(
+        "availability", "services priorities", "ksched.features.outages.feature.OutagesFeature._stopped", do_nothing
+    ),
     "taints are ignored": Bug(
         "placement", "taints", "ksched_plugins.kubernetes.taint_toleration.TaintToleration.filter", do_nothing
     ),
