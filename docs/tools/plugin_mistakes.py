@@ -411,6 +411,18 @@ class PerPod:
         return proposal.running_s > 600
 
 
+class AsInManifests:
+    """requests: set_requests
+
+    Return numbers: millicores for CPU, and bytes for memory.
+    """
+
+    name = "AsInManifests"
+
+    def set_requests(self, pod):
+        return {"cpu": "500m"}
+
+
 class HalfMisspelt:
     """warning: is never used; did you mean
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ksched.common.nouns import count, did_you_mean
+from ksched.common.nouns import count, did_you_mean, first_of
 from ksched.errors import InputError
 from ksched.inspection.reopen import RecordedRun, equals
 
@@ -21,7 +21,8 @@ def reasons_for_keeping(run: RecordedRun, nodes: Sequence[str]) -> dict[str, lis
     reasons = {}
     for name in nodes:
         if name not in known:
-            raise InputError(f"there is no node {name!r}", where="--node", hint=did_you_mean(name, known))
+            hint = did_you_mean(name, known) or f"an autoscaler's nodes have new names: {first_of(sorted(known), 6)}"
+            raise InputError(f"there is no node {name!r}", where="--node", hint=hint)
         reasons[name] = sorted(run.rows("kept_nodes", equals("node", name)), key=lambda row: -row["t_last_us"])
     return reasons
 

@@ -37,10 +37,14 @@ class Fact(Enum):
 
 
 class Waits(NamedTuple):
-    """The share of the jobs that wait, and the offered load; 0 if the arrivals have no rate."""
+    """The share of the jobs that wait, and the offered load; 0 if the arrivals have no rate.
+
+    ``overload`` is the metric that shows the cluster to be overcommitted, or "".
+    """
 
     share: float
     offered_load: float
+    overload: str = ""
 
 
 class Stops(NamedTuple):

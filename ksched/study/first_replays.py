@@ -16,6 +16,7 @@ from ksched.experiments.plan import Plan
 from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
+from ksched.report.analysis.risks import overload_of
 from ksched.report.data.batches import batch_end_us
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
@@ -57,11 +58,12 @@ class FirstReplays:
 
     def _waits(self) -> Waits:
         replays = self._of_baseline()
+        overload = next(filter(None, map(overload_of, replays)), "")
         if share := max(map(waiting_share, replays)):
-            return Waits(share, 0.0)
+            return Waits(share, 0.0, overload)
         profiles = map(workload_profile, replays)
         loads = [load for profile in profiles if profile.span_s for load in profile.load.values()]
-        return Waits(0.0, max(loads, default=0.0))
+        return Waits(0.0, max(loads, default=0.0), overload)
 
     def _is_batch(self) -> bool:
         return all(batch_end_us(replay) is not None for replay in self._of_baseline())

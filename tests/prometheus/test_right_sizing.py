@@ -88,7 +88,7 @@ def test_patches_change_nothing_but_requests(advised, control_plane):
         manifest = {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
         kubectl("create", "-f", "-", stdin=json.dumps(manifest))
     expected = specs()
-    for patch in sorted(advised[1].glob("patches/*.yaml")):
+    for patch in sorted(advised[1].glob("patches/**/*.yaml")):
         kubectl("patch", "-f", patch, "--patch-file", patch)
     for row in pd.read_csv(advised[1] / "requests.csv").query("name in @expected").itertuples():
         changed = expected[row.name]["template"]["spec"]["containers" if row.container == "main" else "initContainers"]

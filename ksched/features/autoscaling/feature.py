@@ -273,6 +273,11 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         if self._strategies and has_bare_pods:
             text = "the descheduler moves only pods that have an owner: set `replay: {expand: workloads}`"
             found.append(WarningRecord("idle-descheduler", text, rank=Rank.DECISIVE))
+        reserved = {group for reservation in self._fleet.reservations for group in reservation.groups}
+        machines = [machine for machine in self.components.cloud.machines if machine.group in reserved]
+        if any(machine.ordered or machine.returned is not None for machine in machines):
+            text = "a reserved machine is billed only while it exists; if you pay for it anyway, give it the price 0"
+            found.append(WarningRecord("idle-reservation", text, rank=Rank.DECISIVE))
         if not self.options.has_trace_nodes:
             found += of_kind("oversized-pods", too_large(self.components.cloud, expected_pods(self.setup.trace())))
         return found

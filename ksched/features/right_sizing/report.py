@@ -126,7 +126,9 @@ def _patches(rows: list[Row]) -> Iterator[tuple[str, str]]:
         }
         comments = ["kubectl patch -f FILE --patch-file FILE", *(f"Warning: {text}" for text in _warnings(row))]
         text = "".join(f"# {comment}\n" for comment in comments) + yaml.safe_dump(patch, sort_keys=False)
-        yield f"{number:03}-{row['name'][:63]}-{row['container'][:63]}.yaml", text
+        # The history does not show what such a container needs, so a loop over all patches must not apply its own.
+        folder = "check/" if row["capped"] or row["recorded_oom_kills"] else ""
+        yield f"{folder}{number:03}-{row['name'][:63]}-{row['container'][:63]}.yaml", text
 
 
 def _folder(comparison: Comparison, policy: str, workload: str) -> str:

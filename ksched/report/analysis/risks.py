@@ -68,6 +68,20 @@ def risks_of(run: RunTables) -> dict[str, float]:
     return {name: value for name, value in values.items() if isinstance(value, float) and not math.isnan(value)}
 
 
+def overload_of(run: RunTables) -> str:
+    """Name the risk of overloaded nodes in which a run exceeds the usual allowance; "" if there is none."""
+    values = risks_of(run)
+    names = ["memory_evictions"]
+    unserved = run.optional("unserved")
+    if unserved is not None and unserved["node"].notna().any():  # otherwise only pods that wait go unserved
+        names.append("unserved_cpu")
+    for name in names:
+        allowance = risk_metrics()[name].allowance
+        if allowance is not None and values.get(name, 0) > allowance(run):
+            return name
+    return ""
+
+
 def limits_of(baseline: RunTables) -> dict[str, float]:
     """Return the highest value that another policy may have in each risk."""
     given = baseline.run.experiment.get(KEY) or {}

@@ -26,7 +26,7 @@ class Asked(NamedTuple):
     """A question and its reason.
 
     Attributes:
-        is_unexpected: Whether it is about nodes only because too few jobs wait.
+        is_unexpected: Whether it would be about waits, but for what a first replay has shown.
         probes_moves: Whether it would be about nodes if a first replay showed that the policy moves pods.
     """
 
@@ -64,7 +64,11 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
         return Asked(of_nodes, "requests are changed to save nodes")
     if request.studies_quotas:
         return Asked(usual, "quotas decide who waits")
-    share = facts.waits().share
+    share, _, overload = facts.waits()
+    if overload and not any(policy.orders_jobs or policy.sizing for policy in request.schedulers):
+        overloaded = workload._replace(traits=workload.traits._replace(own_metric=overload))
+        reason = f"nodes are overloaded under {request.baseline or DEFAULT}"
+        return Asked(choose_question(named, overloaded, known), reason, is_unexpected=True)
     if share >= FEW_WAITING:
         is_known = Fact.WAITS in facts.measured
         return Asked(usual, "jobs wait under the baseline" if is_known else "assuming that jobs wait")

@@ -41,6 +41,7 @@ class RequestTable:
     """Set the requests that a table lists. A CSV file, or KRR's output, is a policy with this plugin.
 
     Source: ksched
+    Claimed: nothing of its own; it tests the requests that you or a recommender have chosen
     """
 
     name = "RequestTable"

@@ -64,6 +64,15 @@ def test_a_policy_has_its_own_decision_time(defaults):
     assert waits[["default", "slow"]].tolist() == pytest.approx([0.0005, 0.02])
 
 
+@pytest.mark.parametrize(
+    ("used", "metric"), [((1, 1), "nodes_in_use_mean"), ((3, 1), "unserved_cpu"), ((1, 5), "memory_evictions")]
+)
+def test_an_overloaded_baseline_asks_about_its_overload(used, metric):
+    replicas = [Replica(f"s{number}", {number: (1, 1), 100: used}, submit=number) for number in range(4)]
+    results = ksched.evaluate("FirstFit", trace_of(*replicas, nodes=2), defaults="auto", rivals=[], **QUIET).results
+    assert ksched.compare(results).answer.column.metric == metric
+
+
 class Calm:
     name = "Calm"
 
