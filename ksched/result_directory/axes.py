@@ -22,8 +22,17 @@ ADDED_COLUMNS = {
     "pods": ("job", "replica", "t_end_us", "t_stopped_us", "useful_s", "wasted_s"),
     "nodes": ("pool", "price"),
     "recorded_groups": ("pool", "kept_nodes", "is_max_guessed", "order_lead_us"),
+    "offerings": ("instance_type", "assumed", "unknown", "untried"),
+    "usage": ("demand_core_s",),
 }
 """Columns added to released tables. An axis of the same name keeps its name, and the column gives way."""
+_LATER_TABLES = frozenset(
+    {
+        *("jobs", "replicas", "plugin_values", "plugin_effects", "availability", "kept_nodes"),
+        *("node_usage", "unserved", "service_demand", "memory_kills", "requests"),
+    }
+)
+"""Programs refer to axes such as ``replicas`` or ``cpu`` by these names, so a later table renames none."""
 _LISTED = 20
 
 
@@ -90,8 +99,7 @@ def result_columns(run: Path) -> set[str]:
     """Every column of the result tables of a finished run, given by its folder. Tables that are not there, or cannot
     be read, have none."""
     found: set[str] = set()
-    # Programs refer to axes such as ``replicas`` by these names, so tables that were added later rename none.
-    for table in set(TABLES) - {"jobs", "replicas", "plugin_values", "plugin_effects"}:
+    for table in set(TABLES) - _LATER_TABLES:
         try:
             found |= set(pq.read_schema(run / f"{table}.parquet").names).difference(ADDED_COLUMNS.get(table, ()))
         except (OSError, ArrowInvalid):

@@ -109,7 +109,14 @@ def overloaded():
         usage={"t_us": [0, HOUR], "demand_core_s": [0.0, 1000.0]},
         service_demand=hour | {"core_s": [100.0, 900.0]},
         unserved=hour | {"core_s": [20.0, 30.0]},
-        memory_kills={"t_us": [1, 2, HOUR], "cause": ["oom_kill", "eviction", "oom_kill"]},
+        memory_kills={"t_us": [1, 2, HOUR], "cause": ["oom_kill", "eviction", "oom_kill"], "job": ["small"] * 3},
+        availability={
+            "job": ["small", "large", "large"],
+            "t_from_us": [0, 0, HOUR // 4],
+            "t_to_us": [HOUR // 2, HOUR // 4, HOUR],
+            "wanted": [1, 2, 2],
+            "ready": [0, 0, 1],
+        },
     )
 
 
@@ -118,6 +125,9 @@ BY_HAND = [
     (overloaded, "unserved_cpu_worst", 20),
     (overloaded, "memory_evictions", 1),
     (overloaded, "oom_kills", 2),
+    (overloaded, "service_outage", 1800 + 900),
+    (overloaded, "service_outage_worst", 1800),
+    (overloaded, "service_degraded", 1800 + 3600),
     (scaled, "nodes_in_use_mean", (1 + 3 + 1) / 4),
     (scaled, "nodes_in_use_max", 2),
     (scaled, "capacity_in_use.cpu", (1 * 4 + 3 * 8 + 1 * 16) / 4),

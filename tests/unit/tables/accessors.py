@@ -40,6 +40,8 @@ ARGUMENTS = {
     "keys": [(ZONE, "disktype")],
     "name": ["app:1", "n2"],
     "pod": [INCOMING],
+    "pods": [[INCOMING]],
+    "times": [[0, 1]],
     "ports": [[HostPort("0.0.0.0", "TCP", 80)]],
     "priority": [50],
     "resource": ["cpu", FPGA],
