@@ -67,8 +67,10 @@ def _useful_work(run: RunTables, resource: str) -> float:
     began, ended = 1e6 * seconds(pods["t_running_us"]), 1e6 * end_seconds(run.with_warm_up)
     share = measured_us(run, began, ended) / np.maximum(ended - began, 1)
     # The checkpoints of a lost replica are worthless, and the added pods of an elastic job have no work of their own.
-    share *= np.append(run.with_warm_up.replicas["useful_s"] > 0, False)[run.with_warm_up.replica_rows]
-    return float(f"{(share * pods['useful_s'] * pods[REQUEST[resource]]).sum() / 1000:.12g}")
+    replicas = run.with_warm_up.replicas
+    given = (replicas[REQUEST[resource]] * (replicas["useful_s"] > 0)).to_numpy(dtype=np.float64)
+    requests = np.append(given, 0)[run.with_warm_up.replica_rows]  # a policy may have changed those of the pods
+    return float(f"{(share * pods['useful_s'] * requests).sum() / 1000:.12g}")
 
 
 @metric(
