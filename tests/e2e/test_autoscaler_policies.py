@@ -135,7 +135,12 @@ def test_the_answer_names_what_a_node_pool_leaves_open():
         {"key": "node.kubernetes.io/instance-type", "operator": "NotIn", "values": ["c8"]},
     ]
     answer = str(evaluate({"mine": {"autoscaler": {"pools": {"new": {"requirements": requirements}}}}}).answer)
-    for words in ("requires team", "3 drifted nodes", "NodePools: minValues", "assumed for 1 instance type"):
+    for words in (
+        "requires team",
+        "3 drifted nodes",
+        "NodePools: minValues",
+        "For 1 instance type that the trace lacks",
+    ):
         assert words in answer
 
 

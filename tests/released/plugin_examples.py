@@ -36,7 +36,8 @@ JOBS = [
 _POD_LEVEL = ("filter", "score", "reserve", "permit")
 _ESTIMATES = {"replay": {"estimates": "run-time"}}
 _MACHINES = {f"like-n{number}": {"like": f"n{number}", "max": 6, "price": 0.2 + 0.1 * number} for number in range(3)}
-_KARPENTER = {"autoscaling": {"groups": _MACHINES, "scaler": "karpenter"}}
+_KARPENTER = {"autoscaling": {"groups": _MACHINES, "scaler": "karpenter", "fixed_order": True}}
+"""Up to 0.10, Karpenter drew no order of nodes, which understated the noise."""
 
 
 def replayed(path):
