@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import inspect
+import linecache
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
@@ -13,6 +15,7 @@ from ksched.tables import PodView
 from ksched.tables.factories import make_node, make_pod, make_table
 from ksched.tables.usage_history import showing
 
+_ACCESSORS = ("usage_history", "usage_by_pod")
 _PROBLEM = "the policy reads past usage, but a cluster's metrics API has only the present"
 _HINT = "read nodes.usage instead, or study the policy with `ksched compare`"
 
@@ -36,6 +39,9 @@ def refuse_history(load: Callable[[], SchedulerConfiguration], where: str) -> No
         for profile in load().profiles:
             if profile.extenders:  # they are real services
                 continue
+            # A plugin may have side effects, so no other is shown a pod that does not exist.
+            if not any(_names_history(plugin.cls) for plugin in profile.plugins()):
+                continue
             table = make_table([make_node("a"), make_node("b")])
             table.add_pod(PodView(make_pod("running", cpu="100m", memory="100Mi")), "a")
             pod = PodView(make_pod("new", cpu="100m", memory="100Mi"))
@@ -44,3 +50,10 @@ def refuse_history(load: Callable[[], SchedulerConfiguration], where: str) -> No
                 framework.schedule(pod, framework.new_cycle(pod))
     if history.was_read:
         raise InputError(_PROBLEM, where=where, hint=_HINT)
+
+
+def _names_history(plugin: type) -> bool:
+    """Return whether a file with one of a plugin's methods mentions an accessor of the past."""
+    files = {method.__code__.co_filename for _, method in inspect.getmembers(plugin, inspect.isfunction)}
+    source = "".join(line for file in files for line in linecache.getlines(file))
+    return any(name in source for name in _ACCESSORS)
