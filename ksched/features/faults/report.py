@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Sequence
 
 import pandas as pd
 
@@ -62,7 +63,12 @@ def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float
     """List a workload's faults in order, as (begin in s, end in s, label). An end may be infinite. All policies have
     the same faults; a fault missing from some seeds is labelled with its count."""
     runs = next(iter(comparison.runs[workload].values()), [])
-    tables = [table for run in runs if (table := comparison.tables(run).optional("faults")) is not None]
+    return marks_of([comparison.tables(run) for run in runs], comparison.replicate_name)
+
+
+def marks_of(runs: Sequence[RunTables], replicate_name: str) -> list[tuple[float, float, str]]:
+    """List the :func:`time_marks` of some runs."""
+    tables = [table for run in runs if (table := run.optional("faults")) is not None]
     seeds = Counter(
         (begin / 1e6, math.inf if pd.isna(end) else end / 1e6, f"{kind} {target}")
         for table in tables
@@ -76,7 +82,7 @@ def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float
             (
                 begin,
                 end,
-                text if count == len(runs) else f"{text} ({count} of {len(runs)} {comparison.replicate_name}s)",
+                text if count == len(runs) else f"{text} ({count} of {len(runs)} {replicate_name}s)",
             )
         )
     return rows

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from functools import partial
 
 import numpy as np
 import pandas as pd
 
 from ksched.accounting.arrays import Bools
+from ksched.features.faults.report import marks_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.data.nodes_in_use import sum_steps
 from ksched.report.data.occupancy import measured_us
-from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.data.results import Run, RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, means_table, metric_table
-from ksched.report.views.series import Floats, bin_means, binned
+from ksched.report.views.series import Floats, bin_means, points
 
 _NEED = feature_need("outages", "services", "replay a cluster's history, or a table with a column that names services")
 _LEAST_ALLOWANCE_S = 60
@@ -83,11 +85,33 @@ def _has_any(comparison: Comparison, workload: str) -> bool:
 
 
 def figures(comparison: Comparison, workload: str) -> list[Figure]:
-    """Draw the affected services over time."""
+    """Draw the affected services over time, for one seed, since each has other failures."""
     if not _has_any(comparison, workload):
         return []
-    frame = binned(comparison, workload, "availability", _PANELS, _affected, max)
-    return time_figures(comparison, workload, frame, "outages", "Outages over time")
+    runs = {
+        policy: {tables.run.seed: tables for tables in _replays(comparison, own)}
+        for policy, own in comparison.runs[workload].items()
+    }
+    every = [run for own in runs.values() for run in own.values()]
+    worst = max(every, key=lambda run: (_total(run, "outage_s"), _total(run, "degraded_s")))
+    edges = np.linspace(0, worst.run.t_end_us / 1e6, points(comparison, len(_PANELS)) + 1)
+    frames = []
+    for policy, own in runs.items():
+        if worst.run.seed in own:
+            for panel, values in zip(_PANELS, _affected(own[worst.run.seed], edges), strict=True):
+                curve = {"policy": policy, "panel": panel, "x": (edges[:-1] + edges[1:]) / 2}
+                frames.append(pd.DataFrame(curve | dict.fromkeys(("value", "lo", "hi"), values)))
+    note = f"Of the replay with the most outages (seed {worst.run.seed})."
+    frame = pd.concat(frames, ignore_index=True)
+    return time_figures(comparison, workload, frame, "outages", "Outages over time", note, _marks(worst))
+
+
+def _replays(comparison: Comparison, runs: Sequence[Run]) -> list[RunTables]:
+    return [comparison.tables(run).replay for run in runs if "availability" in run.counts]
+
+
+def _marks(run: RunTables) -> pd.DataFrame:
+    return pd.DataFrame(marks_of([run], "seed"), columns=["begin_s", "end_s", "fault"])
 
 
 def _affected(run: RunTables, edges: Floats) -> tuple[Floats, ...]:

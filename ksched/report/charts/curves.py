@@ -101,9 +101,18 @@ def load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> list[Fig
 
 
 def time_figures(
-    comparison: Comparison, workload: str, frame: pd.DataFrame, name: str, title: str, note: str = ""
+    comparison: Comparison,
+    workload: str,
+    frame: pd.DataFrame,
+    name: str,
+    title: str,
+    note: str = "",
+    marks: pd.DataFrame | None = None,
 ) -> list[Figure]:
-    """Draw a frame from ``series.over_time`` as one figure, or as none if it is empty."""
+    """Draw a frame from ``series.over_time`` as one figure, or as none if it is empty.
+
+    ``marks`` replace those of all runs, from :func:`collect_marks`.
+    """
     if not len(frame):
         return []
     factor, unit = time_unit(float(frame["x"].max()))
@@ -112,7 +121,9 @@ def time_figures(
     y = number("value", frame["panel"].iloc[0] if single else None)
     layers = policy_lines(comparison, frame, number("x", f"Time ({unit})"), y)
     spec = chart(frame, layers, 180, panels="" if single else "panel", independent="y")
-    marked = with_faults(spec, collect_marks(comparison, workload), float(frame["x"].max()), factor)
+    if marks is None:
+        marks = collect_marks(comparison, workload)
+    marked = with_faults(spec, marks, float(frame["x"].max()), factor)
     band = _BAND if (frame["lo"] < frame["hi"]).any() else ""
     return [Figure(name, title, f"{band} {note}".strip(), marked)]
 

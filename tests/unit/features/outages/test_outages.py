@@ -1,8 +1,11 @@
 """Outages, with values worked out from Kubernetes' documented delays."""
 
+import re
+
 import pytest
 
 import ksched
+from ksched.features.outages.report import figures
 from ksched.traces import Trace
 from ksched.traces.build import table_of
 from ksched.traces.schema import TABLES, NodeEventKind
@@ -72,6 +75,10 @@ def test_with_faults_outages_are_the_question_and_seeds_draw_the_failures():
     finding = ksched.compare(results).answer.findings[0]
     assert (finding.result.metric.name, finding.rival.other) == ("service_outage", "PodTopologySpread")
     assert finding.result.value > finding.result.other_value == 0
+    comparison = ksched.compare(results)
+    (timeline,) = figures(comparison, comparison.workloads[0])
+    assert set(re.findall(r"node_crash[^']*", str(timeline.spec))) == {"node_crash 30 % of nodes"}
+    assert "seed" in timeline.caption
     failed = {(run.seed, *run.table("faults")["nodes"][0]) for run in results.finished}
     assert len(failed) == 12
     assert len({node for _, node in failed}) == 3
