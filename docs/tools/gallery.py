@@ -36,7 +36,7 @@ _TITLES = {
     "groups": "Gang scheduling",
     "job_policies": "Rounds, elastic jobs, migration and delay",
     "packing": "Packing",
-    "requests": "Setting requests",
+    "right_sizing": "Setting requests",
     "usage": "Load-aware placement",
 }
 """Headings of folders whose name does not say enough."""

@@ -13,7 +13,7 @@ from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import amounts
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
-from ksched_plugins.requests.recommender import Recommendation, Recommender
+from ksched_plugins.right_sizing.recommender import Recommendation, Recommender
 
 _HISTORY_DAYS = 8
 """What a recommender reads from Prometheus when it starts."""
