@@ -1,6 +1,6 @@
 """Replay the second half of each workload with usage under all policies, and print the tables of README.md.
 
-python experiments/usage/study.py [WORKLOAD ...] [--choose] [--seeds N] [-o DIR] [-j PROCESSES]
+python experiments/usage/study.py [WORKLOAD ...] [--choose] [--draws N] [-o DIR] [-j PROCESSES]
 """
 
 from __future__ import annotations
@@ -81,8 +81,7 @@ def study(workload: str, options: argparse.Namespace) -> None:
     replay = {"expand": "pods", "decisions": "none"} | ({"horizon": f"{days}d"} if options.choose else {})
     result = ksched.evaluate(
         variants() if options.choose else policies_for(workload),
-        {"name": workload, "edit": edit, "replay": replay},
-        axes={"seed": list(range(1, options.seeds + 1))},
+        {"name": workload, "edit": edit, "replay": replay, "replicates": {"draws": options.draws}},
         defaults="fixed",
         output=options.output / f"{workload}{'-choice' * options.choose}",
         jobs=options.jobs,
@@ -105,7 +104,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("workloads", nargs="*", default=list(FIRST_HALF_DAYS))
     parser.add_argument("--choose", action="store_true", help="try the settings of SummedPeak on the first half")
-    parser.add_argument("--seeds", type=int, default=3)
+    parser.add_argument("--draws", type=int, default=4, help="each replaces the pods at other times")
     parser.add_argument("-o", "--output", type=Path, default=Path("results/usage"))
     parser.add_argument("-j", "--jobs", type=int)
     options = parser.parse_args()

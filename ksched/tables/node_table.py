@@ -553,6 +553,10 @@ class NodeTable:
         """Return a node's pods in insertion order. They are a copy, since a feasibility query removes and adds pods."""
         return tuple(self._pods.get(node_name, {}).values())
 
+    def pods_by_uid(self, node_name: str) -> Mapping[str, PlacedPod]:
+        """Return a node's pods without a copy. They are valid until the next change."""
+        return self._pods.get(node_name, {})
+
     def pods(self) -> Iterator[tuple[str, PlacedPod]]:
         """Iterate over (node name, placed pod) in row order."""
         for name in self.node_names:
@@ -600,7 +604,7 @@ class NodeTable:
 
     def is_in_use(self, row: int) -> bool:
         """Return whether a row has a pod other than those of DaemonSets and static pods."""
-        pods = (placed.pod for placed in self.pods_on(self.node_names[row]))
+        pods = (placed.pod for placed in self.pods_by_uid(self.node_names[row]).values())
         return any(pod.is_current or not belongs_to_node(pod.pod) for pod in pods)
 
     def annotations(self, key: str) -> StrArray:

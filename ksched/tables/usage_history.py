@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import lru_cache
 from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, get_args
 
 import numpy as np
@@ -65,6 +66,7 @@ class Query(NamedTuple):
         return request if self.unknown == "request" else 0
 
 
+@lru_cache(maxsize=64)
 def query(resource: str, days: float, unknown: Unknown = "nan") -> Query:
     """Check a plugin's arguments. Raise ValueError if they are invalid."""
     if not 0 < days <= MOST_DAYS:

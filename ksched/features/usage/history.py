@@ -6,17 +6,21 @@ whose pods have changed. A run whose plugins read nothing computes nothing.
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from itertools import chain
 from weakref import WeakKeyDictionary
 
 import numpy as np
 
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, Usage
-from ksched.features.usage.sampling import Sampler
+from ksched.features.usage.sampling import Sampler, Subject
 from ksched.objects import MEMORY
 from ksched.objects.resources import container_requests
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, grown, readonly
+from ksched.tables.node_table import PlacedPod
 from ksched.tables.usage_history import STEP, OomKill, Query, UsageSamples
 
 _SPARE_SLOTS = 256
@@ -25,7 +29,6 @@ _FEWEST_COLUMNS = 288
 
 _Member = tuple[int, float]
 """The slot of a container, and what stands for its unknown samples."""
-_VACANT: _Member = (0, 0)
 
 
 class _Window:
@@ -44,6 +47,9 @@ class _Window:
         self.sums: WeakKeyDictionary[NodeTable, dict[str, _NodeSums]] = WeakKeyDictionary()
         self._sampler = sampler
         self._slots = np.zeros(16, np.int64)
+        self._named: dict[Subject, int] = {}
+        self._known_from = np.zeros(16, np.int64)
+        """For each slot, a step from which all its samples are known."""
         self._count = 1
         self._revisions = len(sampler.revised)
         self._stays, self._searched = sampler.stays_from(self.end, np.zeros(0, np.int64), 0)
@@ -54,15 +60,18 @@ class _Window:
 
     def slot(self, job: str, container: str) -> int:
         """Return the row of a subject's samples."""
-        subject = self._sampler.number((job, container))
-        self._cover_subjects()
-        if not self._slots[subject]:
+        slot = self._named.get((job, container))
+        if slot is None:
+            subject = self._sampler.number((job, container))
+            self._cover_subjects()
             if self._count == len(self.values):
                 self.values = np.concatenate([self.values, np.zeros_like(self.values)])
-            self._slots[subject] = self._count
+                self._known_from = grown(self._known_from, len(self.values))
+            slot = self._named[job, container] = self._count
+            self._slots[subject] = slot
             self._count += 1
             self._load(subject)
-        return int(self._slots[subject])
+        return slot
 
     def _cover_subjects(self) -> None:
         if len(self._sampler.subjects) > len(self._slots):
@@ -70,22 +79,21 @@ class _Window:
 
     def _load(self, subject: int) -> None:
         steps = range(self.end - self.length, self.end)
-        self.values[self._slots[subject], self.columns(self.length)] = self._sampler.of_subject(subject, steps)
+        slot = self._slots[subject]
+        values = self._sampler.of_subject(subject, steps)
+        self.values[slot, self.columns(self.length)] = values
+        self._known_from[slot] = steps.start + np.flatnonzero(np.isnan(values)).max(initial=-1) + 1
 
     def advance(self) -> bool:
         """Add the samples that have ended since the last call. Return False if a new window has to take over."""
         sampler = self._sampler
         if sampler.present > self.end:
             self._stays, self._searched = sampler.stays_from(self.end, self._stays, self._searched)
-            if sampler.present - self.first > self.values.shape[1]:
+            if self.length + sampler.present - self.end > self.values.shape[1]:
                 return False
             if self._count > 2 * len(self._stays) + _SPARE_SLOTS:
                 return False
-            steps = range(self.end, sampler.present)
-            self.end = steps.stop
-            self._cover_subjects()
-            added = sampler.of_many(self._stays, self._slots, self._count, steps)
-            self.values[1 : self._count, self.columns(len(steps))] = added[1:]
+            self._append(range(self.end, sampler.present))
         for subject in sampler.revised[self._revisions :]:
             if subject < len(self._slots) and self._slots[subject]:
                 self._load(subject)
@@ -93,36 +101,66 @@ class _Window:
         self._revisions = len(sampler.revised)
         return True
 
+    def _append(self, steps: range) -> None:
+        if steps.stop - self.first > self.values.shape[1]:
+            _drop_columns(self.values, self.end - self.length - self.first)
+            self.first = self.end - self.length
+        self.end = steps.stop
+        self._cover_subjects()
+        added = self._sampler.of_many(self._stays, self._slots, self._count, steps)
+        self.values[1 : self._count, self.columns(len(steps))] = added[1:]
+        self._known_from[np.isnan(added.ravel()).nonzero()[0] // len(steps)] = self.end
+
     def members(self, asked: Query, pod: PodView) -> list[_Member]:
         """List a pod's containers."""
         job = pod.job
         requests = pod.container_requests.items()
         return [(self.slot(job, name), asked.fill(amounts.get(asked.resource, 0))) for name, amounts in requests]
 
-    def total(self, members: list[_Member], length: int) -> FloatArray:
+    def is_complete(self, slot: int, length: int) -> bool:
+        """Return True only if all of a slot's latest samples are known."""
+        return bool(self._known_from.item(slot) <= self.end - length)
+
+    def latest(self, member: _Member, length: int) -> FloatArray:
+        """Return the latest samples of a container, which the caller must not change."""
+        slot, fill = member
+        values = self.values[slot, self.columns(length)]
+        if self.is_complete(slot, length):
+            return values
+        return np.where(np.isnan(values), fill, values)
+
+    def total(self, members: Iterable[_Member], length: int) -> FloatArray:
         """Add up the latest samples of some containers."""
-        columns = self.columns(length)
         total = np.zeros(length)
-        for slot, fill in members:
-            values = self.values[slot, columns]
-            total += np.where(np.isnan(values), fill, values)
+        for member in members:
+            total += self.latest(member, length)
         return total
 
 
+def _drop_columns(values: FloatArray, count: int) -> None:
+    """Move the other columns to the front."""
+    kept = values[:, count:]
+    values[:, : kept.shape[1]] = kept
+
+
 class _NodeSums:
-    """A window's samples, summed over the pods of each node of one table."""
+    """A window's samples, summed over the pods of each node of one table.
+
+    Each placed container has an *entry* in three arrays: its node's row, its slot and its fill. Slot 0 is vacant.
+    """
 
     def __init__(self, window: _Window) -> None:
         self._sums = np.zeros((0, window.values.shape[1]))
-        self._slots = np.zeros((0, 1), np.int64)
-        self._fills = np.zeros((0, 1))
-        self._places: list[list[_Member]] = []
-        """The containers on each row, which the two arrays above repeat."""
-        self._pods: list[dict[str, list[_Member]]] = []
-        """Each row's members, by the uid of their pod."""
-        self._rows: dict[str, int] = {}
+        self._rows = np.zeros(0, np.int64)
+        self._slots = np.zeros(0, np.int64)
+        self._fills = np.zeros(0)
+        self._vacant: list[int] = []
+        self._pods: list[dict[str, list[int]]] = []
+        """Each row's entries, by the uid of their pod."""
+        self._index: dict[str, int] = {}
         self._structure = -1
         self._version: tuple[int, ...] | None = None
+        self._first = window.first
         self._end = window.end
         self._revisions = len(window.revised)
 
@@ -131,72 +169,85 @@ class _NodeSums:
         if self._structure != table.structure:
             self._follow_nodes(table)
         if self._end < window.end:
-            columns = window.columns(min(window.end - self._end, window.length))
-            # One step at a time needs no array of nodes, containers and steps.
-            for column in range(columns.start, columns.stop):
-                values = window.values[:, column].copy()[self._slots]
-                self._sums[:, column] = np.where(np.isnan(values), self._fills, values).sum(axis=1)
-            self._end = window.end
+            self._follow_time(window)
         if revised := window.revised[self._revisions :]:
-            for row in np.flatnonzero(np.isin(self._slots, revised).any(axis=1)).tolist():
+            for row in set(self._rows[np.isin(self._slots, revised)].tolist()):
                 self._sum_again(window, row)
             self._revisions = len(window.revised)
         changed = table.rows_with_other_pods(self._version)
         for row in range(table.n) if changed is None else changed:
-            self._follow_pods(window, asked, table, row)
+            self._follow_pods(window, asked, row, table.pods_by_uid(table.node_names[row]))
         self._version = table.pods_version
         return self._sums
 
+    def _follow_time(self, window: _Window) -> None:
+        if self._first < window.first:
+            _drop_columns(self._sums, window.first - self._first)
+            self._first = window.first
+        columns = window.columns(min(window.end - self._end, window.length))
+        nodes = len(self._sums)
+        for column in range(columns.start, columns.stop):
+            values = window.values[:, column][self._slots]
+            np.copyto(values, self._fills, where=np.isnan(values))
+            self._sums[:, column] = np.bincount(self._rows, values, nodes)[:nodes]
+        self._end = window.end
+
     def _follow_nodes(self, table: NodeTable) -> None:
-        former = np.array([self._rows.get(name, -1) for name in table.node_names], np.int64)
+        for name in self._index.keys() - table.index.keys():
+            for entry in chain.from_iterable(self._pods[self._index[name]].values()):
+                self._vacate(entry)
+        former = [self._index.get(name, -1) for name in table.node_names]
         # Row -1 is the added one, which is empty.
         self._sums = np.pad(self._sums, ((0, 1), (0, 0)))[former]
-        self._slots = np.pad(self._slots, ((0, 1), (0, 0)))[former]
-        self._fills = np.pad(self._fills, ((0, 1), (0, 0)))[former]
-        self._pods = [self._pods[row] if row >= 0 else {} for row in former.tolist()]
-        self._places = [self._places[row] if row >= 0 else [] for row in former.tolist()]
-        self._rows = dict(table.index)
+        self._pods = [self._pods[row] if row >= 0 else {} for row in former]
+        new_rows = np.zeros(len(self._index) + 1, np.int64)
+        new_rows[former] = np.arange(len(former))
+        self._rows = new_rows[self._rows]
+        self._index = dict(table.index)
         self._structure = table.structure
 
-    def _follow_pods(self, window: _Window, asked: Query, table: NodeTable, row: int) -> None:
-        pods = {placed.pod.uid: placed.pod for placed in table.pods_on(table.node_names[row])}
+    def _follow_pods(self, window: _Window, asked: Query, row: int, pods: Mapping[str, PlacedPod]) -> None:
         known = self._pods[row]
-        if pods.keys() == known.keys():
-            return
-        left = [member for uid in known.keys() - pods.keys() for member in known.pop(uid)]
-        joined = []
-        for uid in pods.keys() - known.keys():
-            known[uid] = window.members(asked, pods[uid])
-            joined += known[uid]
-        self._replace_members(row, left, joined)
-
         sums = self._sums[row, window.columns(window.length)]
-        if joined:
-            sums += window.total(joined, window.length)
-        if left:
-            removed = window.total(left, window.length)
-            sums -= removed
-            if np.isnan(removed).any():  # NaN cannot be taken out of a sum
-                self._sum_again(window, row)
+        is_spoilt = False
+        for uid in known.keys() ^ pods.keys():
+            if uid in pods:
+                members = window.members(asked, pods[uid].pod)
+                known[uid] = [self._enter(row, member) for member in members]
+                for member in members:
+                    sums += window.latest(member, window.length)
+                continue
+            for entry in known.pop(uid):
+                slot, fill = self._member(entry)
+                sums -= window.latest((slot, fill), window.length)
+                # NaN cannot be taken out of a sum.
+                is_spoilt |= math.isnan(fill) and not window.is_complete(slot, window.length)
+                self._vacate(entry)
+        if is_spoilt:
+            self._sum_again(window, row)
 
-    def _replace_members(self, row: int, left: list[_Member], joined: list[_Member]) -> None:
-        places = self._places[row]
-        for member in left:
-            place = places.index(member)
-            places[place] = _VACANT
-            self._slots[row, place] = 0
-        for member in joined:
-            if _VACANT not in places:
-                places.append(_VACANT)
-            place = places.index(_VACANT)
-            if place == self._slots.shape[1]:
-                self._slots = grown(self._slots, place + 1)
-                self._fills = grown(self._fills, place + 1)
-            places[place] = member
-            self._slots[row, place], self._fills[row, place] = member
+    def _enter(self, row: int, member: _Member) -> int:
+        if not self._vacant:
+            size = len(self._slots) + len(self._slots) // 4 + 16
+            self._vacant += range(len(self._slots), size)
+            self._rows = grown(self._rows, size)
+            self._slots = grown(self._slots, size)
+            self._fills = grown(self._fills, size)
+        entry = self._vacant.pop()
+        self._rows[entry] = row
+        self._slots[entry], self._fills[entry] = member
+        return entry
+
+    def _vacate(self, entry: int) -> None:
+        self._slots[entry] = 0
+        self._vacant.append(entry)
+
+    def _member(self, entry: int) -> _Member:
+        return self._slots.item(entry), self._fills.item(entry)
 
     def _sum_again(self, window: _Window, row: int) -> None:
-        self._sums[row, window.columns(window.length)] = window.total(self._places[row], window.length)
+        entries = chain.from_iterable(self._pods[row].values())
+        self._sums[row, window.columns(window.length)] = window.total(map(self._member, entries), window.length)
 
 
 class UsageHistory:

@@ -16,7 +16,7 @@ from ksched.tables.arrays import FloatArray, Int64Array, grown
 
 NEVER: Final = 1 << 62
 _NS_PER_US: Final = 1000
-_MANY_STAYS: Final = 200
+_UNEVEN: Final = -1
 
 
 class Series(NamedTuple):
@@ -40,6 +40,9 @@ class SeriesTable:
         self.values = np.empty(0, np.int64) if values is None else values
         self._size = len(self.keys)
         self._constants: dict[int, Series] = {}
+        lengths = np.diff(self.keys)
+        self._breaks = np.append(np.flatnonzero(lengths[1:] != lengths[:-1]) + 1, NEVER)
+        """The given windows whose length differs from that of the previous one."""
 
     def add(self, values: Sequence[int], step_ns: int) -> Series:
         """Append a series of equally long windows."""
@@ -60,6 +63,14 @@ class SeriesTable:
             self._constants[value] = self.add([value], 0)
         return self._constants[value]
 
+    def step_of(self, series: Series) -> int:
+        """Return the length that all windows of a series have (ns), or ``_UNEVEN``."""
+        if series.first == series.last:
+            return _NS_PER_US
+        length: int = self.keys.item(series.first + 1) - self.keys.item(series.first)
+        next_break = self._breaks.item(self._breaks.searchsorted(series.first, "right"))
+        return length * _NS_PER_US if length and next_break >= series.last else _UNEVEN
+
 
 class Steps(NamedTuple):
     """The sums of some groups of stays: a row for each change, sorted by group and time."""
@@ -79,11 +90,12 @@ class Stays:
         self.table = table
         self.count = 0
         self._has_paces = False
-        self._allocate(np.zeros((6, 64), np.int64), np.zeros(64))
+        self._has_uneven = False
+        self._allocate(np.zeros((7, 64), np.int64), np.zeros(64))
 
     def _allocate(self, columns: Int64Array, pace: FloatArray) -> None:
         self._columns = columns
-        self._first, self._last, self._position, self.node, self.begin, self.end = columns
+        self._first, self._last, self._step, self._position, self.node, self.begin, self.end = columns
         self._pace = pace
 
     def add(self, series: Series, position: int, node: int, begin: int, end: int = NEVER, pace: float = 1.0) -> int:
@@ -91,7 +103,9 @@ class Stays:
         row = self.count
         if row == len(self._pace):
             self._allocate(grown(self._columns, 2 * row), grown(self._pace, 2 * row))
-        self._columns[:, row] = (series.first, series.last, position, node, begin, end)
+        step = self.table.step_of(series)
+        self._has_uneven |= step == _UNEVEN
+        self._columns[:, row] = (series.first, series.last, step, position, node, begin, end)
         self._pace[row] = pace
         self._has_paces |= pace != 1
         self.count += 1
@@ -111,37 +125,34 @@ class Stays:
         positions = self._position[rows] + elapsed
         if self._has_paces:
             positions += np.ceil(elapsed * (self._pace[rows] - 1)).astype(np.int64)
-        keys = self.table.keys
+        np.maximum(positions, 0, out=positions)
         first = self._first[rows]
-        last = self._last[rows]
-        origins = keys[first]
-        offsets = np.maximum(positions // _NS_PER_US, 0)
-        wanted = origins + offsets
-        if len(rows) < _MANY_STAYS:
-            return np.asarray(np.minimum(keys.searchsorted(wanted, "right") - 1, last))
-        # A search of millions of keys waits for the memory at each probe. Most series have windows of one length.
-        lengths = np.maximum(keys[np.minimum(first + 1, last)] - origins, 1)
-        windows = np.minimum(first + offsets // lengths, last)
-        is_past = (windows < last) & (keys[np.minimum(windows + 1, last)] <= wanted)
-        missed = (is_past | (keys[windows] > wanted)).nonzero()[0]
-        windows[missed] = keys.searchsorted(wanted[missed], "right") - 1
-        return np.asarray(np.minimum(windows, last))
+        steps = self._step[rows]
+        windows = first + positions // steps
+        # A search of millions of keys waits for the memory at each probe, so only the stays that need it get one.
+        if self._has_uneven:
+            keys = self.table.keys
+            uneven = (steps == _UNEVEN).nonzero()[0]
+            windows[uneven] = keys.searchsorted(keys[first[uneven]] + positions[uneven] // _NS_PER_US, "right") - 1
+        return np.asarray(np.minimum(windows, self._last[rows]))
 
     def starts_of(self, rows: Int64Array, windows: Int64Array) -> Int64Array:
         """Return when each stay reaches a window of its series; NEVER for one beyond the last."""
         last = self._last[rows]
-        times = self._starts(rows, np.minimum(windows, last), 1)
+        times = self._starts(rows, np.minimum(windows, last))
         return np.where(windows > last, NEVER, times)
 
-    def _starts(self, rows: Int64Array, windows: Int64Array, repeats: Int64Array | int) -> Int64Array:
-        keys = self.table.keys
-        ahead = keys[windows] - keys[self._first[rows]].repeat(repeats)
-        ahead *= _NS_PER_US
-        ahead -= self._position[rows].repeat(repeats)
+    def _starts(self, rows: Int64Array, windows: Int64Array) -> Int64Array:
+        first = self._first[rows]
+        if self._has_uneven:
+            ahead = (self.table.keys[windows] - self.table.keys[first]) * _NS_PER_US
+        else:
+            ahead = (windows - first) * self._step[rows]
+        ahead -= self._position[rows]
         if self._has_paces:
-            delay = ahead * (1 / self._pace[rows] - 1).repeat(repeats)
+            delay = ahead * (1 / self._pace[rows] - 1)
             ahead += np.ceil(delay.clip(-NEVER / 2, NEVER / 2)).astype(np.int64)
-        return np.asarray(ahead + self.begin[rows].repeat(repeats))
+        return np.asarray(ahead + self.begin[rows])
 
     def values_at(self, rows: Int64Array, times: Int64Array | int) -> Int64Array:
         """Return the value of each stay, as if it had not ended."""
@@ -156,14 +167,14 @@ class Stays:
         begins = begins[places]
         ends = ends[places]
         first = self.windows_at(rows, begins)
-        if (self.starts_of(rows, first + 1) >= ends).all():
+        counts = self.windows_at(rows, ends - 1) - first + 1
+        if counts.sum() == len(rows):
             return places, begins, ends, self.table.values[first]
 
-        counts = self.windows_at(rows, ends - 1) - first + 1
         closing = counts.cumsum() - 1
         opening = closing - counts + 1
         windows = np.arange(closing[-1] + 1) + (first - opening).repeat(counts)
-        starts = self._starts(rows, windows, counts)
+        starts = self._starts(rows.repeat(counts), windows)
         starts[opening] = begins
         stops = np.append(starts[1:], 0)
         stops[closing] = ends
@@ -189,7 +200,7 @@ class Stays:
         opening = closing - counts + 1
         windows = np.arange(closing[-1] + 1) + (first - opening).repeat(counts)
         windows[closing] = last
-        times = self._starts(rows, windows, counts)
+        times = self._starts(rows.repeat(counts), windows)
         times[closing - 1] = np.minimum(times[closing - 1], ends)
         times[opening] = begins
         times[closing] = ends

@@ -21,8 +21,9 @@ from ksched.sim.kernel import Kernel, Timer
 from ksched.tables.pod_view import PodView
 from ksched.tables.usage_history import History
 
-_LOOK_AHEAD = 512
-"""The most windows of a series that one search for a crossing covers, which bounds the cost of a start."""
+_SEARCHED_WINDOWS = 4096
+"""The windows of all series of a node that one search for a crossing covers, which bounds the cost of a start."""
+_LEAST_LOOK_AHEAD = 16
 
 
 class Replica(NamedTuple):
@@ -80,6 +81,9 @@ class _NodeLoad:
     threshold: int = NEVER
     """The lowest of the watchers' thresholds."""
     timer: Timer | None = None
+    bound: int = 0
+    bound_ends: int = 0
+    """The time of the next look. Until then, the sum is at most ``bound``."""
     values: dict[int, int] = field(default_factory=dict)
     measured: int = -1
 
@@ -121,7 +125,9 @@ class Load:
         load = self._nodes[node]
         load.rows[row] = None
         load.peak += demand.series.peak
-        self._look_soon(node)
+        load.bound += demand.series.peak
+        if load.bound > load.threshold or load.bound_ends <= self.kernel.now:
+            self._look_soon(node)
         return row
 
     def close(self, node: str, row: int, series: Series) -> None:
@@ -176,6 +182,7 @@ class Load:
         load = self._nodes[node]
         if load.timer is not None:
             load.timer.cancel()
+        load.bound_ends = 0
         if not load.rows or load.peak <= load.threshold:
             return
         now = self.kernel.now
@@ -186,9 +193,12 @@ class Load:
             time = self.stays.starts_of(rows, windows + 1).min()
             then = self.changed
         else:
-            time = self.stays.starts_of(rows, windows + _LOOK_AHEAD).min()
+            ahead = max(_SEARCHED_WINDOWS // len(rows), _LEAST_LOOK_AHEAD)
+            time = self.stays.starts_of(rows, windows + ahead).min()
             steps = self.stays.sums(rows, now, min(time, NEVER // 2))
             time = steps.time[steps.level > load.threshold].min(initial=time)
+            load.bound = int(steps.level[steps.time < time].max(initial=0))
+            load.bound_ends = int(time)
             then = self._look_soon
         if time < NEVER:
             load.timer = self.kernel.call_at(max(int(time), now + 1), then, node, priority=LOAD)
