@@ -108,11 +108,11 @@ def versions(objects: Listers) -> tuple[int, ...]:
 def owner_selector(pod: PodView, objects: Listers) -> LabelSelectorMatcher | None:
     """Return the selectors of all services and of the controlling owner together; None where that is no restriction."""
     labels: dict[str, str] = {}
-    for service in objects.list(Service, pod.namespace):
-        selector = service.spec.selector
-        # An empty selector would match and add nothing.
-        if all(pod.labels.get(key) == value for key, value in selector.items()):
-            labels.update(selector)
+    # An empty selector would match and add nothing.
+    for label in sorted(pod.labels.items()):
+        for service in objects.having(Service, _first_selected, (pod.namespace, label)):
+            if service.spec.selector.items() <= pod.labels.items():
+                labels.update(service.spec.selector)
     owner = pod.pod.metadata.controller
     extra = None
     if owner is not None:
@@ -126,6 +126,10 @@ def owner_selector(pod: PodView, objects: Listers) -> LabelSelectorMatcher | Non
     if extra is not None:
         matcher = matcher.and_also(LabelSelectorMatcher(extra))
     return None if matcher.empty else matcher
+
+
+def _first_selected(service: Service) -> tuple[str, tuple[str, str] | None]:
+    return service.namespace or "default", min(service.spec.selector.items(), default=None)
 
 
 def _set_selector(owner: OwnerReference, namespace: str, objects: Listers) -> LabelSelector | None:

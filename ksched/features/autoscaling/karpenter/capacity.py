@@ -74,13 +74,14 @@ class FreeCapacity:
         """
         offerings = self._offerings
         usable: set[str] = set()
-        stranded: Counter[str] = Counter()
+        stranded: list[PodView] = []
         for pod in chain.from_iterable(demand.pods for demand in leaving.values()):
             if places := self._places_of(pod).difference(leaving):
                 usable |= places
-                continue
-            stranded.update(dict(self._snapshot.consumed_resources(pod)))
-            offered = offered & offerings.suiting(pod) & offerings.holding(stranded)
+            else:
+                stranded.append(pod)
+        if stranded:
+            offered = offered & self._taking_all(stranded)
             if not offered.any():
                 return None
         sizes = chain.from_iterable(demand.sizes for demand in leaving.values())
@@ -92,6 +93,16 @@ class FreeCapacity:
                 if not offered.any():
                     return None
         return offered
+
+    def _taking_all(self, pods: Sequence[PodView]) -> BoolArray:
+        """Mark the offerings that suit each of some pods, and hold their sum."""
+        amounts: dict[str, int] = {}
+        for resource, amount in chain.from_iterable(map(self._snapshot.consumed_resources, pods)):
+            amounts[resource] = amounts.get(resource, 0) + amount
+        taking = self._offerings.holding(amounts)
+        for pod in pods:
+            taking &= self._offerings.suiting(pod)
+        return taking
 
     def _places_of(self, pod: PodView) -> frozenset[str]:
         """Return the nodes whose resources, labels and taints suit a pod."""

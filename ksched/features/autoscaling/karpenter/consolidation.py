@@ -14,23 +14,20 @@ import numpy as np
 from ksched.cluster.clock import Clock
 from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
 from ksched.features.autoscaling.karpenter.claim_nodes import STAND_IN, ClaimNodes, StandIns
 from ksched.features.autoscaling.karpenter.kept_nodes import Kept, KeptNodes
+from ksched.features.autoscaling.karpenter.node_pods import NodePods, NodePodsCache
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
 from ksched.features.autoscaling.karpenter.replacement import cheaper_offerings, launchable_offerings
 from ksched.features.autoscaling.karpenter.termination import (
     DISRUPTED,
-    is_held_by_budget,
     may_be_evicted,
-    protected_until,
 )
 from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
-from ksched.objects import CPU, MEMORY, DeviceClass
-from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects import CPU, MEMORY
 from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.scaler_options.karpenter import KarpenterOptions, Reason
 from ksched.tables import PodView
@@ -78,18 +75,6 @@ class Command:
     pods: frozenset[str] = frozenset()
 
 
-@dataclass(frozen=True, slots=True)
-class _NodePods:
-    """What follows from a node's pods. It is computed again only if their ``versions`` change."""
-
-    versions: object
-    protected_until: float
-    is_held_by_budget: bool
-    moving: frozenset[PodView]
-    cost: float
-    demand: Demand
-
-
 class Consolidation:
     """Finds commands: first empty nodes, then drifted ones, then several at once, then one."""
 
@@ -119,7 +104,7 @@ class Consolidation:
         self._offerings = offerings
         self._plugins = plugins
         self._going = going
-        self._node_pods: dict[str, _NodePods] = {}
+        self._node_pods = NodePodsCache(clock, snapshot, cloud)
 
     def candidate(self, name: str, *, has_deadline: bool = False) -> DisruptionCandidate | None:
         """Build a candidate, or return None if the node or one of its pods must not be disrupted.
@@ -135,7 +120,7 @@ class Consolidation:
             self.kept.note(name, Kept.PROTECTED_NODE)
             return None
         every = snapshot.pods_on(name)
-        known = self._examine(name, every)
+        known = self._node_pods.examine(name, every)
         if has_deadline:
             every = [pod for pod in every if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
         elif reason := self._kept_by_pods(known):
@@ -144,36 +129,13 @@ class Consolidation:
         pods = tuple(filter(known.moving.__contains__, every))
         return DisruptionCandidate(name, pool, group, self._cloud.price(group), pods, known.cost, known.demand)
 
-    def _kept_by_pods(self, known: _NodePods) -> Kept | None:
+    def _kept_by_pods(self, known: NodePods) -> Kept | None:
         now = self._clock.kernel.now
         if (until := known.protected_until) > now:
             if until < inf and not now < (self.protection_ends or 0) < until:
                 self.protection_ends = int(until)
             return Kept.PROTECTED_POD
         return Kept.POD_BUDGET if known.is_held_by_budget else None
-
-    def _examine(self, name: str, pods: Sequence[PodView]) -> _NodePods:
-        """Return what follows from a node's ``pods``. Most nodes have not changed since the last scan."""
-        objects = self._snapshot.objects
-        pod_versions = {pod: pod.version for pod in pods}
-        versions = (pod_versions, objects.version(PodDisruptionBudget), objects.version(DeviceClass))
-        known = self._node_pods.get(name)
-        if known is not None and known.versions == versions:
-            return known
-        if known is None:
-            # Forgetting the nodes that are gone whenever one is new bounds the memory.
-            self._node_pods = {node: kept for node, kept in self._node_pods.items() if node in self._cloud.present}
-        moving = list(filter(needs_a_node, self._snapshot.workload_on(name)))
-        has_budgets = PodDisruptionBudget in objects.kinds_seen
-        known = self._node_pods[name] = _NodePods(
-            versions=versions,
-            protected_until=max((protected_until(pod.pod, self._clock) for pod in pods), default=0),
-            is_held_by_budget=has_budgets and any(is_held_by_budget(pod.pod, objects) for pod in pods),
-            moving=frozenset(moving),
-            cost=disruption_cost(moving),
-            demand=Demand(self._snapshot, moving),
-        )
-        return known
 
     def find(
         self,
@@ -357,7 +319,8 @@ class Consolidation:
         with snapshot.trying():
             for pod in moving:
                 snapshot.take_off(pod)
-            for name in [name for name in snapshot.table.node_names if name.endswith(STAND_IN)]:
+            stand_ins = [name for name in snapshot.table.node_names if name.endswith(STAND_IN)]
+            for name in reversed(stand_ins):  # removing the last row shifts no other
                 snapshot.remove_node(name)
             for node in [
                 node for node in snapshot.table.nodes if node.name in command.nodes or node.name not in places

@@ -9,6 +9,7 @@ from ksched.features.autoscaling.karpenter import consolidation
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
 from ksched.features.autoscaling.karpenter.claim_nodes import StandIns
 from ksched.features.autoscaling.karpenter.consolidation import Consolidation
+from ksched.features.autoscaling.karpenter.node_pods import NodePodsCache
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.offerings import Offerings
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials
@@ -154,8 +155,8 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
 
     add = ClusterSnapshot.add_missing_daemons
     monkeypatch.setattr(ClusterSnapshot, "add_missing_daemons", lambda self: self._has_daemons.clear() or add(self))
-    examine = Consolidation._examine
-    monkeypatch.setattr(Consolidation, "_examine", lambda self, *args: self._node_pods.clear() or examine(self, *args))
+    examine = NodePodsCache.examine
+    monkeypatch.setattr(NodePodsCache, "examine", lambda self, *args: self._known.clear() or examine(self, *args))
     monkeypatch.setattr(FreeCapacity, "replacements", lambda self, leaving, offered: offered)
     monkeypatch.setattr(StandIns, "suffice_for", lambda self, pod: False)
     monkeypatch.setattr(Packing, "_has_failed", lambda self: False)

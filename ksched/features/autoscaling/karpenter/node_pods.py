@@ -1,0 +1,86 @@
+"""Summarise the pods of each node for the search of disruptions. Most nodes have not changed since the last search."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from ksched.cluster.clock import Clock
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
+from ksched.features.autoscaling.karpenter.capacity import Demand
+from ksched.features.autoscaling.karpenter.termination import is_held_by_budget, protected_until
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.framework.listers import Key, key_of
+from ksched.framework.preempt.budgets import budgets_of
+from ksched.objects import DeviceClass
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.tables import PodView
+
+
+@dataclass(frozen=True, slots=True)
+class NodePods:
+    """What follows from a node's pods, until their ``versions`` change, or which of their ``budgets`` are ``spent``."""
+
+    versions: object
+    budgets: frozenset[Key]
+    spent: frozenset[Key]
+    protected_until: float
+    is_held_by_budget: bool
+    moving: frozenset[PodView]
+    cost: float
+    demand: Demand
+
+
+class NodePodsCache:
+    """The latest :class:`NodePods` of each node."""
+
+    def __init__(self, clock: Clock, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
+        self._clock = clock
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._known: dict[str, NodePods] = {}
+        self._budget_version = 0
+        self._specs: dict[Key, object] = {}
+        self._spent: frozenset[Key] = frozenset()
+
+    def examine(self, name: str, pods: Sequence[PodView]) -> NodePods:
+        """Return what follows from a node's ``pods``."""
+        self._follow_budgets()
+        objects = self._snapshot.objects
+        versions = ({pod: pod.version for pod in pods}, objects.version(DeviceClass))
+        known = self._known.get(name)
+        if known is None:
+            # Forgetting the nodes that are gone whenever one is new bounds the memory.
+            self._known = {node: kept for node, kept in self._known.items() if node in self._cloud.present}
+        elif known.versions == versions and known.spent == known.budgets & self._spent:
+            return known
+
+        budgets: frozenset[Key] = frozenset()
+        if self._specs:
+            budgets = frozenset(key_of(budget) for pod in pods for budget in budgets_of(objects, pod.pod))
+        moving = list(filter(needs_a_node, self._snapshot.workload_on(name)))
+        known = self._known[name] = NodePods(
+            versions=versions,
+            budgets=budgets,
+            spent=budgets & self._spent,
+            protected_until=max((protected_until(pod.pod, self._clock) for pod in pods), default=0),
+            is_held_by_budget=bool(budgets) and any(is_held_by_budget(pod.pod, objects) for pod in pods),
+            moving=frozenset(moving),
+            cost=disruption_cost(moving),
+            demand=Demand(self._snapshot, moving),
+        )
+        return known
+
+    def _follow_budgets(self) -> None:
+        """Note which budgets allow no eviction. A new spec may select any pod, so it voids the whole cache."""
+        objects = self._snapshot.objects
+        if objects.version(PodDisruptionBudget) == self._budget_version:
+            return
+        self._budget_version = objects.version(PodDisruptionBudget)
+        budgets = objects.list(PodDisruptionBudget)
+        self._spent = frozenset(key_of(budget) for budget in budgets if not budget.status.disruptions_allowed)
+        specs: dict[Key, object] = {key_of(budget): budget.spec for budget in budgets}
+        if specs != self._specs:
+            self._known = {}
+        self._specs = specs
