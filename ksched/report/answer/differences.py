@@ -169,29 +169,29 @@ def from_rival(
 
 
 def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> float:
-    """Return the bound that holds for every policy with the same work, as a mean over the runs; NaN without one."""
+    """Return the bound for the baseline's work, as a mean over its runs; NaN without one."""
     metric = comparison.metrics[column.metric]
-    if metric.bound is None:
+    if metric.bound is None or (comparison.baseline, workload) in comparison.refusals:
         return math.nan
     rows = comparison.per_replay
     rows = rows[(rows["workload"] == workload) & (rows["metric"] == column.metric) & rows["value"].notna()]
+    defined = set(rows["run_id"][rows["policy"] == comparison.baseline])
     is_shipped = bool(unaltered_names([metric]))
-    means = []
-    for policy, runs in comparison.runs[workload].items():
-        if (policy, workload) in comparison.refusals:
-            continue
-        # A policy that holds pods back has less demand on its nodes, and would lower the bound of the others.
-        if metric.covers != "jobs" and gaps_beside(comparison, policy, workload, column):
-            continue
-        defined = set(rows["run_id"][rows["policy"] == policy])
-        values = []
-        for run in runs:
-            if run.run_id in defined:
-                measure = partial(metric.bound.function, comparison.tables(run))
-                values.append(kept(run, ("bound", metric.name), measure) if is_shipped else measure())
-        if values:
-            means.append(fmean(part_of(value, column.part) for value in values))
-    return math.nan if any(map(math.isnan, means)) else min(means, default=math.nan)
+    values = []
+    for run in comparison.runs[workload].get(comparison.baseline, ()):
+        if run.run_id in defined:
+            measure = partial(metric.bound.function, comparison.tables(run))
+            values.append(kept(run, ("bound", metric.name), measure) if is_shipped else measure())
+    if not values:
+        return math.nan
+    bound = fmean(part_of(value, column.part) for value in values)
+    # Smaller requests or cheaper machines get below it with the same work, and it is then no bound.
+    for policy in comparison.runs[workload]:
+        if comparison.mean(policy, workload, column.metric, column.part) < bound * (1 - 1e-9):
+            is_refused = (policy, workload) in comparison.refusals
+            if not (is_refused or gaps_beside(comparison, policy, workload, column)):
+                return math.nan
+    return bound
 
 
 def recorded_value(comparison: Comparison, workload: str, column: MetricColumn) -> float:
