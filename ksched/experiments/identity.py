@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ksched._version import __version__
 from ksched.framework.configure.plugin_sources import run_digest
+from ksched.framework.configure.registry import PluginClass, args_model
 from ksched.result_directory.layout import SCHEMA_VERSION
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ def installed_ksched() -> dict[str, str]:
 def canonical_policy(loaded: SchedulerConfiguration) -> dict[str, Any]:
     """Return the effective configuration with plugin names instead of file references.
 
-    Files in plugin arguments are replaced by the hashes of their content.
+    Files in plugin arguments are replaced by the hashes of their content. A constructor's defaults count as absent.
     """
     effective, hashes = loaded.effective(), loaded.file_hashes()
     for profile, entry in zip(loaded.profiles, effective["profiles"], strict=True):
@@ -71,8 +72,18 @@ def canonical_policy(loaded: SchedulerConfiguration) -> dict[str, Any]:
         for plugin_set in entry["plugins"].values():
             for plugin in plugin_set["enabled"]:
                 plugin["name"] = names.get(plugin["name"], plugin["name"])
+        implied = [_default_keywords(plugin) for plugin in profile.plugins() if profile.args.get(plugin.name)]
+        entry["pluginConfig"] = [one for one in entry["pluginConfig"] if one not in implied]
         for configured in entry["pluginConfig"]:
             for argument in configured["args"]:
                 if digest := hashes.get(f"{configured['name']}.{argument}"):
                     configured["args"][argument] = f"sha256:{digest[:16]}"
     return effective
+
+
+def _default_keywords(plugin: PluginClass) -> dict[str, Any] | None:
+    """Return the entry of ``pluginConfig`` that only repeats the defaults of a constructor without ``Args``."""
+    model = args_model(plugin.cls)
+    if model is None or getattr(plugin.cls, "Args", None):
+        return None
+    return {"name": plugin.name, "args": model().model_dump(mode="json", by_alias=True)}

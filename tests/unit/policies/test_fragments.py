@@ -157,3 +157,13 @@ def test_a_plugin_that_only_scores_is_warned_of_among_the_filters():
 def test_an_extension_point_as_a_key_is_told_where_plugins_are_listed(key):
     with pytest.raises(ValueError, match=r"write plugins: \[MyPlugin\]"):
         PolicyFragment.model_validate({key: ["Gang"]})
+
+
+def test_a_constructors_default_is_the_same_policy_as_no_argument(tmp_path):
+    code = "class Mine:\n name = 'Mine'\n def __init__(self, w=1.0): pass\n def score(self, cycle, pod, nodes): pass\n"
+    (tmp_path / "mine.py").write_text(code)
+    policy = {"score": {"mine.py:Mine": 1}}
+    plain, default, other = (
+        effective(policy | {"args": {"Mine": args}}, tmp_path) for args in ({}, {"w": 1}, {"w": 2})
+    )
+    assert plain == default != other
