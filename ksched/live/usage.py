@@ -147,9 +147,12 @@ class LiveUsage:
 def _read_nodes(document: dict[str, Any]) -> dict[str, list[float]]:
     """Return the CPU and memory of each node in a NodeMetricsList, without the items that cannot be read."""
     items = document.get("items")
+    if not isinstance(items, list):
+        return {}
     usage = {}
-    for item in items if isinstance(items, list) else ():
+    for item in items:
         with suppress(KeyError, TypeError, ValueError, OverflowError):
-            used = [float(amount(resource, Quantity.parse(item["usage"][resource]))) for resource in _RESOURCES]
-            usage[sys.intern(item["metadata"]["name"])] = used
+            name = sys.intern(item["metadata"]["name"])
+            quantities = {resource: Quantity.parse(item["usage"][resource]) for resource in _RESOURCES}
+            usage[name] = [float(amount(resource, quantity)) for resource, quantity in quantities.items()]
     return usage

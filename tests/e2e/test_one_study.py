@@ -266,7 +266,7 @@ def test_a_history_after_a_switch_shows_the_saving_of_the_deployed_profile(cli, 
     assert finding.result.value == finding.recorded == 1
     assert finding.result.other_value > 2
     assert not answer.assumptions.mismatches
-    assert "as if the cluster already ran packer" in str(answer)
+    assert "as if it already ran packer" in str(answer)
 
 
 @pytest.mark.parametrize("names", [["east"], ["east", "west"]])
@@ -290,6 +290,10 @@ def test_a_policy_that_happens_to_match_the_record_does_not_hide_the_error_of_th
     answer = ksched.compare(ksched.open_results("out")).answer
     assert [finding.result.value for finding in answer.findings] == pytest.approx([1 + 0.1 / 3] * len(names), rel=1e-3)
     assert "replay differs from the record" in str(answer)
+    if len(names) > 1:
+        result = answer.findings[0].result
+        shares = (1 - result.value / result.other_value, 1 - 1 / result.other_value)
+        assert answer.assumptions.mismatches[0].shares == pytest.approx(shares)
 
 
 def test_a_record_that_no_policy_matches_is_still_a_mismatch():

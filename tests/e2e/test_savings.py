@@ -268,7 +268,7 @@ def test_the_saving_of_an_added_autoscaler_is_no_mismatch_with_the_record(histor
     answer = ksched.evaluate(policies, history, autoscaling={"recorded": True}, **keys).answer
     (finding,) = answer.findings
     assert finding.result.other_value < 0.9 * finding.recorded
-    assert "The record, without an autoscaler, has 13" in str(answer)
+    assert "The real cluster, without an autoscaler, had 13" in str(answer)
     assert not answer.assumptions.mismatches and not answer.assumptions.unscaled_s
 
 

@@ -44,7 +44,7 @@ def _total(run: RunTables, *, priced: bool) -> float:
     if costs is None:
         return math.nan
     begins, ends = costs["t_from_us"], costs["t_to_us"]
-    is_cut = run.run.is_window_of_replay or run.run.replicate.get("keeps_running")
+    is_cut = run.run.is_window_of_replay or run.run.keeps_running
     hours = (measured_us(run, begins, ends) if is_cut else ends - begins) / _HOUR_US
     return float((hours * costs["price_per_hour"] if priced else hours).sum())
 

@@ -20,7 +20,7 @@ from ksched.report.data.results import Run, RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, means_table, metric_table
-from ksched.report.views.series import Floats, bin_means, points
+from ksched.report.views.series import Floats, bin_means, binned
 
 _NEED = feature_need("outages", "services", "replay a cluster's history, or a table with a column that names services")
 _LEAST_ALLOWANCE_S = 60
@@ -63,7 +63,12 @@ def service_outage(run: RunTables) -> float:
     return _total(run, "outage_s")
 
 
-@_outage("service_degraded", title="Time short of replicas", allowance=partial(_share_of_time, share=0.1))
+@_outage(
+    "service_degraded",
+    title="Time short of replicas",
+    term="time with missing replicas",
+    allowance=partial(_share_of_time, share=0.1),
+)
 def service_degraded(run: RunTables) -> float:
     """Time in which a service had fewer ready replicas than it wanted, summed over services. It includes outages."""
     return _total(run, "degraded_s")
@@ -88,21 +93,10 @@ def figures(comparison: Comparison, workload: str) -> list[Figure]:
     """Draw the affected services over time, for one seed, since each has other failures."""
     if not _has_any(comparison, workload):
         return []
-    runs = {
-        policy: {tables.run.seed: tables for tables in _replays(comparison, own)}
-        for policy, own in comparison.runs[workload].items()
-    }
-    every = [run for own in runs.values() for run in own.values()]
+    every = [replay for runs in comparison.runs[workload].values() for replay in _replays(comparison, runs)]
     worst = max(every, key=lambda run: (_total(run, "outage_s"), _total(run, "degraded_s")))
-    edges = np.linspace(0, worst.run.t_end_us / 1e6, points(comparison, len(_PANELS)) + 1)
-    frames = []
-    for policy, own in runs.items():
-        if worst.run.seed in own:
-            for panel, values in zip(_PANELS, _affected(own[worst.run.seed], edges), strict=True):
-                curve = {"policy": policy, "panel": panel, "x": (edges[:-1] + edges[1:]) / 2}
-                frames.append(pd.DataFrame(curve | dict.fromkeys(("value", "lo", "hi"), values)))
+    frame = binned(comparison, workload, "availability", _PANELS, _affected, until=max, seed=worst.run.seed)
     note = f"Of the replay with the most outages (seed {worst.run.seed})."
-    frame = pd.concat(frames, ignore_index=True)
     return time_figures(comparison, workload, frame, "outages", "Outages over time", note, _marks(worst))
 
 

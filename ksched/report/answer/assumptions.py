@@ -48,7 +48,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
 
 
 def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:
-    replicates = [run.replicate for run in _all_runs(comparison) if run.replicate.get("keeps_running")]
+    replicates = [run.replicate for run in _all_runs(comparison) if run.keeps_running]
     spans = {(one["measure_from_us"] / 3.6e9, one["measure_to_us"] / 3.6e9) for one in replicates}
     if len(spans) != 1:
         return None
@@ -103,9 +103,11 @@ def _about_purchases(comparison: Comparison, assumptions: Assumptions) -> Assump
     untried = _listed_in(bought, "untried")
     if "architecture" in _listed_in(bought, "unknown"):
         untried += ("an unknown architecture",)
+    estimated = {offering["instance_type"] for offering in bought if offering["assumed"]}
     return replace(
         assumptions,
-        estimated_types=len({offering["instance_type"] for offering in bought if offering["assumed"]}),
+        estimated_types=len(estimated),
+        estimated_example=min(estimated, default=""),
         assumed_properties=_listed_in(bought, "assumed"),
         untried=untried,
     )
@@ -207,15 +209,15 @@ def _mismatches(comparison: Comparison, findings: Sequence[Finding]) -> Iterator
         finding = firsts.get(workload)
         rival = finding.result.policy if finding else None
         if finding is not None and not math.isnan(finding.recorded):
-            measures = _in_own_metric(comparison, finding)
-        else:
-            figures = comparison.against_record(comparison.baseline, workload)
-            measures = mismatches(figures, comparison.against_record(rival, workload) if rival and figures else None)
+            yield from _in_own_metric(comparison, finding)
+            continue
+        figures = comparison.against_record(comparison.baseline, workload)
+        measures = mismatches(figures, comparison.against_record(rival, workload) if rival and figures else None)
         if measures:
             yield Mismatch(workload, tuple(measures), rival)
 
 
-def _in_own_metric(comparison: Comparison, finding: Finding) -> list[str]:
+def _in_own_metric(comparison: Comparison, finding: Finding) -> list[Mismatch]:
     """Name the metric if the baseline is further from the record than from the policy, although it began alike."""
     result = finding.result
     run = comparison.runs[result.workload][comparison.baseline][0]
@@ -225,6 +227,8 @@ def _in_own_metric(comparison: Comparison, finding: Finding) -> list[str]:
     if finding.matches_record and len(comparison.workloads) == 1:
         return []
     error = abs(result.other_value - finding.recorded)
-    if error > max(MATCHING_SHARE * finding.recorded, abs(result.value - result.other_value)):
-        return [result.metric.noun(result.part)]
+    change = abs(result.value - result.other_value)
+    if error > max(MATCHING_SHARE * finding.recorded, change):
+        shares = (change / result.other_value, error / result.other_value) if result.other_value else None
+        return [Mismatch(result.workload, (result.metric.noun(result.part),), result.policy, shares)]
     return []

@@ -190,11 +190,15 @@ class Bar(NamedTuple):
 
 
 class Mismatch(NamedTuple):
-    """The measures in which the baseline's replay is further from the record than from a rival."""
+    """The measures in which the baseline's replay is further from the record than from a rival.
+
+    If that is the answer's own metric, ``shares`` has the rival's distance and the record's, relative to the baseline.
+    """
 
     workload: str
     measures: tuple[str, ...]
     rival: str | None
+    shares: tuple[float, float] | None = None
 
 
 class Rollout(NamedTuple):
@@ -237,6 +241,7 @@ class Assumptions:
         guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
         guessed_pools: The NodePools whose settings were not recorded.
         estimated_types: How many instance types were bought that the trace lacks.
+        estimated_example: The first of these by name.
         assumed_properties: What they are assumed to share with the recorded nodes.
         untried: The architectures, and spot, that were bought for a NodePool whose recorded nodes have others.
         lacking_labels: The labels that a NodePool requires, and that are unknown for some offering.
@@ -268,6 +273,7 @@ class Assumptions:
     guessed_bounds: tuple[GuessedBound, ...] = ()
     guessed_pools: tuple[str, ...] = ()
     estimated_types: int = 0
+    estimated_example: str = ""
     assumed_properties: tuple[str, ...] = ()
     untried: tuple[str, ...] = ()
     lacking_labels: tuple[str, ...] = ()

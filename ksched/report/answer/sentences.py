@@ -213,12 +213,12 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
     if not math.isnan(finding.recorded) and result.policy == answer.policies[0]:
         recorded = shown.value(finding.recorded)
         if answer.assumptions.adds_autoscaler:
-            yield f"The record, without an autoscaler, has {recorded}."
+            yield f"The real cluster, without an autoscaler, had {recorded}."
         elif finding.matches_record:
-            yield f"The record has {recorded}, as if the cluster already ran {result.policy}."
+            yield f"The real cluster had {recorded}, as if it already ran {result.policy}."
             yield f"If it ran {result.other}, the replay differs from the record, and the change may not hold."
         else:
-            yield f"The record has {recorded}."
+            yield f"The real cluster had {recorded}."
     if not math.isnan(finding.placed_again):
         value = shown.value(finding.placed_again)
         opening = "Running pods stay on their nodes; if all" if result.policy == answer.policies[0] else "If all pods"
@@ -247,6 +247,8 @@ def clause(difference: Difference) -> str:
 def _direction(difference: Difference) -> str:
     metric = difference.metric
     up, down = ("more", "fewer") if metric.is_plural or metric.unit in COUNTED else ("higher", "lower")
+    if metric.noun(difference.part).startswith("time "):
+        up, down = ("more", "less")
     return f"{up if difference.value > difference.other_value else down} {metric.noun(difference.part)}"
 
 
@@ -264,7 +266,7 @@ def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
     if evidence.significance is Significance.EQUAL:
         return
     if not result.is_comparable:
-        yield "No winner: the two are incomparable."
+        yield "No winner: the two are incomparable, since they differ in their work, rules or risks."
         return
     support = _own_interval(result) if evidence.is_resampled else _replicates(result, replicate_name)
     yield capitalised(f"{': '.join(filter(None, [caveat(result), support]))}.")
@@ -363,10 +365,7 @@ def _rival(rival: Difference, is_only: bool) -> str:
     change = _change(rival, rival.change)
     if rival.verdict != "undecided":
         return f"{opening}, {subject} is {rival.verdict}: {change}"
-    verb = "there is" if is_only else f"{subject} has"
-    if rival.evidence.significance is Significance.CONTRADICTED:
-        return f"{opening}, {verb} {caveat(rival)}: {change}"
-    return f"{opening}, {verb} no verdict: {change}"
+    return f"{opening}, {subject} differs by {change}: {caveat(rival) or 'no verdict'}"
 
 
 # --- several workloads --------------------------------------------------------------------------------------------
@@ -430,10 +429,12 @@ def mismatch(answer: Answer) -> list[str]:
     if not answer.assumptions.mismatches:
         return []
     first, *others = answer.assumptions.mismatches
-    text = f"{MISMATCH} in {listed(first.measures)}"
-    if len(answer.workloads) > 1:
-        text += f" on {first.workload}"
-    if first.rival:
+    place = f" on {first.workload}" if len(answer.workloads) > 1 else ""
+    text = f"{MISMATCH} in {listed(first.measures)}{place}"
+    if first.shares:
+        change, error = first.shares
+        text = f"Too close to call{place}: the change is {change:.1%}, but {MISMATCH.lower()} by {error:.1%}"
+    elif first.rival:
         text += f", by more than {first.rival} differs from {answer.baseline}"
     if others:
         text += f"; it also differs on {len(others)} more"
@@ -490,7 +491,7 @@ def _selection(answer: Answer) -> Iterator[str]:
         return
     text = listed([f"{policy} was chosen from {size} variants" for policy, size in sizes.items()])
     if any(finding.result.evidence.variants > 1 for finding in answer.findings):
-        text += ", and verdicts allow for that"
+        text += ", and the test is stricter to make up for that"
     yield f"{text}."
 
 
@@ -504,7 +505,7 @@ def _lasting_change(answer: Answer) -> Iterator[Sentence]:
             methods = f"`replicates: {{cells: {SUGGESTED_CELLS}}}` can, or in a small cluster `--draws 12`"
         else:
             methods = "`--draws 12` can"
-        yield Advised(f"Separate periods share no decision, so they cannot see a {kind} that builds up", methods)
+        yield Advised(f"The test restarts in each period, so it cannot see a {kind} that builds up", methods)
 
 
 def _guessed_bounds(answer: Answer) -> Iterator[Sentence]:
@@ -517,7 +518,8 @@ def _guessed_bounds(answer: Answer) -> Iterator[Sentence]:
         if others:
             groups += f" and of {count(len(others), 'other group')}"
         yield Advised(
-            f"The guessed {bound} of {groups} {effect}", f"`autoscaling.overrides.{first.group}.{key}` sets it"
+            f"ksched guessed the {bound} size of {groups}, which {effect}",
+            f"`autoscaling.overrides.{first.group}.{key}` sets it",
         )
 
 
@@ -538,7 +540,10 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.cell_nodes:
         yield f"Values are per cell of {count(assumptions.cell_nodes, 'node', ',')}."
     if assumptions.counted_sizes:
-        yield Advised(f"This counts nodes of {assumptions.counted_sizes} sizes alike", "`capacity_in_use` weighs them")
+        yield Advised(
+            f"The nodes have {assumptions.counted_sizes} sizes, and each counts as one",
+            "`capacity_in_use` weighs them by size",
+        )
     if assumptions.rollout:
         yield from _rollout(answer, assumptions.rollout)
     elif assumptions.counts_removable:
@@ -573,7 +578,7 @@ def _rollout(answer: Answer, rollout: Rollout) -> Iterator[Sentence]:
         if pods > 0:
             yield f"{policy} has to replace {count(round(pods), 'running pod', ',')}."
     if any(finding.result.evidence.replicates > 1 for finding in answer.findings):
-        yield "Seeds vary only the placement, so the result holds for these days."
+        yield "All seeds replay the same days, so other days may give another result."
     if answer.assumptions.counts_removable:
         yield Advised("Nothing removes the empty nodes, although they count as saved", "`--autoscale` simulates that")
 
@@ -583,7 +588,7 @@ def _traces(answer: Answer) -> Iterator[str]:
     for name, invented in assumptions.invented.items():
         yield f"Invented in {name}: {invented}." if len(answer.workloads) > 1 else f"Invented: {invented}."
     if assumptions.redraws_rollouts:
-        yield "Draws vary only the times of replacement, so the result holds for these services."
+        yield "All draws replay the same services, and differ in when their pods are replaced."
     if assumptions.unmeasured_s:
         yield f"The first {assumptions.unmeasured_s / 3600:.4g} h are not measured."
     if assumptions.request_factors:
@@ -605,7 +610,8 @@ def _node_pools(answer: Answer) -> Iterator[Sentence]:
     if assumptions.estimated_types:
         types = count(assumptions.estimated_types, "instance type")
         properties = listed(assumptions.assumed_properties)
-        yield f"For {types} that the trace lacks, the {properties} are assumed from recorded nodes."
+        examples = f", such as {assumptions.estimated_example}" if assumptions.estimated_example else ""
+        yield f"For {types} that the trace lacks{examples}, the {properties} are assumed from recorded nodes."
     if architectures := [name for name in assumptions.untried if name != "spot"]:
         yield f"Pods move to {listed(architectures)}, where their images may not start."
     if "spot" in assumptions.untried:

@@ -112,6 +112,11 @@ class Run:
         """Whether this cell measures a part of a continuous replay. The run's own tables hold all of that replay."""
         return bool(self.replicate.get("continuous"))
 
+    @property
+    def keeps_running(self) -> bool:
+        """Whether the pods from before the measured time count in it too, as in a rollout of new requests."""
+        return bool(self.replicate.get("keeps_running"))
+
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         """Read a table like :meth:`table`, as Arrow."""
         if table not in _ACCOUNTS or table in self.counts:
@@ -256,7 +261,7 @@ class RunTables:
         if masks is None:
             return None
         measured = self._subset(*masks)
-        if self.run.replicate.get("keeps_running"):
+        if self.run.keeps_running:
             measured._drop_earlier_waits()
         measured._unmeasured = RunTables(self.run)  # a copy: a reference cycle would keep the tables in memory
         measured._unmeasured.__dict__.update(self.__dict__)
@@ -281,7 +286,7 @@ class RunTables:
 
     def _measured_rows(self) -> tuple[npt.NDArray[np.bool_], ...] | None:
         """Mark the measured rows of ``pods`` and of ``replicas``; None for all."""
-        if self.run.replicate.get("keeps_running"):
+        if self.run.keeps_running:
             ends = (rows["t_end_us"].to_numpy(dtype="float64", na_value=np.inf) for rows in (self.pods, self.replicas))
             return tuple(end >= self.run.replicate["measure_from_us"] for end in ends)
         # Services with rollouts arrive during the warm-up, so each of their replicas counts by its own arrival.

@@ -43,6 +43,7 @@ def ranked_warnings(comparison: Comparison, select: Selection = list) -> list[Wa
     results = comparison.results
     found = of_kind("incomplete", _incomplete(comparison), Rank.DECISIVE)
     found += of_kind("no-values", _without_values(comparison))
+    found += of_kind("new-question", _new_question(comparison))
     found += [*effect_warnings(results), *preference_warnings(results)]
     if comparison.metrics[comparison.answer.column.metric].topic == "placement":
         found += of_kind("unscored-placement", unscored_placements(results, comparison.baseline), Rank.DECISIVE)
@@ -56,6 +57,17 @@ def ranked_warnings(comparison: Comparison, select: Selection = list) -> list[Wa
     found += of_kind("never-ran", _never_ran(comparison))
     found += of_kind("no-verdict", [*_replication(comparison), *_windows(comparison)])
     return sorted(found, key=lambda warning: -warning.rank)
+
+
+def _new_question(comparison: Comparison) -> Iterator[str]:
+    results = comparison.results
+    if results.experiment.get("primary") or results.plan.get("asks"):
+        return
+    if comparison.question.metric in ("service_outage", "startup_mean"):
+        yield (
+            f"Since ksched 0.11.0, such an experiment asks about {comparison.question.metric} first. "
+            "To keep another question, list its metrics under `primary`."
+        )
 
 
 def _no_difference(comparison: Comparison) -> Iterator[str]:

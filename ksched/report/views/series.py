@@ -205,8 +205,9 @@ def binned(
     panels: Sequence[str],
     curves: Callable[[RunTables, Floats], tuple[Floats, ...]],
     until: Callable[[list[int]], int],
+    seed: int | None = None,
 ) -> pd.DataFrame:
-    """Bin the runs that have ``table``, up to the time that ``until`` picks from their ends.
+    """Bin the runs that have ``table``, or those of one ``seed``, up to the time that ``until`` picks from their ends.
 
     The curves are kept under the names of the table and the panels, so no other chart may have the same ones.
     """
@@ -214,6 +215,8 @@ def binned(
         policy: [run for run in group if run.pending_time_meaningful and run.counts.get(table)]
         for policy, group in comparison.runs[workload].items()
     }
+    if seed is not None:
+        runs = {policy: [run for run in group if run.seed == seed] for policy, group in runs.items()}
     end_us = until([run.t_end_us for group in runs.values() for run in group] or [0])
     if not end_us:
         return pd.DataFrame(columns=["policy", "panel", "x", "value", "lo", "hi"])

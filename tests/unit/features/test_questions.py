@@ -7,6 +7,7 @@ import pytest
 import ksched
 from ksched import features
 from ksched.report import all_metrics
+from ksched.report.page.validity import ranked_warnings
 from tests.unit.features.usage.traces import Replica, trace_of
 
 pytestmark = pytest.mark.slow
@@ -90,3 +91,10 @@ def test_the_whole_bill_is_given_if_it_contradicts_the_hourly_cost():
     bill = answer.findings[0].whole_bill
     assert answer.findings[0].result.is_worse
     assert (bill.value, bill.other_value) == pytest.approx((10 * 8, 8 * 8 + 10 * 4), rel=0.02)
+
+
+@pytest.mark.parametrize(("primary", "is_warned"), [([], True), (["startup_mean"], False)])
+def test_a_question_that_has_changed_under_fixed_defaults_is_announced(primary, is_warned):
+    result = ksched.evaluate("FirstFit", jobs(), cluster={"images": {}}, defaults="fixed", primary=primary, **QUIET)
+    kinds = [warning.kind for warning in ranked_warnings(ksched.compare(result.results))]
+    assert ("new-question" in kinds) == is_warned

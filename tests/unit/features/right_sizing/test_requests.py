@@ -107,3 +107,13 @@ def test_drawn_demand_follows_the_given_requests():
 def test_a_replay_without_times_is_refused():
     with pytest.raises(InputError, match="Overcommit sets requests"):
         ksched.evaluate("Overcommit", trace_of(Replica("web")), replay={"mode": "snapshot"}, defaults="fixed")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("available", "times_s"), [(2, []), (1, [400, 800]), (0, [400, 400])])
+def test_a_disruption_budget_holds_up_replacements(available, times_s):
+    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "all"}}
+    budget["spec"] = {"selector": {}, "minAvailable": available}
+    trace = trace_of(*[Replica("web", {0: (0.25, 1)})] * 2, objects=[budget])
+    pods = replay(trace, Impatient).results.finished[0].table("pods")
+    assert (pods["t_create_us"][2:] // 10**6).tolist() == times_s

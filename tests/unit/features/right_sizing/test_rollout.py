@@ -3,6 +3,7 @@
 import pytest
 
 import ksched
+from ksched.report.answer.differences import bound_of
 from tests.unit.features.usage.traces import Replica, replay, trace_of, values
 
 pytestmark = pytest.mark.slow
@@ -36,3 +37,19 @@ def test_only_oversized_requests_give_a_saving(request_cores, nodes_today):
 def test_a_wait_before_the_rollout_does_not_count():
     replicas = [Replica("early", {0: (1, 1)}, cpu=4, end=9100), Replica("web", {1: (1, 1)}, submit=1, end=20_000)]
     assert values(replay(trace_of(*replicas, LAST), **KEYS), "job_wait_mean") == pytest.approx([100 / 3])
+
+
+def test_only_a_guaranteed_pod_can_lose_that_class():
+    web = Replica("web", {0: (0.5, 0.5)}, end=20_000, cpu_limit=1, memory_limit=1)
+    trace = trace_of(web, Replica("cache", {0: (0.5, 0.5)}, end=20_000), LAST)
+    requests = replay(trace, "KRR", **KEYS).results.finished[0].table("requests")
+    assert requests["job"][requests["loses_guaranteed"]].tolist() == ["web"]
+
+
+def test_the_lower_bound_is_the_baselines_unless_smaller_requests_get_below_it():
+    bounds = []
+    for other in ("BestFit", "KRR+FirstFit"):
+        keys = KEYS | {"usage": {}, "defaults": "fixed", "seed": 1, "jobs": 1, "progress": False}
+        comparison = ksched.compare(ksched.evaluate({"default": {}, "other": other}, cluster(2), **keys).results)
+        bounds.append(bound_of(comparison, comparison.workloads[0], comparison.answer.column))
+    assert bounds == pytest.approx([4, float("nan")], nan_ok=True)

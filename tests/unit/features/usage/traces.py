@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, field
 
 import ksched
@@ -28,7 +29,7 @@ class Replica:
     memory_limit: float | None = None
 
 
-def trace_of(*replicas, nodes=1, cpu=4, memory=8):
+def trace_of(*replicas, nodes=1, cpu=4, memory=8, objects=()):
     node = {"cpu_milli": cpu * 1000, "memory_b": memory * GIB, "gpu_count": 0, "count": 1}
     rows = {"nodes": [node | {"node_id": n, "name": f"n{n}"} for n in range(nodes)], "pods": [], "usage": []}
     workloads = {}
@@ -50,6 +51,7 @@ def trace_of(*replicas, nodes=1, cpu=4, memory=8):
             window = {"t0": time * US, "t1": until * US, "subject": 1, "subject_id": number, "unit": 0}
             rows["usage"].append(window | {"cpu_mean": cores * 1000, "mem_mean": float(gib * GIB)})
     rows["workloads"] = list(workloads.values())
+    rows["objects"] = [{"kind": one["kind"], "manifest": json.dumps(one)} for one in objects]
     columns = {name: {key: [row[key] for row in table] for key in table[0]} for name, table in rows.items() if table}
     tables = {name: table_of(TABLES[name], values) for name, values in columns.items()}
     return Trace.from_tables(Manifest(name="usage", source="a test"), tables, "usage")
