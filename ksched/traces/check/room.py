@@ -184,7 +184,7 @@ def _tried(cluster: EmptyCluster, devices: _Devices, rows: Array, shape: Array, 
         if not fits.any(axis=1).all():
             way = int(np.argmin(fits.any(axis=1)))
             short = _short(cluster, code, free[:, way])
-            if not short and not (devices_free[way] & takes[code]).any():
+            if count and not short and not (devices_free[way] & takes[code]).any():
                 short = GPU_MILLI
             return Room(False, int(rows[pod]), PACKINGS[way], short)
         first, evenly, fullest = fits
