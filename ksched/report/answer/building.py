@@ -148,7 +148,8 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
 
 def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference, ...], is_study: bool) -> Finding:
     rival = _against_rival(comparison, result, is_study)
-    is_offset = result.overall is not None and not result.is_zero
+    has_lead = not result.is_zero and result.evidence.significance is not Significance.OPEN
+    is_offset = has_lead and result.overall is not None
     # A policy that was chosen as the best needs no word on the others, unless its lead is in doubt. On a filled
     # cluster, the next best is a published score that readers know.
     if rival and not is_study and comparison.question.topic is not FILL:
