@@ -1,4 +1,4 @@
-"""The outputs that the README and the tutorial show for public traces are those that the commands print."""
+"""The outputs that the first pages show for public traces are those that the commands print."""
 
 import os
 import re
@@ -10,10 +10,12 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = [(ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/tutorial.md")]
+PAGES = [
+    (ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/tutorial.md", "docs/guides/usage.md")
+]
 FILES = dict(re.findall(r"```python\n# file: (\S+)\n(.*?)```", "".join(PAGES), re.DOTALL))
 SHOWN = re.findall(r"<!-- not run: downloads a trace -->\n```console\n\$ (.*?)\n(.*?)```", "".join(PAGES), re.DOTALL)
-TRACES = ("azure-ssd", "openb", "philly-large")
+TRACES = ("google-overcommitted", "google-jobs", "azure-ssd", "openb", "philly-large")
 
 
 def commands_on(trace):
@@ -22,8 +24,9 @@ def commands_on(trace):
 
 
 def test_both_pages_begin_with_the_same_short_score():
-    score = FILES["ssd.py"]
-    assert all(f"# file: ssd.py\n{score}```" in page for page in PAGES)
+    score = FILES["free.py"]
+    assert all(f"# file: free.py\n{score}```" in page for page in PAGES[:2])
+    assert FILES["ssd.py"] in PAGES[0]
     assert len(score.splitlines()) <= 15
 
 

@@ -29,8 +29,6 @@ UNUSED = (
 @pytest.mark.slow
 def test_the_example_imports_no_unused_component(tmp_path):
     readme = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
-    score = readme.partition("# file: ssd.py\n")[2].partition("```")[0]
-    (tmp_path / "ssd.py").write_text(score, encoding="utf-8")
     readme = readme.partition("\n## In Python\n")[2]
     script = tmp_path / "example.py"
     script.write_text(re.search(r"```python\n(.*?)```", readme, re.DOTALL)[1] + "import sys\nprint(*sys.modules)\n")

@@ -115,5 +115,9 @@ def test_a_disruption_budget_holds_up_replacements(available, times_s):
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "all"}}
     budget["spec"] = {"selector": {}, "minAvailable": available}
     trace = trace_of(*[Replica("web", {0: (0.25, 1)})] * 2, objects=[budget])
-    pods = replay(trace, Impatient).results.finished[0].table("pods")
+    cluster = {"preset": "realistic"}  # otherwise a successor is ready at once, and renews the budget
+    result = ksched.evaluate(
+        {"p": Impatient}, trace, usage={}, cluster=cluster, defaults="fixed", jobs=1, progress=False
+    )
+    pods = result.results.finished[0].table("pods")
     assert (pods["t_create_us"][2:] // 10**6).tolist() == times_s
