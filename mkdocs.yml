@@ -45,7 +45,7 @@ nav:
       - guides/public-traces.md
       - guides/benchmark.md
       - guides/reports.md
-  - From a cluster to a profile:
+  - From a cluster to a lower bill:
       - guides/operators.md
       - guides/cluster-capacity.md
   - contents.md

@@ -10,6 +10,8 @@ import typer
 
 from ksched.errors import InputError
 
+_GENERATED = shutil.ignore_patterns("report", "results", "__pycache__")
+
 
 def init(
     directory: Annotated[Path, typer.Argument(help="Output directory; must be new or empty.")] = Path("quickstart"),
@@ -21,10 +23,11 @@ def init(
         raise InputError("is not an empty directory", where=str(directory), hint="choose a new directory")
     staging = directory.with_name(f".{directory.name}.part")
     try:
-        shutil.copytree(shipped("experiments/quickstart"), staging, ignore=shutil.ignore_patterns("report", "results"))
+        shutil.copytree(shipped("experiments/quickstart"), staging, ignore=_GENERATED)
         shutil.copytree(shipped("traces/quickstart"), staging / "trace")
         shutil.copy(shipped("experiments/pools/recording.jsonl.gz"), staging)
         shutil.copytree(shipped("experiments/karpenter"), staging / "karpenter")
+        shutil.copytree(shipped("experiments/shop"), staging / "shop", ignore=_GENERATED)
         _point_at_copies(staging)
         for name, content in FILES.items():
             (staging / name).write_text(content, encoding="utf-8")
@@ -39,6 +42,7 @@ def init(
     typer.echo(f"your own policy:  edit {directory / 'my_policy.py'},")
     typer.echo(f"                  then ksched compare {directory / 'my_experiment.yaml'}")
     typer.echo(f"a cluster's past: ksched traces convert recording --data {directory / 'recording.jsonl.gz'} -o pools")
+    typer.echo(f"right-sizing:     ksched compare {directory / 'shop' / 'history'} --policy KRR --autoscale")
 
 
 def _point_at_copies(folder: Path) -> None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -143,6 +145,20 @@ def test_init_writes_a_policy_that_keeps_the_contract_and_an_experiment_that_nam
     for experiment in ("experiment.yaml", "my_experiment.yaml"):
         assert cli("run", f"mine/{experiment}", "--dry-run").code == 0
     assert sorted(path.name for path in tmp_path.iterdir()) == ["mine"]
+
+
+@pytest.mark.slow
+def test_init_needs_only_the_files_of_the_wheel(cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    root = Path(__file__).parents[2]
+    project = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))
+    for source, target in project["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"].items():
+        installed = tmp_path / "site" / target
+        installed.parent.mkdir(parents=True, exist_ok=True)
+        copy = shutil.copytree if (root / source).is_dir() else shutil.copy
+        copy(root / source, installed)
+    monkeypatch.setattr("ksched.shipped._PACKAGE", tmp_path / "site" / "ksched")
+    (suggested,) = re.findall(r"right-sizing: +ksched (.*)", cli("init", "mine").out)
+    assert cli(*suggested.split(), "--dry-run").code == 0
 
 
 def test_what_init_writes_names_only_files_that_are_there(cli: Cli, tmp_path: Path) -> None:
