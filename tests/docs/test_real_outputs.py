@@ -63,6 +63,6 @@ def test_the_operators_commands_print_what_their_guide_has_checked():
         r"<!-- not run: the guide for operators runs it -->\n```console\n(.*?)```", PAGES[0], re.DOTALL
     )
     guide = " ".join((ROOT / "docs/guides/operators.md").read_text(encoding="utf-8").split())
-    _, compare, *shown, _ = block.splitlines()
+    _, compare, *shown = block.splitlines()
     for part in (compare, *" ".join(shown).split("...")):
-        assert part.strip() in guide
+        assert " ".join(part.split()) in guide
