@@ -9,7 +9,6 @@ import numpy as np
 import pytest
 
 import ksched
-from ksched.cluster.kubelet.execution.series import Series, SeriesTable, Stays
 from ksched.features.usage import history
 
 from .traces import GIB, Replica, trace_of
@@ -99,10 +98,24 @@ def test_later_samples_change_nothing(tmp_path):
     assert min(differing_s) > changed_s
 
 
-def test_guessed_windows_equal_searched_ones():
-    rng = np.random.default_rng(0)
-    stays = Stays(SeriesTable(rng.choice([5, 5, 5, 1, 9], 3000).cumsum(), np.arange(3000)))
-    for first in range(0, 3000, 10):
-        stays.add(Series(first, first + rng.integers(10), 0), rng.integers(-9000, 60_000), 0, 0)
-    rows = np.arange(stays.count)
-    assert stays.windows_at(rows, 7).tolist() == [stays.windows_at(row, 7).item() for row in rows[:, None]]
+class Summing:
+    name = "Summing"
+
+    def filter(self, cycle, pod, nodes):
+        for unknown in ("nan", "request"):
+            sums = nodes.usage_history("cpu", days=DAYS, unknown=unknown)
+            for row, summed in zip(nodes.rows, sums, strict=True):
+                pods = [placed.pod for placed in nodes._table.pods_on(nodes._table.node_names[row])]
+                np.testing.assert_equal(
+                    summed, sum(one.usage_history("cpu", days=DAYS, unknown=unknown) for one in pods)
+                )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scaler", ["karpenter", "cluster-autoscaler"])
+def test_sums_follow_nodes_that_come_and_go(scaler, monkeypatch):
+    monkeypatch.setattr(history, "_FEWEST_COLUMNS", 1)
+    autoscaling = {"groups": {"g": {"resources": {"cpu": 2, "memory": "8Gi"}, "max": 9, "price": 1}}, "scaler": scaler}
+    keys = {"usage": {}, "autoscaling": autoscaling, "defaults": "fixed", "jobs": 1, "progress": False}
+    (run,) = ksched.evaluate({"p": Summing}, trace_of(*random_replicas(1), cpu=1), **keys).results.finished
+    assert run.table("node_costs")["t_to_us"].nunique() > 2

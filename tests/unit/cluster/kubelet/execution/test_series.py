@@ -5,9 +5,11 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from ksched.cluster.kubelet.execution import usage
 from ksched.cluster.kubelet.execution.cpu_shares import share_cpu_now
-from ksched.cluster.kubelet.execution.series import SeriesTable, Stays
+from ksched.cluster.kubelet.execution.series import Series, SeriesTable, Stays
 from ksched.objects import PodSpec
+from ksched.sim.kernel import Kernel
 from ksched.units import SECOND
 
 
@@ -32,6 +34,44 @@ def test_the_sums_of_stays_equal_a_loop_over_every_second(seed):
         summed[node, time // SECOND :] = level
     assert (summed[:, 10:80] == expected[:, 10:80]).all()
     assert summed.sum() == expected[:, 10:80].sum()
+
+
+def test_computed_windows_equal_searched_ones():
+    random = np.random.default_rng(0)
+    keys = random.choice([5, 5, 5, 5, 0, 9], 3000).cumsum()
+    stays = Stays(SeriesTable(keys, np.arange(3000)))
+    expected = []
+    for first in range(0, 3000, 10):
+        length, position = random.integers([1, -9000], [10, 30_000]).tolist()
+        stays.add(Series(first, first + length - 1, 0), position, 0, 0)
+        starts = (keys[first : first + length] - keys[first]) * 1000
+        expected.append(first + np.count_nonzero(starts <= max(position, 0)) - 1)
+    assert stays.windows_at(np.arange(stays.count), 0).tolist() == expected
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_watcher_hears_of_every_rise_above_its_threshold(seed, monkeypatch):
+    monkeypatch.setattr(usage, "_SEARCHED_WINDOWS", 40 * seed)
+    random = np.random.default_rng(seed)
+    kernel = Kernel()
+    load = usage.Load(kernel, SeriesTable(), {})
+    heard = set()
+    load.watch("node", lambda node: heard.add(kernel.now // SECOND), 150)
+
+    def run(values):
+        series = load.stays.table.add(values, SECOND)
+        row = load.open("node", None, usage.Demand(series), 1)
+        kernel.call_later(len(values) * SECOND, load.close, "node", row, series)
+
+    sums = np.zeros(400)
+    for begin, length, peak in random.integers([1, 1, 2], [300, 99, 50], (80, 3)).tolist():
+        values = random.integers(0, peak, length)
+        sums[begin : begin + length] += values
+        kernel.call_at(begin * SECOND, run, values.tolist())
+    kernel.run()
+    rises = np.flatnonzero((sums[1:] > 150) & (sums[:-1] <= 150)) + 1
+    assert len(rises)
+    assert heard >= set(rises.tolist())
 
 
 def spec(cpu=None, *, is_guaranteed=False):
