@@ -1,4 +1,4 @@
-"""The markers ``needs``, ``sample`` and ``release``, and the isolation of downloads.
+"""The markers ``needs``, ``data``, ``sample`` and ``release``, and the isolation of downloads.
 
 Tests skip if a program that they need is not on PATH, or fail if KSCHED_REQUIRE_PROGRAMS is set.
 """
@@ -11,6 +11,7 @@ import sys
 import tempfile
 from collections import defaultdict
 from importlib.util import find_spec
+from random import Random
 
 import pytest
 
@@ -26,6 +27,10 @@ PACKAGES = {
 
 # These need forkserver, signals and resource limits.
 collect_ignore = ["docs/test_documents.py", "e2e/test_sweeps_that_go_wrong.py"] if sys.platform == "win32" else []
+
+
+def pytest_addoption(parser):
+    parser.addoption("--all-seeds", action="store_true", help="ignore the limit of sample(N, release=LIMIT)")
 
 
 def pytest_configure(config):
@@ -55,16 +60,23 @@ def isolate_downloads(config):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Mark the cases outside a ``sample`` as ``release``, and all of these as ``slow``."""
+    """Mark the cases outside a ``sample`` as ``release``, up to its limit, and all of these as ``slow``."""
     sampled = defaultdict(list)
     for item in items:
         if mark := item.get_closest_marker("sample"):
-            sampled[item.nodeid.partition("[")[0], mark.args[0]].append(item)
-    for (_, size), cases in sampled.items():
+            sampled[item.nodeid.partition("[")[0], mark.args[0], mark.kwargs.get("release")].append(item)
+    surplus = set()
+    for (_, size, limit), cases in sampled.items():
         kept = {number * len(cases) // size for number in range(size)}
-        for number, case in enumerate(cases):
-            if number not in kept:
-                case.add_marker("release")
+        others = [case for number, case in enumerate(cases) if number not in kept]
+        for case in others:
+            case.add_marker("release")
+        if limit is not None and not config.getoption("all_seeds"):
+            # Evenly spaced cases could all have the same value of an option that alternates with the seed.
+            Random(0).shuffle(others)
+            surplus.update(others[limit:])
+    config.hook.pytest_deselected(items=[item for item in items if item in surplus])
+    items[:] = [item for item in items if item not in surplus]
     for item in items:
         if item.get_closest_marker("release"):
             item.add_marker("slow")
@@ -82,8 +94,19 @@ def require(programs):
             pytest.skip(reason)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item):
+    """Hide KSCHED_DATA from a test that is not marked ``data``, from its fixtures, and from the programs it starts."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not item.get_closest_marker("data"):
+            patch.delenv("KSCHED_DATA", raising=False)
+        return (yield)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
+    if item.get_closest_marker("data") and not os.environ.get("KSCHED_DATA"):
+        pytest.skip("needs external data under KSCHED_DATA; see docs/test-data.md")
     require(program for mark in item.iter_markers("needs") for program in mark.args)
 
 

@@ -70,3 +70,54 @@ def test_a_kind_that_leaves_ci_is_named(tmp_path):
     assert result.returncode == 1
     named = re.findall(r"::(\w+)", result.stderr)
     assert named == ["test_unnamed", "test_empty_sample", "test_orphaned", "test_chained"]
+
+
+def passed(folder, source, *options):
+    """Run tests with the project's markers, and return those that passed. None may fail."""
+    (folder / "test_marked.py").write_text(source)
+    settings = ["-c", "pyproject.toml", "-p", "tests.conftest", "-p", "no:cacheprovider", "--confcutdir", folder]
+    command = [sys.executable, "-m", "pytest", "-rp", *settings, *options, folder]
+    result = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout
+    return re.findall(r"PASSED .*::(\S+)", result.stdout)
+
+
+SWEEP = """
+from pytest import mark
+
+@mark.sample(2, release=5)
+@mark.parametrize("seed", range(50))
+def test_sweep(seed): ...
+"""
+
+
+@pytest.mark.slow
+def test_a_release_runs_a_fixed_number_of_the_same_seeds(tmp_path):
+    limited = passed(tmp_path, SWEEP, "-m", "release")
+    assert len(limited) == 5
+    assert set(passed(tmp_path, SWEEP, "-m", "")) == {"test_sweep[0]", "test_sweep[25]", *limited}
+    assert len(passed(tmp_path, SWEEP, "-m", "release", "--all-seeds")) == 48
+
+
+DATA_TESTS = """
+import os
+import pytest
+
+@pytest.fixture(scope="module")
+def folder():
+    return os.environ.get("KSCHED_DATA")
+
+def test_unmarked(folder):
+    assert folder is None and "KSCHED_DATA" not in os.environ
+
+@pytest.mark.data
+def test_marked():
+    assert os.environ["KSCHED_DATA"]
+"""
+
+
+@pytest.mark.slow
+def test_only_a_marked_test_sees_external_data_and_it_skips_without_any(tmp_path, monkeypatch):
+    assert passed(tmp_path, DATA_TESTS) == ["test_unmarked"]
+    monkeypatch.setenv("KSCHED_DATA", str(tmp_path))
+    assert passed(tmp_path, DATA_TESTS) == ["test_unmarked", "test_marked"]

@@ -30,7 +30,6 @@ SHAPES = [{"cpu": 1, "mem_gb": 2, "gpu": 0}, {"cpu": 4, "mem_gb": 8, "gpu": 0}, 
 QUEUES = ("research", "production")
 VERBS = {"ADDED": "create", "MODIFIED": "update", "DELETED": "delete"}
 TABLES = ("jobs", "replicas", "pods", "recorded")
-QUICK_SEEDS = (0, 3)
 
 
 def random_jobs(draw, has_queues):
@@ -140,10 +139,8 @@ def submissions(trace):
     return rows_of(trace.workloads.to_pandas().rename(columns={"name": "job"}), "t_submit", "gang_min", "queue")
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize(
-    "seed", [pytest.param(seed, marks=() if seed in QUICK_SEEDS else pytest.mark.release) for seed in range(100)]
-)
+@pytest.mark.sample(1, release=12)
+@pytest.mark.parametrize("seed", range(100))
 def test_a_history_replays_what_was_submitted(seed, tmp_path):
     draw = Random(seed)
     has_queues = seed % 2 == 1

@@ -11,7 +11,7 @@ SEEDS = [seed for seed in range(60) if not refused_pair(draw_features(seed))]
 
 
 @pytest.mark.slow
-@pytest.mark.sample(4)
+@pytest.mark.sample(4, release=10)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_scenario_is_resolved_run_and_answered(tmp_path, seed):
     path = draw_scenario(seed, draw_features(seed)).write(tmp_path)

@@ -107,7 +107,7 @@ def test_waiting_gangs_are_retried_in_bulk(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(24))
-@pytest.mark.sample(4)
+@pytest.mark.sample(4, release=8)
 def test_bulk_retries_change_no_table(seed, tmp_path):
     scenario = backlogged(seed)
     assert not refused_pair(scenario.features)

@@ -17,7 +17,7 @@ from .views import first_false_view
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.sample(7)
+@pytest.mark.sample(7, release=12)
 @pytest.mark.parametrize("seed", range(64))
 def test_a_random_experiment_shows_nothing_false(seed):
     assert first_false_view(seed) is None
@@ -148,7 +148,7 @@ def test_the_queue_follows_a_backlog(compared_listings, order, full_model):
     assert compared_listings["held back" if order else "bundled, backoff"] > 1000
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(2, release=6)
 @pytest.mark.parametrize("seed", range(100, 124))
 def test_the_queue_follows_a_random_experiment(compared_listings, seed):
     assert first_false_view(seed) is None

@@ -19,7 +19,6 @@ PUBLISHED = Path(os.environ.get("KSCHED_DATA", "")) / "fgd" / "expected"
 
 pytestmark = [
     pytest.mark.data,
-    pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here"),
     pytest.mark.skipif(not PUBLISHED.is_dir(), reason="there are no published values in $KSCHED_DATA/fgd/expected"),
 ]
 

@@ -19,7 +19,7 @@ SEEDS_PER_TEST = 25
 
 @pytest.mark.parametrize("first", range(0, 200, SEEDS_PER_TEST))
 @pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.sample(1, release=3)
 def test_nothing_kubernetes_promises_is_broken(first: int) -> None:
     broken = {
         seed: str(outcome.violation)

@@ -27,9 +27,10 @@ def test_the_seeds_cover_every_feature():
 
 
 @pytest.mark.release(sampled_by="test_a_policy_keeps_its_definition_on_both_paths")
-def test_many_seeds():
-    for seed in range(400):
-        assert check(draw_scenario(seed)) == {}, seed
+@pytest.mark.sample(0, release=60)
+@pytest.mark.parametrize("seed", range(400))
+def test_many_seeds(seed):
+    assert check(draw_scenario(seed)) == {}
 
 
 def block_the_queue(original, plan, order, **keys):

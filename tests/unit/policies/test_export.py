@@ -137,7 +137,7 @@ def test_simple_changes_stay_simple(keys, profile):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(96))
-@pytest.mark.sample(8)
+@pytest.mark.sample(8, release=24)
 def test_an_export_is_the_same_profile_and_needs_every_key(seed):
     version = VERSIONS[seed % len(VERSIONS)]
     keys = random_fragment(seed, version)

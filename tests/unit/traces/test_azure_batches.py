@@ -143,8 +143,6 @@ def test_the_labels_cost_neither_the_direct_path_nor_the_signature_cache(tmp_pat
 @pytest.mark.slow
 @pytest.mark.data
 def test_the_published_files_are_downloaded_and_read(tmp_path, monkeypatch):
-    if not os.environ.get("KSCHED_DATA"):
-        pytest.skip("public traces are not part of ksched: set KSCHED_DATA")
     data_set = DATA_SETS["azure-batches"]
     contents = {}
     for file in data_set.files:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sqlite3
 from contextlib import closing
 from pathlib import Path
@@ -115,7 +114,7 @@ def test_calls_counted_by_the_minute_are_drawn_within_it_and_marked(tmp_path: Pa
     assert trace.content_hash == load_trace("azure-functions", data=tmp_path).content_hash
 
 
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.data
 def test_single_calls_of_2021_keep_their_times() -> None:
     trace = load_trace("azure-functions:Azure2021_Azure2021_200")
     assert trace.pods.num_rows == 199 - sum(trace.manifest.drops.values())

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-
 import numpy as np
 import pytest
 
@@ -51,7 +49,6 @@ def test_every_node_gets_a_number_that_sorts_before_its_name() -> None:
 
 
 @pytest.mark.data
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
 @pytest.mark.slow
 def test_the_published_trace_grows_to_the_published_number_of_pods() -> None:
     replay = inflate(load_trace("openb:default"), seed=42, order=fgd_order)

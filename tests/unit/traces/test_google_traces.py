@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
@@ -115,7 +114,7 @@ def test_events_of_2019_are_folded_and_room_in_alloc_sets_is_taken_once(tmp_path
     assert list(trace.manifest.drops.items()) == [(Mentions("alloc set"), 1)]
 
 
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.data
 def test_the_sample_of_single_events_has_an_instance_a_row() -> None:
     trace = load_trace("google-2019:borg_2019_slice_306rows")
     assert trace.pods.num_rows + sum(trace.manifest.drops.values()) == 99

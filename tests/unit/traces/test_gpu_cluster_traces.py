@@ -33,8 +33,6 @@ def rows(trace: Trace, *columns: str) -> list[tuple[Any, ...]]:
 
 def data() -> Path:
     """The folder with the real files."""
-    if not os.environ.get("KSCHED_DATA"):
-        pytest.skip("public traces are not part of ksched: set KSCHED_DATA")
     return Path(os.environ["KSCHED_DATA"])
 
 
@@ -104,6 +102,7 @@ def test_a_download_that_is_none(content: bytes, message: str, tmp_path: Path) -
 
 
 @pytest.mark.slow
+@pytest.mark.data
 def test_philly_as_selected_for_pollux() -> None:
     made = read_format("philly", "pollux", data())
     assert (made.workloads.num_rows, made.nodes.num_rows) == (82_247, 552)
@@ -137,6 +136,7 @@ def test_helios_jobs_on_virtual_clusters_that_change_by_day(tmp_path: Path) -> N
     assert count_of(made.manifest.changes, "GPUs", "pods", "rounded up") == 1
 
 
+@pytest.mark.data
 def test_helios_virtual_clusters_as_published() -> None:
     path = data() / "traces/helios-2020-derived/Earth_gpu_number.csv"
     nodes = virtual_clusters(path)
@@ -190,6 +190,7 @@ def test_pai_percents_roles_and_models_asked_for(tmp_path: Path) -> None:
     assert "tar xf" in str(error.value.hint)
 
 
+@pytest.mark.data
 def test_pai_machines_as_published(tmp_path: Path) -> None:
     spec = data() / "traces/alibaba-gpu-v2020-pai/pai_machine_spec.csv.gz"
     (tmp_path / spec.name).write_bytes(spec.read_bytes())

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -130,7 +129,7 @@ def test_a_workload_without_run_times_is_replayed_by_filling_the_cluster(tmp_pat
 
 
 @pytest.mark.sample(2)
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.data
 @pytest.mark.parametrize(
     ("name", "jobs"),
     [

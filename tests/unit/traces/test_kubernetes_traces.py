@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from pathlib import Path
 from typing import Any
 
@@ -152,7 +151,7 @@ def test_an_event_of_simkube_that_lacks_something_is_named(tmp_path: Path, event
         load_trace("simkube", data=path)
 
 
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.data
 def test_pods_of_a_cronjob_live_as_simkube_saw_them() -> None:
     pytest.importorskip("msgpack")
     trace = load_trace("simkube:cronjob")

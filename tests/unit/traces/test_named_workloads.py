@@ -44,8 +44,6 @@ def mirror(monkeypatch, tmp_path):
 
 def published_files(workload):
     """Return the contents of a workload's files under KSCHED_DATA by location, or skip the test."""
-    if not os.environ.get("KSCHED_DATA"):
-        pytest.skip("public traces are not part of ksched: set KSCHED_DATA")
     contents = {}
     for file in workload.data_set.files:
         path = next(found_files(Path(os.environ["KSCHED_DATA"]), f"{file.name}*"), None)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gzip
 import json
-import os
 from pathlib import Path
 
 import pytest
@@ -178,14 +177,9 @@ def test_missing_files_and_names_say_what_is_there(tmp_path: Path, monkeypatch: 
 
 # ------------------------------------------------------------------------------------------------ the real trace
 
-needs_data = [
-    pytest.mark.data,
-    pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here"),
-]
-
 
 class TestReal:
-    pytestmark = needs_data
+    pytestmark = pytest.mark.data
 
     def test_the_default_list_has_the_published_counts(self) -> None:
         trace = load_trace("openb:default")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from pathlib import Path
 
 import pyarrow as pa
@@ -33,7 +32,7 @@ def test_memory_of_opendc_is_in_mib_or_kib(tmp_path: Path, memory: int, bytes_of
     assert column(trace, "pods", "t_submit") == [0, 60 * S]
 
 
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.data
 def test_tasks_of_surf_have_a_node_each() -> None:
     trace = load_trace("opendc:surf_week")
     assert trace.pods.num_rows == 6295

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gzip
-import os
 from pathlib import Path
 
 import pytest
@@ -123,7 +122,7 @@ def test_a_damaged_line_is_named(tmp_path: Path) -> None:
         load_trace("swf", data=tmp_path / "cut.swf.gz")
 
 
-@pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.data
 @pytest.mark.slow
 def test_the_log_of_kth_has_as_many_jobs_as_its_header_says() -> None:
     trace = load_trace("swf:KTH-SP2-1996-2.1-cln")
