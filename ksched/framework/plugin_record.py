@@ -257,7 +257,8 @@ def read_again(record: PluginRecord) -> None:
 
 def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:
     # A property such as `balance` only shares a hook's name, and reading it now could fail or cache a wrong value.
-    candidates = [hook for hook in _HOOKS if not isinstance(getattr(cls, hook, None), property | cached_property)]
+    properties = (property, cached_property)
+    candidates = [hook for hook in _HOOKS if not isinstance(getattr(cls, hook, None), properties)]
     names = {hook for hook in candidates if has_method(plugin, hook)}
     names -= _PROMISING_HOOKS.difference(vars(cls))
     # A subclass of a shipped job policy may reject pods, and then relies on the events that its base has retired.

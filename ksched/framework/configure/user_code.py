@@ -16,6 +16,8 @@ LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
 RESERVED_NAMES = sys.stdlib_module_names | {"ksched", "ksched_plugins"}
 """The top-level names that no module of the user's can have."""
 _STANDARD_LIBRARY = os.path.dirname(os.__file__) + os.sep
+_libraries: dict[str, ModuleType] = {}
+"""The imported modules that were found to be installed. There are thousands, and each run lists all modules."""
 
 
 class UserCode:
@@ -55,7 +57,10 @@ class UserCode:
     def imported(self) -> dict[str, ModuleType]:
         """Return the imported modules that :meth:`can_execute` accepts."""
         modules = {}
+        packages = tuple(self.packages)
         for name, module in sys.modules.copy().items():
+            if _libraries.get(name) is module and not name.startswith(packages):
+                continue
             if name.partition(".")[0] in RESERVED_NAMES:
                 continue
             # Reading an attribute of another type of module may import a library.
@@ -64,6 +69,8 @@ class UserCode:
                 is_orphan = spec.origin is None and spec.name.rpartition(".")[0] not in ("", *sys.modules)
                 if not is_orphan and self.can_execute(spec):
                     modules[name] = module
+                elif spec.origin and is_installed(spec.origin):
+                    _libraries[name] = module
         return modules
 
 
