@@ -30,7 +30,7 @@ collect_ignore = ["docs/test_documents.py", "e2e/test_sweeps_that_go_wrong.py"] 
 
 
 def pytest_addoption(parser):
-    parser.addoption("--all-seeds", action="store_true", help="ignore the limit of sample(N, release=LIMIT)")
+    parser.addoption("--all-seeds", action="store_true", help="run every seed of the random sweeps")
 
 
 def pytest_configure(config):
@@ -42,6 +42,13 @@ def pytest_configure(config):
     sys.dont_write_bytecode = False
     if not hasattr(config, "workerinput"):  # the workers of xdist inherit the environment
         isolate_downloads(config)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_sessionfinish():
+    # This collection reports unclosed resources. pytest and Python would go on to scan what is left several times.
+    gc.collect()
+    gc.freeze()
 
 
 def isolate_downloads(config):
@@ -116,6 +123,27 @@ def without_cel():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("ksched.objects.apis.device_selectors._cel", lambda: pytest.skip("needs ksched[claims]"))
         yield
+
+
+@pytest.fixture
+def one_seed(monkeypatch):
+    """Let a comparison break ties with one seed by default, in a test that needs no verdict."""
+    monkeypatch.setattr("ksched.study.defaults.replicates._SEEDS", 1)
+    monkeypatch.setattr("ksched.study.defaults.replicates._FEW_SEEDS", 1)
+
+
+@pytest.fixture
+def seed_limit(request):
+    """The number of seeds for a sweep that loops over them itself, or None with ``--all-seeds``."""
+    return None if request.config.getoption("all_seeds") else 24
+
+
+@pytest.fixture
+def frozen_heap():
+    """Hide existing objects from the garbage collector, which needs seconds to scan those of all earlier tests."""
+    gc.freeze()
+    yield
+    gc.unfreeze()
 
 
 @pytest.fixture

@@ -122,6 +122,7 @@ def test_a_trace_without_warnings_has_no_key_that_earlier_releases_reject(tmp_pa
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("one_seed")
 def test_results_that_have_only_notes_show_them_whole(tmp_path):
     printed("compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out")
     path = tmp_path / "out" / "plan.json"
@@ -137,6 +138,7 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("one_seed")
 def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
     command = ["compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out"]
     screen, whole = printed(*command), printed(*command, "--verbose")

@@ -215,6 +215,7 @@ def test_a_rollout_and_missing_replicas_are_named(tmp_path):
     assert found.warnings == (Mentions("rollout", "shop/web"), Mentions("lack pods", "shop/api"))
 
 
+@pytest.mark.usefixtures("one_seed")
 def test_a_priced_dump_is_sized_and_compared_in_cost(tmp_path):
     file = two_pools().write(tmp_path)
     prices = tmp_path / "prices.csv"

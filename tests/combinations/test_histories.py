@@ -114,7 +114,8 @@ def compare(seed, folder):
 
 
 @pytest.mark.parametrize("seeds", [range(12), pytest.param(range(12, 300), marks=pytest.mark.release)])
-def test_both_paths_give_equal_tables(seeds, tmp_path_factory):
+def test_both_paths_give_equal_tables(seeds, seed_limit, tmp_path_factory):
+    seeds = seeds[:seed_limit]
     results = {seed: compare(seed, tmp_path_factory.mktemp("history")) for seed in seeds}
     assert {seed: found for seed, (_, found) in results.items() if found} == {}
     assert Counter(reason for reason, _ in results.values())["direct"] >= 0.8 * len(seeds)

@@ -50,9 +50,9 @@ def check_seed(seed, seen):
 
 @pytest.mark.parametrize("seeds", [range(8, 18), pytest.param(range(200), marks=pytest.mark.release)], ids=str)
 @pytest.mark.slow
-def test_suspended_rows_give_the_tables_of_the_full_model(seeds):
+def test_suspended_rows_give_the_tables_of_the_full_model(seeds, seed_limit):
     seen = Counter()
-    for seed in seeds:
+    for seed in seeds[:seed_limit]:
         assert check_seed(seed, seen) == {}, seed
     assert all(seen[kind] for kind in ("bare", "of_jobs", "gangs", "again", "overheads")), seen
 

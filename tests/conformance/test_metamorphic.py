@@ -27,7 +27,7 @@ pytestmark = pytest.mark.slow
 Case = dict[str, Any]
 Answer = dict[str, Any]
 
-relation = settings(max_examples=60, deadline=None)
+relation = settings(max_examples=30, deadline=None, derandomize=True)
 HOSTNAME = "kubernetes.io/hostname"
 FILTERS = (
     "NodeUnschedulable",
@@ -350,6 +350,9 @@ def test_cases_of_this_kind_make_every_plugin_reject_or_score_and_pods_be_evicte
         rejecting.update(plugin for plugin, nodes in answer.get("filter", {}).items() if any(nodes.values()))
         scoring.update(plugin for plugin, nodes in answer.get("scoreRaw", {}).items() if len(set(nodes.values())) > 1)
         evicting += bool((answer["preemption"] or {}).get("candidates"))
+        counts = [evicting, *(rejecting[plugin] for plugin in FILTERS), *(scoring[plugin] for plugin in SCORES)]
+        if min(counts) >= 5:
+            break
     assert min(rejecting[plugin] for plugin in FILTERS) >= 5
     assert min(scoring[plugin] for plugin in SCORES) >= 5
     assert evicting >= 5

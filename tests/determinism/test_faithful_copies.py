@@ -121,6 +121,7 @@ def test_a_copy_answers_like_the_original(folder, program):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("frozen_heap")
 def test_a_dropped_copy_is_freed_and_finalizes_only_what_it_created(folder, capsys):
     top = "class Log:\n def __del__(self): print('closed')\nlog = Log()\nMaybe = typing.Sequence[Log]"
     module = module_of(PLUGIN.format(top, "Log()"), folder)

@@ -29,7 +29,7 @@ def half_an_hour(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def tables(experiment: Path, output: Path, *only: str, plain: str) -> dict[str, dict[str, str]]:
     """Run an experiment in a process of its own; the hash of every table by the axes of its run."""
-    command = [sys.executable, "-m", "ksched", "run", str(experiment), "-o", str(output), *only]
+    command = [sys.executable, "-m", "ksched", "run", str(experiment), "-o", str(output), "-j", "1", *only]
     done = subprocess.run(command, env={**os.environ, "KSCHED_PLAIN": plain}, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     found = {}
@@ -53,5 +53,8 @@ def test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables(half_an
 
 
 @pytest.mark.release(sampled_by="test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables")
-def test_the_whole_quickstart_experiment_gives_the_same_tables(tmp_path: Path) -> None:
-    assert same(QUICKSTART, tmp_path) == 24
+def test_the_whole_quickstart_experiment_gives_the_same_tables(tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    if pytestconfig.getoption("all_seeds"):
+        assert same(QUICKSTART, tmp_path) == 24
+    else:
+        assert same(QUICKSTART, tmp_path, "--only", "seed=1") == 3

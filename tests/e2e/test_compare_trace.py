@@ -229,6 +229,7 @@ def test_if_nobody_waits_the_draws_are_skipped_and_the_advice_helps(cli):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("one_seed")
 def test_a_burst_that_fits_is_not_told_to_arrive_faster(cli):
     jobs = pd.DataFrame({"submit": [0, 1], "run": 600, "cpu": 1, "mem_gb": 1})
     write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8}]), Path("burst"))
@@ -263,24 +264,25 @@ def test_a_name_of_the_wrong_kind_is_one_message(cli, line, message):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("one_seed")
 def test_results_with_the_name_of_a_trace_do_not_hide_it(cli, tmp_path):
     (tmp_path / "jobs.csv").write_text("submit,run,cpu\n0,10,1\n5,10,1\n")
     assert cli("traces", "import", "jobs.csv", "-o", "traces/tiny").code == 0
     own = tmp_path / "own.yaml"
     own.write_text("name: own\ntrace: {path: tiny}\naxes: {policy: {only: {}}}\n")
 
-    assert cli("run", "tiny", "--only", "policy=default", "-o", "tiny").code == 0
+    assert cli("run", "tiny", "--only", "policy=default", "-o", "tiny", "-j", "1").code == 0
     assert "FirstFit" in cli("compare", "tiny", "--policy", "FirstFit", "--dry-run").out
     assert "only" in cli("run", "own.yaml", "--dry-run").out
     assert ksched.traces.load_trace("tiny").content_hash == ksched.traces.load_trace("traces/tiny").content_hash
 
     shutil.rmtree(tmp_path / "tiny")
-    assert cli("compare", "tiny", "--policy", "WorstFit", "-o", "tiny").code == 0
+    assert cli("compare", "tiny", "--policy", "WorstFit", "--no-figures", "-o", "tiny", "-j", "1").code == 0
     assert "WorstFit" not in cli("compare", "tiny", "--dry-run").out
     assert "WorstFit" in cli("run", "tiny", "--dry-run").out, "`run` resumes the stored experiment"
 
     shutil.rmtree(tmp_path / "tiny")
-    assert cli("run", "own.yaml", "-o", "tiny").code == 0
+    assert cli("run", "own.yaml", "-o", "tiny", "-j", "1").code == 0
     assert "only" in cli("compare", "tiny", "--dry-run").out, "the results of a user's file still stand for it"
     assert "FirstFit" in cli("compare", "tiny", "--policy", "FirstFit", "--dry-run").out
 

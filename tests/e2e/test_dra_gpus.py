@@ -39,6 +39,7 @@ def write_dump(*, has_claims: bool) -> None:
         "compare dump.json --policy spy.py -j 1 --no-figures",
     ],
 )
+@pytest.mark.usefixtures("one_seed")
 def test_a_policy_sees_the_gpus_of_a_dump(cli, tmp_path, command, has_claims):
     log = tmp_path / "seen.jsonl"
     Path("spy.py").write_text(dra.SPY.replace("LOG", repr(str(log))))

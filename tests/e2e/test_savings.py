@@ -256,6 +256,7 @@ def test_the_value_of_pods_placed_again_is_that_of_an_empty_start(replicates):
 
 
 @pytest.mark.parametrize("keys", [{"defaults": "auto", "rivals": []}, {"placed_again": True}])
+@pytest.mark.usefixtures("one_seed")
 def test_a_baseline_alone_has_no_pods_to_place_again(history, keys):
     result = ksched.evaluate({"default": {}}, history, replay={"start": "recorded"}, **keys, **QUIET)
     assert result.summary(["nodes_in_use_mean"]).index.tolist() == ["default"]

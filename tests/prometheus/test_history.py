@@ -179,7 +179,7 @@ def test_the_command_prints_what_it_found_and_every_answer_names_what_is_missing
     arguments = ["--data", store, "--initial", str(snapshot), "--select", "cluster=lite", "--to", "2026-01-02"]
     converted = CliRunner().invoke(app, ["traces", "convert", "prometheus", *arguments, "-o", folder])
     assert f"found 1.0 h of scrapes from {stamp(7)} to {stamp(3577)}, one every 30 s" in converted.output
-    policies = ["--policy", "MostAllocated", "--policy", "BestFit", "--draws", "0", "-j", "1"]
+    policies = ["--policy", "MostAllocated", "--policy", "BestFit", "--draws", "0", "-j", "1", "--no-figures"]
     answer = CliRunner().invoke(app, ["compare", folder, *policies, "-o", str(tmp_path / "results")])
     text = " ".join(answer.output.split())
     assert "6 pods without a match, 1 node without a match, 6 missing metrics (kube_pod_created" in text

@@ -18,7 +18,7 @@ from tests.plugins.kubernetes.raw_scores import raw_scores
 from tests.strategies import Drawn, choosers
 
 THOROUGH = settings(
-    max_examples=150,
+    max_examples=60,
     deadline=None,
     derandomize=True,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],

@@ -94,7 +94,12 @@ def test_changed_workloads_need_a_new_version():
 
 @pytest.mark.slow
 def test_under_a_time_limit_a_crash_fails_only_the_policy(tmp_path, monkeypatch):
-    monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "cache"))
+    # Each draw would start and crash two workers.
+    suite = load_suite(stage="quick")
+    one_draw = suite.stages[suite.version]["quick"].model_copy(update={"draws": 1})
+    suite = suite.model_copy(update={"scenarios": {"gangs": one_draw.applied(suite.scenarios["gangs"])}})
+    monkeypatch.setattr("ksched.benchmark.run.load_suite", lambda *_: suite)
+    monkeypatch.setattr("ksched.benchmark.run.cache_directory", lambda: tmp_path / "cache")
 
     class Crashes:
         name = "Crashes"

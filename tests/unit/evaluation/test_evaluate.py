@@ -181,7 +181,7 @@ def test_an_optional_table_has_the_rows_of_the_runs_that_have_it():
 def test_a_report_without_stored_decisions(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.inspection.divergence.MOST_PODS", 0)
     policies = {"default": {}, "pack": {"score": {"BestFit": 1}}, "picky": Picky}
-    result = ksched.evaluate(policies, JOBS, nodes=NODES, replay={"decisions": "none"}, progress=False)
+    result = ksched.evaluate(policies, JOBS, nodes=NODES, replay={"decisions": "none"}, jobs=1, progress=False)
     page = result.report(tmp_path, figures=False).read_text()
     assert "first differ at 1" in page
     assert "Picky (pods: 3)" in page

@@ -55,7 +55,7 @@ def test_a_feature_registered_by_name_gets_a_key_a_table_and_a_metric(tmp_path: 
     (tmp_path / "toy").mkdir()
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
-    for command in ("traces generate -o trace --nodes 6 --pods 10", "compare experiment.yaml -o out -j 1"):
+    for command in ("traces generate -o trace --nodes 6 --pods 10", "compare experiment.yaml -o out -j 1 --no-figures"):
         subprocess.run([sys.executable, "main.py", *command.split()], cwd=tmp_path, check=True)
     (stored,) = tmp_path.glob("out/runs/*/toys.parquet")
     assert pd.read_parquet(stored)["size"].tolist() == [41, 1]

@@ -18,6 +18,7 @@ class Cycle:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("frozen_heap")
 def test_old_cycles_and_hashes_of_names_are_freed(monkeypatch):
     monkeypatch.setattr(scheduler, "CLEAR_CACHES_S", 0)
     cycle = Cycle()

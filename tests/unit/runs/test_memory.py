@@ -40,6 +40,7 @@ def _spec(folder, pods):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("frozen_heap")
 def test_twice_the_pods_leave_no_more_objects(tmp_path, monkeypatch):
     monkeypatch.setattr(storage, "_REVISIONS", 100)
 

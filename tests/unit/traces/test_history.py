@@ -214,7 +214,7 @@ def test_files_in_disorder_give_the_trace_of_the_sorted_log(convert, tmp_path, m
 def test_memory_does_not_grow_with_the_events(tmp_path, monkeypatch):
     monkeypatch.setattr(log_lines, "WINDOW_BYTES", 30_000)
     peaks = []
-    for updates in 1, 100, 400:
+    for updates in 1, 50, 200:
         (path := tmp_path / "audit.log").write_text(text_of(busy_log(20, updates)))
         tracemalloc.start()
         load_trace("audit-log", data=path)

@@ -141,14 +141,19 @@ def command(*words):
     return " ".join(result.output.split())
 
 
-def waits(results):
-    rows = ksched.compare(results).per_replay.query("metric == 'job_wait_mean'")
+def waits(comparison):
+    rows = comparison.per_replay.query("metric == 'job_wait_mean'")
     return dict(zip(rows["policy"], rows["value"], strict=True))
 
 
 @pytest.fixture(scope="module")
 def sweep(folder):
     return ksched.run_experiment(folder / "it.yaml", folder / "out", **QUIET)
+
+
+@pytest.fixture(scope="module")
+def compared(sweep):
+    return ksched.compare(sweep.results)
 
 
 @pytest.mark.slow
@@ -185,28 +190,30 @@ def test_a_draw_can_be_inspected(sweep):
 @pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("seeds", "n"), [("0,1,2", 2), ("0", 1), ("2", 1)])
-def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
+def test_only_selects_the_trace_or_its_draws(folder, compared, tmp_path, seeds, n):
     only = [word for seed in seeds.split(",") for word in ("--only", f"seed={seed}")]
     command("compare", folder / "it.yaml", "-o", tmp_path / "out", "-j", 1, "--no-figures", *only)
     results = ksched.open_results(tmp_path / "out")
-    row = ksched.compare(results).frame.query("metric == 'job_wait_mean'").iloc[0]
+    selected = ksched.compare(results)
+    row = selected.frame.query("metric == 'job_wait_mean'").iloc[0]
     assert (row["n"], row["verdict"]) == (n, "untested") and len(results.finished) == 2 * len(seeds.split(","))
-    assert (waits(results) == waits(sweep.results)) == ("0" in seeds)
+    assert (waits(selected) == waits(compared)) == ("0" in seeds)
 
 
 @pytest.mark.slow
-def test_until_does_not_add_draws_to_narrow_an_interval(folder, sweep, tmp_path):
+def test_until_does_not_add_draws_to_narrow_an_interval(folder, compared, tmp_path):
     path = written(folder, "many.yaml", fragment(folder, draws=30))
     text = command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=1%", "--no-figures")
     assert "not reached" in text and "only a longer trace" in text
     results = ksched.open_results(tmp_path / "out")
     assert sorted({run.seed for run in results.finished}) == list(range(11))
-    assert waits(results) == waits(sweep.results)
+    row = pd.read_parquet(tmp_path / "out/report/tables/comparison.parquet").query("metric == 'job_wait_mean'").iloc[0]
+    assert {"fifo": row["baseline"], "sjf": row["value"]} == waits(compared)
 
 
 @pytest.mark.slow
-def test_an_objective_averages_the_draws(folder, sweep):
-    pairs = ksched.compare(sweep.results).pairs.query("metric == 'job_wait_mean'")
+def test_an_objective_averages_the_draws(folder, compared):
+    pairs = compared.pairs.query("metric == 'job_wait_mean'")
     with ksched.Objective(fragment(folder), metric="job_wait_mean", baseline="Fifo") as objective:
         assert objective("ShortestJobFirst").value == pytest.approx(pairs["value"].mean())
 
@@ -243,8 +250,8 @@ def test_a_search_is_held_out_only_from_a_period_with_other_jobs(folder, tmp_pat
 
 
 @pytest.mark.slow
-def test_a_capacity_answer_is_that_of_the_trace_itself(folder, sweep):
-    wait = waits(sweep.results)["fifo"]
+def test_a_capacity_answer_is_that_of_the_trace_itself(folder, compared):
+    wait = waits(compared)["fifo"]
     found = ksched.capacity(
         {"fifo": "Fifo"}, fragment(folder, draws=3), target=f"job_wait_mean<={wait + 1:.0f}s", around=1, **QUIET
     )

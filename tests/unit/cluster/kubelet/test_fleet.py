@@ -47,9 +47,8 @@ def test_a_hanging_kubelet_says_nothing_while_its_containers_run_on() -> None:
 
 
 @pytest.mark.slow
-def test_nothing_is_kept_of_the_kubelet_of_a_machine_that_failed(request: pytest.FixtureRequest) -> None:
-    gc.freeze()  # the objects of earlier tests need no scan
-    request.addfinalizer(gc.unfreeze)
+@pytest.mark.usefixtures("frozen_heap")
+def test_nothing_is_kept_of_the_kubelet_of_a_machine_that_failed() -> None:
     made = cluster()
     made.run(SECOND)
     gc.collect()

@@ -72,10 +72,10 @@ def services():
 def test_with_faults_outages_are_the_question_and_seeds_draw_the_failures():
     faults = {"schedule": [{"at": "600s", "for": "20m", "node_crash": {"share": 0.3}}]}
     results = ksched.evaluate("FirstFit", services(), faults=faults, defaults="auto", **QUIET).results
-    finding = ksched.compare(results).answer.findings[0]
+    comparison = ksched.compare(results)
+    finding = comparison.answer.findings[0]
     assert (finding.result.metric.name, finding.rival.other) == ("service_outage", "PodTopologySpread")
     assert finding.result.value > finding.result.other_value == 0
-    comparison = ksched.compare(results)
     (timeline,) = figures(comparison, comparison.workloads[0])
     assert set(re.findall(r"node_crash[^']*", str(timeline.spec))) == {"node_crash 30 % of nodes"}
     assert "seed" in timeline.caption
