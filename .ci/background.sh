@@ -1,4 +1,4 @@
-# Checks that run at low priority, on the cores that installations and waiting tests leave idle. Sourced by .ci/run.
+# Checks that run at low priority, on the cores that installations and waiting tests leave idle. Used by both gates.
 
 background_logs=$(mktemp -d)
 background_pids=()

@@ -23,4 +23,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/release
+      - run: .ci/release --all-seeds
