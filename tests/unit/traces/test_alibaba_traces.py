@@ -61,6 +61,7 @@ def test_batch_instances_of_some_hours_with_attempts_and_machines(tmp_path: Path
 
 
 @pytest.mark.slow
+@pytest.mark.data
 def test_an_hour_of_2018_as_the_package_spar_has_it(tmp_path: Path) -> None:
     folder = data() / "traces/alibaba-v2018-sample"
     with gzip.open(folder / "sample_instances.csv.gz", "rt") as file:
@@ -127,6 +128,7 @@ job_name,organization,gpu_model,cpu_request,gpu_request,worker_num,submit_time,d
 
 
 @pytest.mark.slow
+@pytest.mark.data
 def test_spot_jobs_may_be_evicted_and_running_ones_were_there_before(tmp_path: Path) -> None:
     (tmp_path / "node_info_df.csv.gz").write_bytes(
         (data() / "traces/alibaba-spot-gpu-2026/node_info_df.csv.gz").read_bytes()
@@ -161,6 +163,7 @@ def test_instances_cut_off_by_the_trace_and_network_shares(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.data
 def test_instances_of_2025_as_published() -> None:
     made = read_format("alibaba-dlrm-2025", "", data())
     roles = made.pods.column("role").to_pylist()
