@@ -150,8 +150,8 @@ def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None
     values = {"default": around(100), "one": around(50, 2), "near": around(50.1, 2), "behind": around(80)}
     text = finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
     assert text in (
-        Mentions("one is better", "Against near", "no verdict"),
-        Mentions("near is better", "Against one", "no verdict"),
+        Mentions("one is better", "Against near", "not significant"),
+        Mentions("near is better", "Against one", "not significant"),
     )
     assert "behind" not in text
 
@@ -166,7 +166,7 @@ def test_the_baseline_may_lead_and_share_the_lead() -> None:
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
     values = {"default": [100, 101, 102] * 2, "wild": [5, 20, 5, 20, 10, 130], "steady": [60, 61, 62.1] * 2}
     text = finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
-    assert text == Mentions("steady is better than default", "Against wild", "31.7 s", "no verdict")
+    assert text == Mentions("steady is better than default", "Against wild", "31.7 s", "not significant")
 
 
 HEDGES = re.compile(r"not significant|not tested|no CI|too few replicates|no verdict", re.I)
