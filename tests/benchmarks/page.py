@@ -49,7 +49,7 @@ SCALED_ROWS = {
     "cloud-small-karpenter": "the day of 26 nodes under Karpenter, with 384 offerings",
     "cloud-small-balanced": "the same with `BalancedConsolidation`",
     "cloud-small-karpenter-2h": "the first two hours of the day of 26 nodes, under Karpenter",
-    "cloud-large-karpenter-2h": "those of the day of 202 nodes",
+    "cloud-large-karpenter-2h": "two hours of such a day with 202 nodes",
 }
 IDLE_ROWS = {
     "philly": "Philly on its 552 nodes",
