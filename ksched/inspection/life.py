@@ -19,6 +19,7 @@ from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.common.encoding import printable
+from ksched.common.garbage import rare_collections
 from ksched.errors import InputError
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
@@ -28,7 +29,7 @@ from ksched.inspection.specs import change_notes, check_experiment_exists, fallb
 from ksched.inspection.stored import LifeEvent, TableRow, describe_decision, outcome_event, stored_life
 from ksched.objects import KubeObject, Pod
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import Simulation, rare_collections
+from ksched.runs.simulation import Simulation
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -22,6 +22,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.garbage import rare_collections
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.framework import Decision
@@ -32,7 +33,7 @@ from ksched.result_directory.layout import read_json
 from ksched.runs.direct.cluster import full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import Simulation, rare_collections, setup_of
+from ksched.runs.simulation import Simulation, setup_of
 
 _MEASURES = ("feasible", "score")
 """Checked too, because a changed plugin may choose the same node for other reasons."""

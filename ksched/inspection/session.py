@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.scheduler.stepper import Stepper
 from ksched.common.encoding import printable
+from ksched.common.garbage import rare_collections
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.times import parse_duration
 from ksched.documents import merge
@@ -32,7 +33,7 @@ from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.specs import change_notes, spec_of, spec_of_fragments
 from ksched.policies import ClusterTraits, complete
 from ksched.runs.run_spec import RunOutput, RunSpec
-from ksched.runs.simulation import Simulation, rare_collections
+from ksched.runs.simulation import Simulation
 from ksched.tables import PodView
 from ksched.units import SECOND
 

@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 import pyarrow as pa
 
+from ksched.common.garbage import rare_collections
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.plugin_watch import PluginWatch
 from ksched.inspection.session import RunSession
 from ksched.runs.recording.plugin_effects import count_effects, effects_table
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import rare_collections
 
 _PODS = 1000
 _MOST_ATTEMPTS = 2 * _PODS

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
@@ -15,6 +14,7 @@ import pyarrow as pa
 from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.common.garbage import rare_collections
 from ksched.common.plugin_warnings import PLUGIN_MISTAKE
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
@@ -417,23 +417,6 @@ def _with_pools(nodes: pa.Table, known: Mapping[str, tuple[str, float | None]]) 
     rows = [known.get(name, (None, None)) for name in nodes["node"].to_pylist()]
     nodes = nodes.append_column("pool", pa.array([pool for pool, _ in rows], pa.string()))
     return nodes.append_column("price", pa.array([price for _, price in rows], pa.float64()))
-
-
-@contextmanager
-def rare_collections() -> Iterator[None]:
-    """Collect garbage rarely: a run keeps millions of objects and makes few reference cycles.
-
-    Objects from before the run are frozen, so the collection at the end only visits what the run left.
-    """
-    thresholds = gc.get_threshold()
-    gc.freeze()
-    gc.set_threshold(500_000, 20, 20)
-    try:
-        yield
-    finally:
-        gc.collect()
-        gc.set_threshold(*thresholds)
-        gc.unfreeze()
 
 
 def _check_unchanged(spec: RunSpec, trace: Trace, hashes: Mapping[str, str]) -> None:

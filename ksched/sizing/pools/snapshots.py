@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
+from ksched.common.garbage import rare_collections
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
@@ -27,7 +28,6 @@ from ksched.objects.wellknown import PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import rare_collections
 from ksched.sizing.pools.budgets import is_ready
 from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.sizing.pools.drain_script import drain_flags, first_moves
