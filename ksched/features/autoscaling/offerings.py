@@ -6,7 +6,7 @@ requests narrow it for all rows at once. The other filters depend on the cluster
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -95,12 +95,16 @@ class Offerings:
     def _passing(self, pod: PodView) -> BoolArray:
         return self._machines.passes_local_filters(pod)
 
-    def taking(self, pod: PodView, consumed: Mapping[str, int]) -> BoolArray:
-        """Mark the offerings that suit a pod, and hold it beside the amounts that others have ``consumed``."""
+    def taking(self, pods: Sequence[PodView], consumed: Mapping[str, int]) -> BoolArray:
+        """Mark the offerings that suit each pod, and hold them all beside the amounts that others have ``consumed``."""
         amounts = dict(consumed)
-        for resource, amount in self._snapshot.consumed_resources(pod):
-            amounts[resource] = amounts.get(resource, 0) + amount
-        return self.suiting(pod) & self.holding(amounts)
+        for pod in pods:
+            for resource, amount in self._snapshot.consumed_resources(pod):
+                amounts[resource] = amounts.get(resource, 0) + amount
+        taking = self.holding(amounts)
+        for pod in pods:
+            taking &= self.suiting(pod)
+        return taking
 
     def holding(self, amounts: Mapping[str, int]) -> BoolArray:
         """Mark the offerings that have these amounts free beside their DaemonSets."""

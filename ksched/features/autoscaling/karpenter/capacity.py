@@ -81,7 +81,7 @@ class FreeCapacity:
             else:
                 stranded.append(pod)
         if stranded:
-            offered = offered & self._taking_all(stranded)
+            offered = offered & offerings.taking(stranded, consumed={})
             if not offered.any():
                 return None
         sizes = chain.from_iterable(demand.sizes for demand in leaving.values())
@@ -93,16 +93,6 @@ class FreeCapacity:
                 if not offered.any():
                     return None
         return offered
-
-    def _taking_all(self, pods: Sequence[PodView]) -> BoolArray:
-        """Mark the offerings that suit each of some pods, and hold their sum."""
-        amounts: dict[str, int] = {}
-        for resource, amount in chain.from_iterable(map(self._snapshot.consumed_resources, pods)):
-            amounts[resource] = amounts.get(resource, 0) + amount
-        taking = self._offerings.holding(amounts)
-        for pod in pods:
-            taking &= self._offerings.suiting(pod)
-        return taking
 
     def _places_of(self, pod: PodView) -> frozenset[str]:
         """Return the nodes whose resources, labels and taints suit a pod."""

@@ -172,7 +172,7 @@ class StandIns(ClaimNodes):
                 self._snapshot.put(pod, self.node_of(claim, row))
 
     def takes(self, claim: Claim, pod: PodView, fitting: Collection[str]) -> bool:
-        if not self._offerings.taking(pod, claim.consumed)[claim.row]:
+        if not self._offerings.taking([pod], claim.consumed)[claim.row]:
             return False
         return not self.depends_on_cluster(pod) or self._test(pod, self.node_of(claim, claim.row)) is None
 

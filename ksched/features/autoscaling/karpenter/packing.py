@@ -168,7 +168,7 @@ class Packing:
         """Make a claim the first other offering that fits a further pod, and return whether there is one."""
         if np.count_nonzero(claim.possible) < 2:  # most claims are full, and there may be thousands of them
             return False
-        candidates = claim.possible & self._offerings.taking(pod, claim.consumed) & (self._headroom > 0)
+        candidates = claim.possible & self._offerings.taking([pod], claim.consumed) & (self._headroom > 0)
         candidates[claim.row] = False
         return self._change(claim, candidates, pod)
 
