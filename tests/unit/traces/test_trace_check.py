@@ -247,3 +247,10 @@ def test_tables_changed_after_the_manifest_are_an_error(tmp_path) -> None:
     made = trace()
     made.manifest = made.manifest.model_copy(update={"content_hash": "0" * 64})
     assert found(made)["content-hash"].severity == "error"
+
+
+def test_a_wait_for_cpu_and_memory_on_different_nodes_is_not_blamed_on_gpus() -> None:
+    nodes = [{"count": 2, "cpu_milli": 8000.0, "memory_b": 8 * GIB}]
+    sizes = [(7, 2), (2, 7), (2, 2)]
+    pods = [{"cpu_milli": cpu * 1000.0, "memory_b": gib * GIB, "t_submit": i * S} for i, (cpu, gib) in enumerate(sizes)]
+    assert found(trace(nodes, pods))["offered-load"].message == Mentions("all its requests")
