@@ -14,8 +14,13 @@ def is_shipped_module(module: str) -> bool:
 
 
 @cache
+def installed(group: str) -> tuple[importlib.metadata.EntryPoint, ...]:
+    """Return all entry points of a group. Finding them reads a file of every installed package."""
+    return tuple(importlib.metadata.entry_points(group=group))
+
+
+@cache
 def entry_points(group: str) -> dict[str, importlib.metadata.EntryPoint]:
     """Return the entry points of a group by name. A user's wins, so that a new built-in name breaks no program."""
-    points = importlib.metadata.entry_points(group=group)
-    shipped_first = sorted(points, key=lambda point: not is_shipped_module(point.module))
+    shipped_first = sorted(installed(group), key=lambda point: not is_shipped_module(point.module))
     return {point.name: point for point in shipped_first}

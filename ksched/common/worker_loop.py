@@ -107,6 +107,7 @@ def serve(caller: Connection, rules: Rules, prepare: bytes) -> None:
     atexit.register(kill_descendants)  # before the handlers of tasks, so that it runs after them
     if not os.environ.get("PYTHONBREAKPOINT"):  # it may name a remote debugger
         sys.breakpointhook = _refuse_breakpoint
+    gc.set_threshold(100_000)  # as in the command line: imports create many objects and no garbage
     try:
         prepared: Prepared = pickle.loads(prepare)()
     except Exception as error:

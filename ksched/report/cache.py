@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.common.cache_files import code_digest
+from ksched.common.entry_points import installed
 from ksched.common.user_cache import cached_text
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 from ksched.result_directory.layout import POLICIES_FILE, read_json
@@ -47,7 +48,7 @@ def load_summary(directory: Path) -> Printed | None:
 def is_cacheable(experiment: Mapping[str, Any]) -> bool:
     """Test whether the report of an experiment depends on nothing but its results and ksched."""
     has_own_metrics = experiment.get("metrics") or any(":" in str(name) for name in experiment.get("primary") or ())
-    return not has_own_metrics and not importlib.metadata.entry_points(group=ENTRY_POINT_GROUP)
+    return not has_own_metrics and not installed(ENTRY_POINT_GROUP)
 
 
 def _digest(directory: Path) -> str:

@@ -65,7 +65,7 @@ def test_a_trace_is_not_cut_into_the_cells_of_the_named_workload_that_it_hides(t
 @pytest.mark.parametrize("order", [1, -1])
 def test_an_installed_plugin_hides_a_shipped_one(monkeypatch, order):
     points = [EntryPoint("L2Norm", f"{module}:L2Norm", "group") for module in ("mine", "ksched_plugins.packing")]
-    monkeypatch.setattr("importlib.metadata.entry_points", lambda group: points[::order])
+    monkeypatch.setattr("ksched.common.entry_points.installed", lambda group: points[::order])
     assert entry_points.__wrapped__("group")["L2Norm"].module == "mine"
 
 

@@ -40,11 +40,14 @@ def empty_domains(run: RunTables) -> dict[str, float]:
     """Time average of the number of domains that have nodes and no pods, by topology level. Jobs that wait also leave
     domains empty, so read it together with the wait."""
     begin, end = run.interval_us
+    levels = _domains(run)
+    if not levels or end <= begin:
+        return {}
     pods, nodes = run.with_warm_up.pods, run.nodes
     present = nodes[["node"]].assign(begin=nodes["t_add_us"], end=nodes["t_remove_us"])
     busy = pods[["node"]].assign(begin=pods["t_scheduled_us"], end=pods["t_end_us"]).dropna(subset="begin")
     found = {}
-    for level, domains in _domains(run).items() if end > begin else ():
+    for level, domains in levels.items():
         # A pod can outlast its node, so time with either is counted, less time with a pod.
         either, used = (_covered(rows, domains, begin, end) for rows in (pd.concat([present, busy]), busy))
         found[level] = (either - used) / (end - begin)

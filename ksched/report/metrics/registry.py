@@ -19,7 +19,6 @@ Units: ``pods``, ``jobs``, ``nodes``, ``groups``, ``s`` and ``%`` (0 to 100; dif
 from __future__ import annotations
 
 import importlib
-import importlib.metadata
 import importlib.util
 import inspect
 import math
@@ -32,6 +31,7 @@ from typing import Any, Literal, NamedTuple, TypeVar, get_args
 import numpy as np
 
 from ksched import features
+from ksched.common.entry_points import installed
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, PluginError
 from ksched.question import Replicates, TopicName
@@ -262,8 +262,7 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
         's'
     """
     found: dict[str, Metric] = {}
-    installed = sorted(importlib.metadata.entry_points(group=ENTRY_POINT_GROUP), key=lambda e: (e.name, e.value))
-    for entry in installed:
+    for entry in sorted(installed(ENTRY_POINT_GROUP), key=lambda entry: (entry.name, entry.value)):
         location = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
         given = _load(entry.load, location)
         resolved = _of(given, location)

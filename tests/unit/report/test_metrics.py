@@ -252,10 +252,12 @@ def test_a_wrong_reference_is_one_message(tmp_path: Path, reference: str, messag
 
 def test_an_installed_function_is_called_what_its_package_registered(monkeypatch: pytest.MonkeyPatch) -> None:
     entry = importlib.metadata.EntryPoint("hosts", "ksched.report.metrics.outcomes:pending_seconds", "ksched.metrics")
-    monkeypatch.setattr(importlib.metadata, "entry_points", lambda group: [entry] if group == "ksched.metrics" else [])
+    monkeypatch.setattr(
+        "ksched.report.metrics.registry.installed", lambda group: [entry] if group == "ksched.metrics" else []
+    )
     assert all_metrics()["hosts"].function.__name__ == "pending_seconds"
     gone = importlib.metadata.EntryPoint("gone", "no_such_module:gone", "ksched.metrics")
-    monkeypatch.setattr(importlib.metadata, "entry_points", lambda group: [gone])
+    monkeypatch.setattr("ksched.report.metrics.registry.installed", lambda group: [gone])
     with pytest.raises(InputError, match=pattern("gone", "metric", "ModuleNotFoundError")):
         all_metrics()
 
