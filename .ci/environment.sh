@@ -43,7 +43,7 @@ provide() {
 }
 
 # All checks but README's command share an environment of their own, so they can run while that one installs.
-# Its Python is conda-forge's, since the machine's may have been built without optimizations.
+# Both use conda-forge's Python, since the machine's may have been built without optimizations.
 provide "$PWD/.cache/python" "python3 uv" python=3.11 uv
 python=$(PATH="$PWD/.cache/python/bin:$PATH" command -v python3)
 UV=$(PATH="$PWD/.cache/python/bin:$PATH" command -v uv)

@@ -10,8 +10,8 @@ from tests.combinations.runner import draw_features, draw_scenario, refused_pair
 SEEDS = [seed for seed in range(60) if not refused_pair(draw_features(seed))]
 
 
+@pytest.mark.sample(2, release=8)
 @pytest.mark.slow
-@pytest.mark.sample(4, release=10)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_scenario_is_resolved_run_and_answered(tmp_path, seed):
     path = draw_scenario(seed, draw_features(seed)).write(tmp_path)

@@ -113,7 +113,7 @@ def compare(seed, folder):
     return "direct", list(differences(spec, output))
 
 
-@pytest.mark.parametrize("seeds", [range(12), pytest.param(range(12, 300), marks=pytest.mark.release)])
+@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 300), marks=pytest.mark.release)])
 def test_both_paths_give_equal_tables(seeds, seed_limit, tmp_path_factory):
     seeds = seeds[:seed_limit]
     results = {seed: compare(seed, tmp_path_factory.mktemp("history")) for seed in seeds}

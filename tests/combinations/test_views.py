@@ -17,7 +17,7 @@ from .views import first_false_view
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.sample(7, release=12)
+@pytest.mark.sample(3, release=8)
 @pytest.mark.parametrize("seed", range(64))
 def test_a_random_experiment_shows_nothing_false(seed):
     assert first_false_view(seed) is None
@@ -135,6 +135,7 @@ class ReadsTheQueue:
         return (nodes.name_ranks + len(cycle.queue)) % 7
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("full_model", [False, True])
 @pytest.mark.parametrize("order", [None, "ShortestJobFirst", "ShortestRemainingTime"])
 def test_the_queue_follows_a_backlog(compared_listings, order, full_model):

@@ -25,6 +25,9 @@ FORKS.set_forkserver_preload(
         "typer",
         "rich.table",
         "ksched.experiments.sweep",
+        "ksched.runs.direct.cluster",
+        "ksched.study.planner",
+        "ksched.report.write",
         "ksched.report.charts",
         "ksched.report.analysis.comparison",
     ]

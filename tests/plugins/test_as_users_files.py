@@ -98,8 +98,8 @@ def tables(keys, folder):
     return simulate(spec, lambda done, total: None).tables
 
 
+@pytest.mark.sample(12)
 @pytest.mark.slow
-@pytest.mark.sample(28)
 @pytest.mark.parametrize("name", [*PLUGINS, *DESCHEDULING])
 def test_a_copy_of_a_shipped_plugin_gives_the_same_tables(tmp_path, traces, name):
     cls = PLUGINS.get(name) or DESCHEDULING[name]

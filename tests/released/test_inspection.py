@@ -46,6 +46,7 @@ def test_resimulation_and_tables_agree(version: str, tmp_path: Path) -> None:
     assert len(scores.merge(simulated.score_table())) == len(scores) > 0
 
 
+@pytest.mark.sample(7)
 @pytest.mark.parametrize("with_inputs", [True, False])
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow

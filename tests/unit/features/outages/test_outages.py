@@ -64,14 +64,14 @@ def test_the_wait_for_a_first_replica_is_no_outage():
     assert values(result, *OUTAGES) == [0, 600]
 
 
-def services():
-    replicas = [Replica(name, end=3600) for name in "abc" for _ in range(2)]
-    return trace_of(*replicas, Replica("last", cpu=0.1, submit=3000, run=1), nodes=3)
+def services(end=3600):
+    replicas = [Replica(name, end=end) for name in "abc" for _ in range(2)]
+    return trace_of(*replicas, Replica("last", cpu=0.1, submit=end * 5 // 6, run=1), nodes=3)
 
 
 def test_with_faults_outages_are_the_question_and_seeds_draw_the_failures():
-    faults = {"schedule": [{"at": "600s", "for": "20m", "node_crash": {"share": 0.3}}]}
-    results = ksched.evaluate("FirstFit", services(), faults=faults, defaults="auto", **QUIET).results
+    faults = {"schedule": [{"at": "60s", "for": "100s", "node_crash": {"share": 0.3}}]}
+    results = ksched.evaluate("FirstFit", services(end=240), faults=faults, defaults="auto", **QUIET).results
     comparison = ksched.compare(results)
     finding = comparison.answer.findings[0]
     assert (finding.result.metric.name, finding.rival.other) == ("service_outage", "PodTopologySpread")
