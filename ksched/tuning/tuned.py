@@ -108,7 +108,7 @@ class Progress:
         trial_count = f"{self.done} of {self.total} trials"
         if self.best is None:
             return f"{trial_count}, none had a usable result"
-        best = f"{self.best.differences[0]:+.4g} to {self.baseline}, {_format_values(self.best.values)}"
+        best = f"{self.best.differences[0]:+.4g} against {self.baseline}, {_format_values(self.best.values)}"
         return f"{trial_count}; best {self.goal}: {best}"
 
 

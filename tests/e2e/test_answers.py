@@ -101,7 +101,7 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
         assert cost in " ".join(text.split()) and "Moved pods" in text
 
 
-@pytest.mark.parametrize(("nodes", "advice"), [(8, "`replicates: {cells: 8}` can"), (7, "`--draws 12` can.")])
+@pytest.mark.parametrize(("nodes", "advice"), [(8, "try `replicates: {cells: 8}`"), (7, "try `--draws 12`.")])
 def test_periods_that_miss_most_of_a_gain_say_so(nodes, advice, tmp_path):
     (tmp_path / "gather.py").write_text(MOVER)
     policies = {"first": "FirstFit", "gather": f"FirstFit+{tmp_path / 'gather.py'}"}

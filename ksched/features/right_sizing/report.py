@@ -185,7 +185,7 @@ def advice(comparison: Comparison) -> list[str]:
         for policy, rows in _containers(comparison, workload).items():
             has_patches = _is_safe(comparison, policy, workload) and any(_patches(rows))
             contents = "Requests and patches" if has_patches else "Requests, without patches"
-            sentences.append(f"{contents}: report/{_folder(comparison, policy, workload)}.")
+            sentences.append(f"{contents}: {_folder(comparison, policy, workload)}, beside the report.")
             for row in rows:
                 may_be_autoscaled |= pd.isna(row["autoscaled"]) and bool(_changes(row))
                 for warning in _warnings(row):

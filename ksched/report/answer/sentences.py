@@ -299,9 +299,11 @@ def _replicates(result: Difference, replicate_name: str) -> str:
         text += f" and ties in {evidence.ties}"
     if evidence.typical is None:
         return text
+    # After a change in percent, a bare number would read as one too.
+    things = f" {result.unit}" if result.unit in COUNTED and not evidence.typical.is_relative else ""
     if result.verdict in ("better", "worse"):
-        return f"{text}, typically by {range_text(evidence.typical, result.unit, signed=False)} (95% CI)"
-    return f"{text}, with a typical change of {range_text(evidence.typical, result.unit)} (95% CI)"
+        return f"{text}, typically by {range_text(evidence.typical, result.unit, signed=False)}{things} (95% CI)"
+    return f"{text}, with a typical change of {range_text(evidence.typical, result.unit)}{things} (95% CI)"
 
 
 def caveat(difference: Difference) -> str:
@@ -500,11 +502,11 @@ def _lasting_change(answer: Answer) -> Iterator[Sentence]:
         kind = "loss" if all(result.is_worse for result in results) else "gain"
         # A cell lacks most of the recorded nodes.
         if answer.assumptions.starts_as_recorded:
-            methods = "`--draws 12` from an empty cluster can"
+            methods = "try `--draws 12`, which starts from an empty cluster"
         elif answer.assumptions.allows_cells:
-            methods = f"`replicates: {{cells: {SUGGESTED_CELLS}}}` can, or in a small cluster `--draws 12`"
+            methods = f"try `replicates: {{cells: {SUGGESTED_CELLS}}}`, or in a small cluster `--draws 12`"
         else:
-            methods = "`--draws 12` can"
+            methods = "try `--draws 12`"
         yield Advised(f"The test restarts in each period, so it cannot see a {kind} that builds up", methods)
 
 

@@ -155,7 +155,7 @@ def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRec
             text = warning.message
             # Each replay repeats a warning with its own counts.
             if run.replicate and not run.replicate.get("continuous"):
-                text = examples.setdefault(warning.gist, f"{text} (first in {run.replicate['label']})")
+                text = examples.setdefault(warning.gist, f"{text} (as seen in {run.replicate['label']})")
             concerned.setdefault(WarningRecord(warning.kind, text, warning.subject, warning.rank), {})[cell] = None
     messages = []
     for warning, cells in concerned.items():
