@@ -12,6 +12,7 @@ import ksched.gym
 from ksched.errors import InputError
 from ksched.framework.job_choice import JobChooser
 from ksched.gym.base import Episodes
+from ksched.gym.rewards import OfResults
 from ksched.runs.simulation import simulate
 
 from .features import draw_features, draw_scenario
@@ -34,10 +35,11 @@ def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch)
     monkeypatch.chdir(tmp_path)
     warnings.simplefilter("ignore")
     runs, policy, cluster, trace = [], scenario.policy, experiment["cluster"], experiment["trace"]
-    keeps = ksched.report.metric("keeps", title="", unit="", better="lower")(lambda run: runs.append(run) or 0.0)
+    # A metric of our own could not tell the episode from the run that it is compared with.
+    monkeypatch.setattr(OfResults, "at_end", lambda self, episode: runs.append(episode.tables) or 0.0)
     try:
         options = {"candidates": 50} if action == "node" else {}
-        env = ksched.gym.make(trace, action=action, policy=policy, cluster=cluster, reward=keeps, **options)
+        env = ksched.gym.make(trace, action=action, policy=policy, cluster=cluster, reward="makespan", **options)
         state, info = env.reset(seed=1)
     except InputError as error:
         pytest.skip(f"refused: {error}")
