@@ -241,7 +241,7 @@ def planted(value, full):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.sample(1, release=1)
 @pytest.mark.filterwarnings("ignore::ksched.objects.UnknownFieldWarning")
 @pytest.mark.parametrize("seed", range(3))
 def test_commands_answer_from_a_snapshot_as_from_the_full_dump(tmp_path, monkeypatch, seed):

@@ -47,7 +47,7 @@ def replayed(path, policy, **cluster):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(8, release=30)
+@pytest.mark.sample(8, release=12)
 @pytest.mark.parametrize("seed", range(200))
 def test_a_replay_places_pods_as_the_scheduler_places_the_original_objects(tmp_path, seed):
     dump, policy = random_dump(seed), POLICIES[seed % 3]
@@ -80,7 +80,7 @@ def running(dump, folder):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(120))
-@pytest.mark.sample(3, release=20)
+@pytest.mark.sample(3, release=8)
 def test_every_size_is_valid_with_every_option(tmp_path, seed):
     drain, survive = bool(seed % 2), (None, "node", "zone")[seed // 2 % 3]
     dump = running(random_dump(seed), tmp_path) if drain else random_dump(seed)

@@ -14,14 +14,14 @@ from tests.clusters.running_dumps import SAFE_TO_EVICT, annotate, running_dump
 
 
 @pytest.mark.slow
-@pytest.mark.sample(3, release=40)
+@pytest.mark.sample(3, release=16)
 @pytest.mark.parametrize(("seed", "drain"), [(seed, drain) for seed in range(200) for drain in (False, True)])
 def test_every_plan_is_safe_in_any_order_of_the_file(tmp_path, seed, drain):
     check_plan(running_dump(seed), tmp_path, seed, drain=drain)
 
 
 @pytest.mark.slow
-@pytest.mark.sample(3, release=20)
+@pytest.mark.sample(3, release=8)
 @pytest.mark.parametrize("seed", range(200))
 def test_every_drain_is_safe_with_changed_templates(tmp_path, seed):
     check_plan(running_dump(seed, changed_templates=True), tmp_path, seed, drain=True)

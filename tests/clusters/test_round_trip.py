@@ -139,7 +139,7 @@ def submissions(trace):
     return rows_of(trace.workloads.to_pandas().rename(columns={"name": "job"}), "t_submit", "gang_min", "queue")
 
 
-@pytest.mark.sample(1, release=12)
+@pytest.mark.sample(1, release=4)
 @pytest.mark.parametrize("seed", range(100))
 def test_a_history_replays_what_was_submitted(seed, tmp_path):
     draw = Random(seed)

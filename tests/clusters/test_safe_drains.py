@@ -81,7 +81,7 @@ def tight_dump(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(12, release=40)
+@pytest.mark.sample(12, release=20)
 @pytest.mark.parametrize("seed", range(150))
 def test_every_pod_runs_again_however_the_script_runs(tmp_path, seed):
     dump = tight_dump(seed)

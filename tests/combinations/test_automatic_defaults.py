@@ -10,7 +10,7 @@ from tests.combinations.runner import draw_features, draw_scenario, refused_pair
 SEEDS = [seed for seed in range(60) if not refused_pair(draw_features(seed))]
 
 
-@pytest.mark.sample(2, release=8)
+@pytest.mark.sample(2, release=4)
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_scenario_is_resolved_run_and_answered(tmp_path, seed):

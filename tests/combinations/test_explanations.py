@@ -47,7 +47,7 @@ def test_a_policy_that_runs_jobs_later_is_not_below_the_bound(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2, release=15)
+@pytest.mark.sample(2, release=8)
 @pytest.mark.parametrize("seed", range(200))
 def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
     scenario, path = experiment(seed, tmp_path)

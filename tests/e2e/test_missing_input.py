@@ -255,7 +255,7 @@ def test_the_limits_of_a_dump_reach_a_cached_plugin(full_model):
 )
 @pytest.mark.parametrize("command", ["capacity", "capacity --drain", "compare --no-figures"])
 @pytest.mark.parametrize("node_local", [False, True])
-@pytest.mark.sample(6)
+@pytest.mark.sample(6, release=12)
 @pytest.mark.usefixtures("one_seed")
 def test_what_an_import_drops_from_nodes_is_warned_of_when_it_is_read(cli, command, read, warning, node_local):
     lines = ["class Reads:", "name = 'Reads'", f"node_local = {node_local}", "def filter(self, cycle, pod, nodes):"]

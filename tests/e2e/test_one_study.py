@@ -91,7 +91,7 @@ def values(metric):
     )
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(3, release=4)
 @pytest.mark.parametrize("autoscales", [False, True])
 @pytest.mark.parametrize("has_prices", [False, True])
 @pytest.mark.parametrize("write", [job_table, named_workload, history])

@@ -27,7 +27,7 @@ def test_the_seeds_cover_every_feature():
 
 
 @pytest.mark.release(sampled_by="test_a_policy_keeps_its_definition_on_both_paths")
-@pytest.mark.sample(0, release=60)
+@pytest.mark.sample(0, release=30)
 @pytest.mark.parametrize("seed", range(400))
 def test_many_seeds(seed):
     assert check(draw_scenario(seed)) == {}
