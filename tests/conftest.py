@@ -15,6 +15,8 @@ from random import Random
 
 import pytest
 
+from ksched.common.garbage import raise_collection_threshold
+
 PACKAGES = {
     "kubectl": "conda-forge's kubernetes-client",
     "etcd": "conda-forge's etcd",
@@ -34,8 +36,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
-    # As in ksched's command line. By default, the collector would keep scanning all imported modules and tests.
-    gc.set_threshold(100_000)
+    raise_collection_threshold()
     os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "20")  # idle BLAS threads would spin on the other workers' cores
     # Container images often set this. Every worker and every ksched that a test starts would compile all it imports.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

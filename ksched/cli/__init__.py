@@ -9,13 +9,13 @@ import sys
 import warnings
 
 from ksched._compat.deprecation import PATTERN
+from ksched.common.garbage import raise_collection_threshold
 
 
 def main() -> None:
     """Run the ``ksched`` command; report user errors as one message with exit code 2."""
-    # Imports allocate many long-lived objects, which the default threshold would scan over and over.
-    gc.set_threshold(100_000)
-    atexit.register(gc.freeze)  # also skip those objects in the collections at shutdown
+    raise_collection_threshold()
+    atexit.register(gc.freeze)  # skip the imported objects in the collections at shutdown
     # Idle BLAS threads otherwise spin for 2**28 cycles on every core, here and in each worker.
     os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "20")
     # Arrow's own allocator and NumPy's huge pages keep freed memory, a tenth of a long run's peak.

@@ -11,6 +11,11 @@ _least_blocks = sys.maxsize
 """The smallest size that the heap had before a run, since the last full collection."""
 
 
+def raise_collection_threshold() -> None:
+    """Speed up imports: they allocate many long-lived objects, which the default threshold would scan over and over."""
+    gc.set_threshold(100_000)
+
+
 @contextmanager
 def rare_collections() -> Iterator[None]:
     """Collect garbage rarely: a run keeps millions of objects and makes few reference cycles.

@@ -21,6 +21,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
+from ksched.common.garbage import raise_collection_threshold
 from ksched.common.process_tree import adopt_orphans, kill_descendants
 from ksched.common.worker_exit import ForkExit, flush_files, flush_output
 from ksched.errors import NO_DEBUGGER
@@ -107,7 +108,7 @@ def serve(caller: Connection, rules: Rules, prepare: bytes) -> None:
     atexit.register(kill_descendants)  # before the handlers of tasks, so that it runs after them
     if not os.environ.get("PYTHONBREAKPOINT"):  # it may name a remote debugger
         sys.breakpointhook = _refuse_breakpoint
-    gc.set_threshold(100_000)  # as in the command line: imports create many objects and no garbage
+    raise_collection_threshold()
     try:
         prepared: Prepared = pickle.loads(prepare)()
     except Exception as error:
