@@ -272,11 +272,17 @@ def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
     yield capitalised(f"{': '.join(filter(None, [caveat(result), support]))}.")
 
 
+def _interval(change: Change, unit: str, *, signed: bool = True) -> str:
+    """Format an interval, and name what it counts. After a change in percent, a bare number would read as one too."""
+    text = range_text(change, unit, signed=signed)
+    return f"{text} {unit}" if unit in COUNTED and not change.is_relative else text
+
+
 def _own_interval(result: Difference) -> str:
     evidence = result.evidence
     if evidence.typical is None:
         return ""
-    text = f"the 95% CI of that change is {range_text(evidence.typical, result.unit)}"
+    text = f"the 95% CI of that change is {_interval(evidence.typical, result.unit)}"
     if evidence.detectable is None:
         return text
     decrease, increase = (_change(result, change) for change in evidence.detectable)
@@ -299,11 +305,9 @@ def _replicates(result: Difference, replicate_name: str) -> str:
         text += f" and ties in {evidence.ties}"
     if evidence.typical is None:
         return text
-    # After a change in percent, a bare number would read as one too.
-    things = f" {result.unit}" if result.unit in COUNTED and not evidence.typical.is_relative else ""
     if result.verdict in ("better", "worse"):
-        return f"{text}, typically by {range_text(evidence.typical, result.unit, signed=False)}{things} (95% CI)"
-    return f"{text}, with a typical change of {range_text(evidence.typical, result.unit)}{things} (95% CI)"
+        return f"{text}, typically by {_interval(evidence.typical, result.unit, signed=False)} (95% CI)"
+    return f"{text}, with a typical change of {_interval(evidence.typical, result.unit)} (95% CI)"
 
 
 def caveat(difference: Difference) -> str:
