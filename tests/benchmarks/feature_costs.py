@@ -1,8 +1,8 @@
 """Measure what each feature costs on one contended workload, and rewrite that table of docs/performance.md.
 
-    python tests/benchmarks/feature_costs.py [--jobs N] [--rounds N] [ROW ...]
+    python tests/benchmarks/feature_costs.py [--jobs N] [ROW ...]
 
-A figure is the least CPU time of ``ksched.evaluate`` in this process. It is stored for the usual number of jobs.
+A figure is the CPU time of one ``ksched.evaluate`` in this process. It is stored for the usual number of jobs.
 """
 
 from __future__ import annotations
@@ -160,18 +160,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rows", nargs="*", default=list(ROWS), metavar="ROW", help=", ".join(ROWS))
     parser.add_argument("--jobs", type=int, default=JOBS)
-    parser.add_argument("--rounds", type=int, default=1)
     options = parser.parse_args()
     warnings.simplefilter("ignore")
     seconds: dict[str, float] = {}
-    for name in options.rows * options.rounds:
+    for name in options.rows:
         prepared(name, 8)()  # imports
         replay = prepared(name, options.jobs)
         began = time.process_time()
         replay()
-        spent = time.process_time() - began
-        seconds[name] = min(spent, seconds.get(name, spent))
-        print(f"{name:20} {spent:6.1f} s", flush=True)
+        seconds[name] = time.process_time() - began
+        print(f"{name:20} {seconds[name]:6.1f} s", flush=True)
     if options.jobs == JOBS:
         figures = {name: {"title": ROWS[name].title, "cpu_s": round(spent, 2)} for name, spent in seconds.items()}
         page.FEATURES.write_text(json.dumps(page.read(page.FEATURES) | figures, indent=2) + "\n")
