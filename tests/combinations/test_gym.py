@@ -35,11 +35,17 @@ def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch)
     monkeypatch.chdir(tmp_path)
     warnings.simplefilter("ignore")
     runs, policy, cluster, trace = [], scenario.policy, experiment["cluster"], experiment["trace"]
+    at_end = OfResults.at_end
+
+    def keep_tables(reward, episode):
+        runs.append(episode.tables)
+        return at_end(reward, episode)
+
     # A metric of our own could not tell the episode from the run that it is compared with.
-    monkeypatch.setattr(OfResults, "at_end", lambda self, episode: runs.append(episode.tables) or 0.0)
+    monkeypatch.setattr(OfResults, "at_end", keep_tables)
     try:
         options = {"candidates": 50} if action == "node" else {}
-        env = ksched.gym.make(trace, action=action, policy=policy, cluster=cluster, reward="makespan", **options)
+        env = ksched.gym.make(trace, action=action, policy=policy, cluster=cluster, reward="lost_jobs", **options)
         state, info = env.reset(seed=1)
     except InputError as error:
         pytest.skip(f"refused: {error}")
