@@ -23,6 +23,7 @@ from unittest.mock import patch
 
 from ksched.cli.plugin_trial import trial_run
 from ksched.experiments import load_experiment
+from ksched.framework.configure import registry
 from ksched.result_directory.layout import ResultDirectory
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
@@ -78,8 +79,10 @@ def replay_seconds(spec: RunSpec, counts: bool) -> float:
 def effects() -> bool:
     # Two processes on one core share the drift of its speed.
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    reference = f"{POLICY}:Ssd"
+    plugin = registry.find(reference, base=Path.cwd()).record
     specs = {
-        "azure-ssd": trial_run(f"{POLICY}:Ssd", "Ssd", {}, Path("azure-ssd"), None),
+        "azure-ssd": trial_run(reference, plugin, {}, Path("azure-ssd"), data=None, prices={}),
         "quickstart": Planner(load_experiment(ROOT / "experiments/quickstart/experiment.yaml")).plan().selected[0],
     }
     medians = []
