@@ -1,6 +1,6 @@
 """Measures everything docs/performance.md shows, and rewrites the page and its plot.
 
-    python tests/benchmarks/measure.py               about four minutes on a quiet machine
+    python tests/benchmarks/measure.py               takes several minutes
     python tests/benchmarks/measure.py --only-page   draw and write from the figures there are
     python tests/benchmarks/measure.py --to FILE     measure into another file and leave the page alone
 
