@@ -38,6 +38,13 @@ _ESTIMATES = {"replay": {"estimates": "run-time"}}
 _MACHINES = {f"like-n{number}": {"like": f"n{number}", "max": 6, "price": 0.2 + 0.1 * number} for number in range(3)}
 _KARPENTER = {"autoscaling": {"groups": _MACHINES, "scaler": "karpenter", "fixed_order": True}}
 """Up to 0.10, Karpenter drew no order of nodes, which understated the noise."""
+_MEASURED = {
+    "trace": Path(__file__).parent / "0.11.0/usage/trace",
+    "nodes": None,
+    "usage": {},
+    "faults": {"schedule": [{"at": "30m", "for": "20m", "node_crash": {"share": 0.5}}]},
+}
+"""The pods that replace those of the crashed nodes have a past."""
 
 
 def replayed(path):
@@ -53,11 +60,12 @@ def replayed(path):
         "Roomy": (reference, _KARPENTER),
         "Shortest": (reference, _ESTIMATES),
         "Worth": (reference, _KARPENTER),
+        **dict.fromkeys(("FreeNow", "P95", "PastFits", "ReallyFree"), (reference, _MEASURED)),
     }.get(name, (reference, {}))
     # These releases added no GpuShare here, so a pod could be spread over devices. That result has been corrected.
     policy = ({"profile": policy} if isinstance(policy, str) else policy) | {"disable": ["GpuShare"]}
-    jobs = pd.DataFrame(JOBS)
-    result = ksched.evaluate({"example": policy}, jobs, nodes=pd.DataFrame(NODES), jobs=1, progress=False, **keys)
+    keys = {"trace": pd.DataFrame(JOBS), "nodes": pd.DataFrame(NODES)} | keys
+    result = ksched.evaluate({"example": policy}, jobs=1, progress=False, **keys)
     pods = result.table("pods")
     rows = pods[["pod", "node", "t_scheduled_us", "t_end_us"]].astype(object)
     rows = rows.where(rows.notna(), None).to_numpy().tolist()

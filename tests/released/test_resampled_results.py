@@ -21,6 +21,7 @@ PLACEMENT = "0.8.0/placement"
 SAVINGS = "0.9.0/savings"
 CELLS = "0.9.0/cells"
 NODE_POOLS = "0.10.0/node_pools"
+USAGE = "0.11.0/usage"
 
 pytestmark = pytest.mark.slow
 
@@ -47,6 +48,20 @@ def assert_same_figures(folder, results):
     assert both["value_now"].tolist() == pytest.approx(both["value_then"].tolist(), nan_ok=True)
 
 
+def last_placement(run):
+    return [row for row in run.rows("decisions") if row["node"]][-1]
+
+
+def assert_simulated_again(run, baseline):
+    decision = last_placement(run)
+    explained = ksched.explain_run(run.folder, decision["pod"])
+    assert not isinstance(explained, StoredExplanation)
+    assert explained.decision.node == decision["node"]
+    lived = json.loads(command("life", run.folder, "--pod", decision["pod"], "-o", "json"))
+    assert decision["t_us"] in {event["t_us"] for event in lived["events"]}
+    assert ksched.diff(baseline.folder, run.folder).differing > 0
+
+
 @samples(RESAMPLED)
 def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
@@ -60,7 +75,7 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder,
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS)
+@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS, USAGE)
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -100,14 +115,8 @@ def test_explain_simulates_a_run_with_prices_again(folder):
 @samples(NODE_POOLS)
 def test_explain_life_and_diff_simulate_a_run_under_a_node_pool_again(folder):
     run = run_of(folder, "balanced", 0)
-    decision = [row for row in run.rows("decisions") if row["node"]][-1]
-    assert decision["node"] not in ksched.load_trace(folder / "trace").nodes["name"].to_pylist()
-    explained = ksched.explain_run(run.folder, decision["pod"])
-    assert not isinstance(explained, StoredExplanation)
-    assert explained.decision.node == decision["node"]
-    lived = json.loads(command("life", run.folder, "--pod", decision["pod"], "-o", "json"))
-    assert decision["t_us"] in {event["t_us"] for event in lived["events"]}
-    assert ksched.diff(run_of(folder, "today", 0).folder, run.folder).differing > 0
+    assert last_placement(run)["node"] not in ksched.load_trace(folder / "trace").nodes["name"].to_pylist()
+    assert_simulated_again(run, run_of(folder, "today", 0))
 
 
 @samples(NODE_POOLS)
@@ -116,3 +125,17 @@ def test_a_stored_trace_is_replayed_under_its_node_pool(folder):
     keys = {"prices": str(folder / "prices.csv"), "autoscaling": {"recorded": True}, "replay": {"start": "recorded"}}
     result = ksched.evaluate({"today": {}}, folder / "trace", defaults="fixed", jobs=1, **keys)
     assert result.summary(["cost_provisioned"])["cost_provisioned"].tolist() == pytest.approx([0.8])
+
+
+@samples(USAGE)
+def test_a_stored_trace_keeps_its_usage(folder):
+    trace = ksched.load_trace(folder / "trace")
+    assert len(trace.table("usage")) == 200
+    assert trace.content_hash == "6a427b660879991de37bb020649ccd9858381b69432fce3784eca229f49fc6e6"
+
+
+@samples(USAGE)
+def test_explain_life_and_diff_simulate_an_overloaded_run_again(folder):
+    run = run_of(folder, "sized", 1)
+    assert len(run.rows("memory_kills")) == 9
+    assert_simulated_again(run, run_of(folder, "default", 1))
