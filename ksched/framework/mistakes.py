@@ -10,15 +10,16 @@ import traceback
 import warnings
 from bdb import BdbQuit
 from collections.abc import Iterator, Mapping
-from functools import cache, cached_property
+from functools import cache
 from pathlib import Path
-from types import CodeType, FunctionType, GeneratorType
+from types import FunctionType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from ksched.errors import NO_DEBUGGER, InputError, PluginError, PluginWarning, nearest
 from ksched.framework import protocols
+from ksched.framework.code_names import mentioned_names
 from ksched.framework.cycle import NodeLocalPod
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.objects import CPU, MEMORY, PODS
@@ -62,7 +63,15 @@ def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
     """Raise InputError if a hook of a plugin has the wrong parameters."""
     for method, parameters in hooks().items():
         if not protocols.has_method(cls, method):
-            if _is_ignored_hook(cls, method):
+            if method == "set_requests" and protocols.has_requests_helper(cls):
+                warnings.warn(
+                    f"plugin {name} calls its own {method}{line_of(cls, method)}, so that is the hook only where a "
+                    f"profile lists the plugin under `requests`; rename it to _{method} if it is a helper, or write "
+                    "changes_requests = True in the class if it is to change the requests of pods",
+                    PluginWarning,
+                    stacklevel=1,
+                )
+            elif _is_ignored_hook(cls, method):
                 warnings.warn(
                     f"plugin {name}: ksched never calls {method}{line_of(cls, method)}, because its parameter names "
                     f"differ from the hook's; write {definition(method)}, or rename it to _{method} if it is a helper",
@@ -90,7 +99,7 @@ def _is_ignored_hook(cls: type, method: str) -> bool:
     try:
         inspect.signature(function).bind(None, *hooks()[method])
     except TypeError:
-        return not _used_by(cls, method)
+        return method not in mentioned_names(cls, outside=method)
     return True
 
 
@@ -99,7 +108,7 @@ def misspelt(cls: type) -> Iterator[str]:
     names = dict.fromkeys(_written(cls))
     for written in names:
         meant = _meant_hook(cls, written) or _DECLARED.get(_plain(written))
-        if meant is None or meant in names or _used_by(cls, written):
+        if meant is None or meant in names or written in mentioned_names(cls, outside=written):
             continue
         hint = definition(meant) if meant in hooks() else f"{meant} = ..."
         yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
@@ -146,31 +155,6 @@ def _hook_like(written: str) -> str | None:
 def _plain(name: str) -> str:
     """Normalise a name's case, underscores, plural and British spelling."""
     return name.lower().replace("_", "").replace("normalis", "normaliz").rstrip("s")
-
-
-def _used_by(cls: type, name: str) -> bool:
-    """Return whether another method or a property of the class mentions ``name``."""
-    for base in cls.__mro__:
-        for attribute, value in vars(base).items():
-            if attribute != name and (code := _code_of(value)) is not None and _mentions(code, name):
-                return True
-    return False
-
-
-def _code_of(attribute: Any) -> CodeType | None:
-    """Return the code of a method or property, inside any decorators."""
-    if isinstance(attribute, property):
-        attribute = attribute.fget
-    elif isinstance(attribute, cached_property):
-        attribute = attribute.func
-    if not inspect.isroutine(attribute):
-        return None
-    return getattr(inspect.unwrap(attribute), "__code__", None)
-
-
-def _mentions(code: CodeType, name: str) -> bool:
-    nested = (constant for constant in code.co_consts if isinstance(constant, CodeType))
-    return name in code.co_names or any(_mentions(inner, name) for inner in nested)
 
 
 def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | None:

@@ -35,6 +35,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common.entry_points import is_shipped_module
+from ksched.framework.code_names import mentioned_names
 from ksched.framework.cycle import Cycle
 from ksched.framework.events import EventToRegister
 from ksched.framework.eviction_order import EvictionOrder
@@ -593,6 +594,9 @@ class RequestsPlugin(Protocol):
     Return ``{"cpu": millicores, "memory": bytes}``, which the containers share in their given proportions, or such a
     mapping for each container's name. None and NaN keep a request. Limits stay, a request is capped at its limit, and
     the QoS class follows. Several plugins act in turn.
+
+    If a scheduler's plugin calls this method itself, it may be a helper that is older than the hook. A warning then
+    says so, and ``changes_requests = True`` in the class makes it the hook.
     """
 
     def set_requests(self, pod: PodView) -> Mapping[str, float | Mapping[str, float] | None] | None: ...
@@ -685,6 +689,8 @@ def has_method(plugin: object, method: str) -> bool:
     found = getattr(plugin, method, None)
     if not callable(found) or hasattr(found, "is_retired"):
         return False
+    if method == "set_requests" and has_requests_helper(plugin if isinstance(plugin, type) else type(plugin)):
+        return False
     return method not in _LATER or _parameters(getattr(found, "__func__", found)) == _LATER[method]
 
 
@@ -707,3 +713,20 @@ def weak_cache(function: Callable[[Any], _Result]) -> Callable[[Any], _Result]:
 def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the names of a method's parameters after ``self``."""
     return tuple(inspect.signature(function).parameters)[1:]
+
+
+@weak_cache
+def has_requests_helper(cls: type) -> bool:
+    """Return whether ``set_requests`` has the form of the hook, but may be a helper from before ksched 0.11.0."""
+    method: Any = getattr(cls, "set_requests", None)
+    if not inspect.isfunction(method) or _parameters(method) != _LATER["set_requests"]:
+        return False
+    if is_shipped_module(method.__module__) or getattr(cls, "changes_requests", False) is True:
+        return False
+    # Earlier releases refused a plugin without another hook.
+    if not any(has_method(cls, hook) for point, hook in POINTS.items() if point != REQUESTS):
+        return False
+    # These names are as new as the hook.
+    if has_method(cls, "replace_pods") or mentioned_names(cls) & {"usage_history", "container_requests"}:
+        return False
+    return "set_requests" in mentioned_names(cls, outside="set_requests")

@@ -1,4 +1,4 @@
-"""Profiles that name job policies as earlier releases did."""
+"""Profiles that name plugins as earlier releases did."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ksched.framework.configure.configuration import PluginSet
 from ksched.framework.configure.registry import PluginClass
-from ksched.framework.protocols import had_point
+from ksched.framework.protocols import had_point, has_requests_helper
 from ksched.objects.machinery.base import camel
 
 
@@ -17,6 +17,15 @@ def as_job_policy(plugin: PluginClass) -> PluginClass:
     if plugin.record.implements("jobs") or getattr(cls, "places_planned_jobs", False) is not None:
         return plugin
     members = {"places_planned_jobs": True, "__module__": cls.__module__}
+    return replace(plugin, cls=type(cls.__name__, (cls,), members))
+
+
+def as_requests_plugin(plugin: PluginClass) -> PluginClass:
+    """Make ``set_requests`` the hook of a plugin that is named at ``requests``, even if the plugin calls it too."""
+    cls = plugin.cls
+    if not has_requests_helper(cls):
+        return plugin
+    members = {"changes_requests": True, "__module__": cls.__module__}
     return replace(plugin, cls=type(cls.__name__, (cls,), members))
 
 

@@ -25,7 +25,7 @@ from ksched.framework.configure.configuration import (
     PluginSet,
     ProfileSpec,
 )
-from ksched.framework.configure.former_points import as_job_policy, move_job_policies
+from ksched.framework.configure.former_points import as_job_policy, as_requests_plugin, move_job_policies
 from ksched.framework.configure.input_files import check_files, file_hashes, located
 from ksched.framework.configure.other_tools import foreign_plugin
 from ksched.framework.configure.plugin_sources import read_source
@@ -317,6 +317,7 @@ def _profile(
 
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
     found |= {entry.name: as_job_policy(find(entry.name)) for entry in sets["jobs"].enabled}
+    found |= {entry.name: as_requests_plugin(find(entry.name)) for entry in sets[REQUESTS].enabled}
     switched_off = move_job_policies(sets, find)
     multi = _merge(PluginSet.model_validate({"enabled": version.plugins}), sets["multiPoint"])
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}

@@ -5,7 +5,7 @@ import math
 import pytest
 
 import ksched
-from ksched.errors import InputError, PluginError
+from ksched.errors import InputError, PluginError, PluginWarning
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.requests import ask_requests
 from ksched.objects import Pod
@@ -121,3 +121,40 @@ def test_a_disruption_budget_holds_up_replacements(available, times_s):
     )
     pods = result.results.finished[0].table("pods")
     assert (pods["t_create_us"][2:] // 10**6).tolist() == times_s
+
+
+def cores_of(plugin, pod):
+    return plugin.set_requests(pod)["cpu"]
+
+
+class Roomy:
+    name = "Roomy"
+
+    def set_requests(self, pod):
+        return {"cpu": pod.request("cpu") / 1000}
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.allocatable("cpu") > 2000 * cores_of(self, pod))
+
+
+@pytest.mark.parametrize(
+    "members",
+    [
+        {"changes_requests": True},
+        {"score": lambda self, cycle, pod, nodes: 0},
+        {"replace_pods": lambda self, workload: []},
+        {"set_requests": lambda self, pod: {"cpu": pod.usage_history("cpu").max()}},
+    ],
+)
+def test_a_method_that_cannot_be_an_old_helper_is_the_hook(members):
+    cls = type("New", (), {"set_requests": Roomy.set_requests, "score": Roomy.score} | members)
+    assert read_plugin(cls()).implements("requests")
+
+
+@pytest.mark.slow
+def test_a_helper_becomes_the_hook_only_where_a_profile_lists_it():
+    jobs = [{"submit": 0, "run": 100, "cpu": 4}] * 2
+    policies = {"helper": Roomy, "hook": {"requests": [f"{__name__}:Roomy"]}}
+    with pytest.warns(PluginWarning, match="calls its own set_requests"):
+        result = ksched.evaluate(policies, jobs, nodes=[{"cpu": 4}], jobs=1, progress=False)
+    assert result.summary(["job_wait_mean"])["job_wait_mean"][list(policies)].tolist() == [50, 0]
