@@ -73,6 +73,8 @@ TOPICS: Mapping[TopicName, Topic] = {
     "other": OTHER,
 }
 
+FIRST_IF_AUTO = ("service_outage", "startup_mean")
+"""The metrics of features that come last under fixed defaults, which are older than these questions."""
 _OF_ENERGY = ("energy", "power_final")
 WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
 _OF_MONEY = ("cost", "cost_per_finished_pod", "cost_in_use", "cost_provisioned")
@@ -139,6 +141,7 @@ class Workload(NamedTuple):
         clusters: The options of each run's cluster.
         has_waits: False if replays have shown that nearly no job waits under the baseline.
         is_batch: Whether replays have shown that most jobs run after the last arrival.
+        has_fixed_defaults: Whether its experiment lacks ``defaults: auto``.
     """
 
     traits: TraceTraits
@@ -150,6 +153,7 @@ class Workload(NamedTuple):
     clusters: tuple[Mapping[str, Any], ...]
     has_waits: bool
     is_batch: bool = False
+    has_fixed_defaults: bool = False
 
 
 def workload_of(
@@ -250,7 +254,10 @@ def choose_question(
 
 def usual_metrics(workload: Workload) -> tuple[str, ...]:
     """Return the metrics that a workload asks about, if the user names none."""
-    return (*metrics_of_features(workload), *_own_metrics(workload))
+    metrics = [*metrics_of_features(workload), *_own_metrics(workload)]
+    if workload.has_fixed_defaults:
+        metrics.sort(key=lambda metric: metric in FIRST_IF_AUTO)
+    return tuple(metrics)
 
 
 def metrics_of_features(workload: Workload) -> tuple[str, ...]:

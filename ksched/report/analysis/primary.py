@@ -143,6 +143,7 @@ def question_of(results: Results, metrics: NamedMetrics, waiting_share: float = 
     traits = TraceTraits(**results.plan.get("traits", earlier))
     configs = [{**run.config, "replay": {**run.config.get("replay", {}), "mode": _mode(run)}} for run in runs]
     workload = workload_of(traits, configs, results.experiment, waiting_share)
+    workload = workload._replace(has_fixed_defaults=results.experiment.get("defaults") != "auto")
     return choose_question(metrics.names, workload, metrics.known, results.plan.get("asks", ()))
 
 

@@ -11,7 +11,7 @@ import pandas as pd
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
-from ksched.question import OF_PRICED_SNAPSHOT, SNAPSHOT
+from ksched.question import FIRST_IF_AUTO, OF_PRICED_SNAPSHOT, SNAPSHOT
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
@@ -63,11 +63,14 @@ def _new_question(comparison: Comparison) -> Iterator[str]:
     results = comparison.results
     if results.experiment.get("primary") or results.plan.get("asks"):
         return
-    if comparison.question.metric in ("service_outage", "startup_mean"):
-        yield (
-            f"Since ksched 0.11.0, such an experiment asks about {comparison.question.metric} first. "
-            "To keep another question, list its metrics under `primary`."
-        )
+    if comparison.declared:
+        return
+    for metric in comparison.question.metrics[1:]:
+        if metric in FIRST_IF_AUTO:
+            yield (
+                f"This experiment asks about {comparison.question.metric} first; `defaults: auto` and ksched 0.11.0 "
+                f"ask about {metric}. To choose, list the metrics under `primary`."
+            )
 
 
 def _no_difference(comparison: Comparison) -> Iterator[str]:

@@ -94,7 +94,10 @@ def test_the_whole_bill_is_given_if_it_contradicts_the_hourly_cost():
 
 
 @pytest.mark.parametrize(("primary", "is_warned"), [([], True), (["startup_mean"], False)])
-def test_a_question_that_has_changed_under_fixed_defaults_is_announced(primary, is_warned):
+def test_fixed_defaults_keep_their_first_metric_and_name_the_other(primary, is_warned):
     result = ksched.evaluate("FirstFit", jobs(), cluster={"images": {}}, defaults="fixed", primary=primary, **QUIET)
-    kinds = [warning.kind for warning in ranked_warnings(ksched.compare(result.results))]
+    comparison = ksched.compare(result.results)
+    assert comparison.question.metrics[-1] == "startup_mean"
+    assert (comparison.question.metric == "startup_mean") == bool(primary)
+    kinds = [warning.kind for warning in ranked_warnings(comparison)]
     assert ("new-question" in kinds) == is_warned
