@@ -11,6 +11,7 @@ from dataclasses import replace
 
 import numpy as np
 
+from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
@@ -35,7 +36,7 @@ def suggestions(
 ) -> Iterator[WarningRecord]:
     """Yield a warning with the best candidates among the ``ignored`` keys, for each meaning that has some.
 
-    A start or an end is offered only if it follows ``first_time``.
+    A start or an end is offered only if it follows ``first_time``, and a submission if it precedes it.
     """
     for name in lacking:
         if offer := _offer(f"{'nodes.' * (subject == 'nodes')}{name}", rows, ignored, first_time):
@@ -60,7 +61,10 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     if name in _TIMES:
         named.sort(key=lambda key: rows.text(key).null_count > len(rows) / 2)
         columns = (Taken(MEANINGS[name], rows.names[key]) for key in named)
-        units = {column.column: "" for column in columns if is_time(rows, column, first_time)}
+        if name == "submit" and first_time is not None:
+            units = {column.column: "" for column in columns if is_submission(rows, column, first_time)}
+        else:
+            units = {column.column: "" for column in columns if is_time(rows, column, first_time)}
     elif name == "price":
         units = {rows.names[key]: "" for key in named if matches(rows.text(key), r"^\W*\d").any()}
     elif name == "pods":
@@ -104,6 +108,20 @@ def is_time(rows: Rows, column: Taken, first_time: Taken | None) -> bool:
     present = present & (times != 0)
     is_varied = are_dates or (times[present] > US_PER_S).any()
     return bool(present.any() and is_varied and (times >= first)[present].mean() > 0.9)
+
+
+def is_submission(rows: Rows, column: Taken, start: Taken) -> bool:
+    """Tell whether a column has times on the clock of the ``start``, which precede it."""
+    if column_key(column.column) in rows.conflicting or not is_time(rows, start, column):
+        return False
+    clocks = (Clock(), Clock())
+    try:
+        times, present = clocks[0].read(replace(rows, notes={}), column)
+        clocks[1].read(replace(rows, notes={}), start)
+    except InputError:
+        return is_time(rows, column, None)
+    are_days = clocks[0].dates and not (times[present] % (86_400 * US_PER_S)).any()
+    return bool(present.any() and clocks[0].dates == clocks[1].dates and not are_days)
 
 
 def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:

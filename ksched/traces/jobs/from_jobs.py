@@ -312,6 +312,7 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     wanted = list(REQUESTS)
     if subject == "jobs":
         wanted += ["pods", *(["run"] if "end" not in taken else []), *(["start", "end"] if "run" not in taken else [])]
+        wanted.append("submit")
     else:
         wanted.append("price")
     lacking = (name for name in wanted if name not in {*taken, *table.columns})

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
-from ksched.traces.jobs.advice import is_time
+from ksched.traces.jobs.advice import is_submission, is_time
 from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import JobRows
@@ -32,6 +32,12 @@ def further_times(
         arrival = next(_named(rows, "submit", ignored, units), None)
         if arrival is not None:
             found["submit"] = arrival
+    elif "submit" not in {*taken, *chosen}:
+        earlier = (
+            submit for submit in _named(rows, "submit", ignored, units) if _precedes(rows, submit, taken["start"])
+        )
+        if submit := next(earlier, None):
+            found["submit"] = submit
     if arrival is None or "run" in taken or {"end", "run"}.intersection(chosen):
         return found
     # OpenStack's `deleted` is a flag beside `deleted_at`.
@@ -63,6 +69,10 @@ def _cleaned(rows: Rows, column: Taken) -> Rows:
 
 def _follows(rows: Rows, end: Taken, arrival: Taken) -> bool:
     return is_time(_cleaned(rows, end), end, arrival)
+
+
+def _precedes(rows: Rows, submit: Taken, start: Taken) -> bool:
+    return is_submission(_cleaned(_cleaned(rows, submit), start), submit, start)
 
 
 def _is_duration(rows: Rows, run: Taken) -> bool:

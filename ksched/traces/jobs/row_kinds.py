@@ -40,10 +40,10 @@ def ignored_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
 
 
 def settle_columns(table: InputTable, taken: dict[str, Taken], *, has_usage_table: bool) -> None:
-    """Add the columns of usage, limits and services to those ``taken``."""
+    """Add the columns of usage, limits, further times and services to those ``taken``."""
     find_usage(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
-    has_usage = has_usage_table or not taken.keys().isdisjoint(USED)
-    find_service(table, taken, ignored_columns(table, taken), has_usage=has_usage)
+    taken |= further_times(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
+    find_service(table, taken, ignored_columns(table, taken), has_usage_table=has_usage_table)
 
 
 def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> None:
@@ -52,7 +52,6 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
     Raises:
         InputError: Rows recur, and the table does not show what they are.
     """
-    taken |= further_times(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     pod = _pod_meaning(table, taken)
     _submit_at_once(table, taken)
     may_be_samples = pod or "sampled" in table.columns or not taken.keys().isdisjoint(USED)

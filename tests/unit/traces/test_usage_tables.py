@@ -14,6 +14,7 @@ from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import with_column
 from tests.unit.traces.job_tables import GIB, MIB, S, T, column, imported, noted, series, workbook
 
+UNIX = 1_772_442_000
 JOBS = "job,start,run,cpu,memory a,100,600,4,8Gi b,400,600,2,4Gi"
 
 
@@ -296,3 +297,30 @@ def test_a_percentage_in_a_workbook_is_not_read_as_cores(tmp_path):
         )
     assert series(from_jobs(plain)) == {0: [(0, 450)]}
     assert series(from_jobs(tmp_path / "shown.xlsx")) == {0: [(0, 1800)]}
+
+
+def warned(trace):
+    return [record.kind for record in trace.manifest.import_records() if record.rank >= 0]
+
+
+@pytest.mark.parametrize("times", ["submit,run", "submit,end", "start,end", "arrival_ts,lifespan"])
+def test_finished_jobs_stay_jobs_beside_a_column_of_services(times):
+    text = f"name,{times},cpu,mem_gb,service,max_rss_mb a,0,100,4,4,billing,900 b,10,100,4,4,billing,900"
+    assert (column(read(text).workloads, "name"), warned(read(text))) == (["a", "b"], ["jobs-or-services"])
+    for choice, names in (("", ["a", "b"]), ("service", ["billing"])):
+        trace = read(text, columns={"service": choice})
+        assert (column(trace.workloads, "name"), warned(trace)) == (names, [])
+
+
+@pytest.mark.parametrize(
+    ("header", "cells", "second", "warnings"),
+    [
+        ("submit_timestamp", (UNIX, UNIX + 20), 20, []),
+        ("arrival_timestamp", (UNIX + 900, UNIX + 920), 300, []),
+        ("creation", (0, 1), 300, []),
+        ("enqueued_on_cluster", (UNIX, UNIX + 20), 300, ["missing-column"]),
+    ],
+)
+def test_a_start_does_not_hide_the_arrivals(header, cells, second, warnings):
+    trace = read(f"{header},start_time,run,cpu {cells[0]},{UNIX},300,1 {cells[1]},{UNIX + 300},300,1")
+    assert (column(trace.pods, "t_submit"), warned(trace)) == ([0, second * S], warnings)
