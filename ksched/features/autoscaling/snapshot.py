@@ -204,11 +204,6 @@ class Trials:
         """Return the node of this name."""
         return self.table.nodes[self.table.index[name]]
 
-    def scheduled_node(self, pod: PodView) -> str | None:
-        """Return the node that the filters and scores of the pod's profile choose, if any."""
-        framework = self._frameworks.get(pod.scheduler_name)
-        return None if framework is None else framework.schedule(pod).node
-
     def is_local(self, pod: PodView) -> bool:
         """Test whether the pod's fit on a node is independent of other nodes."""
         framework = self._frameworks.get(pod.scheduler_name)
@@ -249,7 +244,7 @@ class Trials:
         """Take a pod off its node."""
         node_name = self.table.node_of(pod.uid) or ""
         # The order of a node's pods decides that of their evictions, so undoing restores it too.
-        before = {placed.pod.uid: placed for placed in self.table.pods_on(node_name)}
+        before = dict(self.table.pods_by_uid(node_name))
         self.table.remove_pod(pod.uid)
         self._undo.append(partial(self.table.restore_pods, node_name, before))
 
@@ -258,11 +253,6 @@ class Trials:
         self.table.add_node(node)
         self._undo.append(partial(self.table.remove_node, node.name))
         self.put_copies(own, node.name)
-
-    def remove_node(self, name: str) -> None:
-        """Remove a tentative node. Undoing this makes it the last."""
-        self._undo.append(partial(self.table.add_node, self.node(name)))
-        self.table.remove_node(name)
 
     def put_copies(self, pods: Iterable[Pod], node_name: str) -> None:
         """Put a copy of each pod on a node, whether it fits or not."""

@@ -23,7 +23,7 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.tables import Memo, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 
-STAND_IN = "/offered"
+_STAND_IN = "/offered"
 """The end of a stand-in's name."""
 _SPREAD = "PodTopologySpread"
 _AFFINITY = "InterPodAffinity"
@@ -67,8 +67,8 @@ class ClaimNodes:
         keys = frozenset(key for info in spreading for key in _selected_labels(info))
         groups = self._offerings.representatives(keys)
         for group in dict.fromkeys(groups):
-            if group and group + STAND_IN not in self._snapshot.table.index:
-                self._snapshot.add_node(self._cloud.node(group, group + STAND_IN))
+            if group and group + _STAND_IN not in self._snapshot.table.index:
+                self._snapshot.add_node(self._cloud.node(group, group + _STAND_IN))
         return groups
 
     def prepare(self, pods: Sequence[PodView]) -> None:
@@ -160,7 +160,7 @@ class StandIns(ClaimNodes):
         return [names[row] for row in rows]
 
     def node_of(self, claim: Claim, row: int) -> str:
-        return self._groups[row] + STAND_IN
+        return self._groups[row] + _STAND_IN
 
     def add(self, claim: Claim) -> None:
         """Do nothing, as its stand-in is there."""

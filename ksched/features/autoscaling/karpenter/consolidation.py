@@ -12,22 +12,17 @@ from math import inf
 import numpy as np
 
 from ksched.cluster.clock import Clock
-from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
-from ksched.features.autoscaling.karpenter.claim_nodes import STAND_IN, ClaimNodes, StandIns
+from ksched.features.autoscaling.karpenter.claim_nodes import ClaimNodes, StandIns
 from ksched.features.autoscaling.karpenter.kept_nodes import Kept, KeptNodes
 from ksched.features.autoscaling.karpenter.node_pods import NodePods, NodePodsCache
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
 from ksched.features.autoscaling.karpenter.replacement import cheaper_offerings, launchable_offerings
-from ksched.features.autoscaling.karpenter.termination import (
-    DISRUPTED,
-    may_be_evicted,
-)
+from ksched.features.autoscaling.karpenter.termination import may_be_evicted
 from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
-from ksched.objects import CPU, MEMORY
 from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.scaler_options.karpenter import KarpenterOptions, Reason
 from ksched.tables import PodView
@@ -276,8 +271,7 @@ class Consolidation:
         if not (is_accepted or self._plugins.accept(names, moving, replacement)):
             return Kept.PLUGIN
         groups = () if replacement is None else (offerings.groups[replacement],)
-        command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, groups, uids)
-        return command if self._scheduler_agrees(command, moving, places) else Kept.SCHEDULER
+        return Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, groups, uids)
 
     def _repack(
         self,
@@ -307,56 +301,10 @@ class Consolidation:
             return Kept.LIMITS
         return packing
 
-    def _scheduler_agrees(self, command: Command, moving: Sequence[PodView], places: Collection[str]) -> bool:
-        """Test whether the scheduler's own choices leave a place for every evicted pod.
-
-        Upstream does not check this, and buys a node back when the scheduler packs less tightly than its simulation.
-        """
-        snapshot = self._snapshot
-        returning = [*moving, *self.in_flight]
-        if len(returning) < 2:
-            return True
-        with snapshot.trying():
-            for pod in moving:
-                snapshot.take_off(pod)
-            stand_ins = [name for name in snapshot.table.node_names if name.endswith(STAND_IN)]
-            for name in reversed(stand_ins):  # removing the last row shifts no other
-                snapshot.remove_node(name)
-            for node in [
-                node for node in snapshot.table.nodes if node.name in command.nodes or node.name not in places
-            ]:
-                snapshot.change_node(node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, DISRUPTED))))
-            for group in command.replacements:
-                snapshot.add_new_node(self._cloud.node(group, f"{group}/replacement"))
-            try:
-                return all(map(self._are_scheduled, _orders_of_return(returning)))
-            except PluginError:  # a score may need what only the scheduler has, such as usage
-                return True
-
-    def _are_scheduled(self, pods: Sequence[PodView]) -> bool:
-        with self._snapshot.trying():
-            for pod in pods:
-                if (chosen := self._snapshot.scheduled_node(pod)) is None:
-                    return False
-                self._snapshot.put(pod, chosen)
-        return True
-
     def _rows_of(self, groups: Iterable[str]) -> BoolArray:
         mask = np.zeros(len(self._offerings.groups), dtype=np.bool_)
         mask[[self._offerings.rows[group] for group in groups]] = True
         return mask
-
-
-def _orders_of_return(pods: Sequence[PodView]) -> list[list[PodView]]:
-    """Order evicted pods by their replacement: at once, after they have terminated, or after a Job's back-off.
-
-    Back-offs differ from Job to Job, so their pods are also tried in the hardest order, the smallest first.
-    """
-    kinds = {pod.uid: (pod.pod.metadata.controller and pod.pod.metadata.controller.kind) for pod in pods}
-    by_name = sorted(pods, key=lambda pod: (kinds[pod.uid] != "ReplicaSet", pod.key))
-    early, jobs = ([pod for pod in by_name if (kinds[pod.uid] == "Job") is wanted] for wanted in (False, True))
-    by_size = sorted(jobs, key=lambda pod: (pod.requests.get(CPU, 0), pod.requests.get(MEMORY, 0)))
-    return [early + jobs] if by_size == jobs else [early + by_size, early + jobs]
 
 
 @dataclass(frozen=True, slots=True)

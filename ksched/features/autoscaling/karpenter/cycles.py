@@ -14,7 +14,7 @@ from ksched.tables import PodView
 class Cycles:
     """Detects consolidations that lead back to the state they started from.
 
-    Evicted pods may return in another order than consolidation expected, so that a node has to be bought again.
+    The scheduler may pack evicted pods less tightly than consolidation did, so that a node has to be bought again.
     Upstream retries until differences in timing end this. A deterministic run would repeat the same cycle forever.
     The commands executed since demand last grew are remembered. ``found``: whether one came up again.
     """

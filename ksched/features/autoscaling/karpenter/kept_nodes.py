@@ -23,7 +23,6 @@ class Kept(StrEnum):
     LIMITS = "the NodePool of its replacement is above its limits"
     NO_SAVING = "no replacement is cheaper in every zone that its pods allow"
     PLUGIN = "a plugin refused the consolidation"
-    SCHEDULER = "the scheduler's own choices would leave one of its pods pending"
 
 
 class KeptNodes:

@@ -144,7 +144,7 @@ class Termination:
     def _pods(self, name: str) -> list[PodView]:
         is_there = name in self._snapshot.table.index
         pods = self._snapshot.workload_on(name) if is_there else []
-        # By name, as consolidation expects: its trials change the order of the snapshot.
+        # By name, so that the order of evictions does not depend on that of the snapshot.
         return sorted((pod for pod in pods if is_drained(pod.pod)), key=lambda pod: pod.key)
 
     def _drain(self, name: str) -> None:

@@ -6,7 +6,6 @@ from random import Random
 
 import pytest
 
-from ksched.features.autoscaling.karpenter.consolidation import Consolidation
 from ksched.objects import ManifestWarning
 from ksched.sim.kernel import MINUTE
 from tests.unit.features.autoscaling.scenarios import HOST, ZONE, affinity, bought, group, scaled, spread, workload
@@ -82,16 +81,13 @@ EAGER = {"kind": "karpenter", "pools": {"all": {"budgets": ["100%"]}}}
 
 
 @pytest.mark.slow
-def test_no_node_is_removed_that_the_scheduler_would_need_again(tmp_path, monkeypatch):
+def test_a_node_that_the_scheduler_needs_again_is_bought_back_but_not_for_ever(tmp_path):
     stateful = workload("v", 2, 4) | {"kind": "StatefulSet"}
     manifests = workload("u", 1.5, 2), stateful, workload("w", 0.5, 2), workload("x", 2.5, 2)
-    record = scaled(tmp_path, {"six": group(6, 1, start_up="45s")}, EAGER, *manifests, span="20m")
-    assert all(node.present[-1][1] is None for node in record.nodes.values())
-
-    monkeypatch.setattr(Consolidation, "_scheduler_agrees", lambda *args: True)
     with pytest.warns(ManifestWarning, match="had to buy back"):
         record = scaled(tmp_path, {"six": group(6, 1, start_up="45s")}, EAGER, *manifests, span="20m")
-    assert len(record.nodes) <= 7, "without the check, one more every 70 seconds"
+    assert any(node.present[-1][1] is not None for node in record.nodes.values())
+    assert len(record.nodes) <= 7, "repeating the cycle buys one more every 70 seconds"
 
 
 @pytest.mark.slow
