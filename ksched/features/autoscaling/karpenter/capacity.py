@@ -7,9 +7,8 @@ A node counts only if one of the pods could use it. A pod that could use none is
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from itertools import chain, islice
+from itertools import chain, compress
 
 import numpy as np
 
@@ -18,42 +17,55 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import PODS
 from ksched.tables import NodeView, PodView, SpecInfo
-from ksched.tables.arrays import BoolArray
+from ksched.tables.arrays import BoolArray, Int64Array
 
-Size = tuple[tuple[str, int], ...]
-"""Resources with positive amounts."""
-
-_MOST_SIZES = 32
-"""Sizes tried in one test, so that its cost grows no faster than the number of pods."""
+_MAX_KINDS = 15
+"""The kinds of pods that give slot sizes, so that a test's cost grows no faster than the number of pods."""
+_UNLIMITED = np.iinfo(np.int64).max
 
 
-def _slots_in(amounts: Mapping[str, int], size: Size) -> int:
-    return min(amounts.get(resource, 0) // amount for resource, amount in size)
+def _slots_in(amounts: Int64Array, sizes: Int64Array) -> Int64Array:
+    """Count the whole slots in ``amounts`` [resources, n] for ``sizes`` [k, resources]: int64[k, n]."""
+    divisors = sizes.T[:, :, np.newaxis]
+    by_resource = amounts[:, np.newaxis] // np.maximum(divisors, 1)
+    slots: Int64Array = np.where(divisors > 0, by_resource, _UNLIMITED).min(axis=0)
+    return slots
 
 
 class Demand:
-    """The resources that some pods need on other nodes. ``sizes`` are the slot sizes most likely to show a shortage."""
+    """The resources that some pods need on other nodes.
+
+    Attributes:
+        pods: The pods.
+        kinds: The pods of each spec.
+        resources: What they consume, beginning with CPU and memory.
+        amounts: Those of one pod of each kind, int64[resources, kinds].
+        sizes: The slot sizes most likely to show a shortage, int64[sizes, resources].
+        slots: The least number of slots of each size that the pods take.
+    """
 
     def __init__(self, snapshot: Trials, pods: Sequence[PodView]) -> None:
         self.pods = pods
-        counts = Counter(map(snapshot.consumed_resources, pods))
-        self._amounts = [(dict(size), count) for size, count in counts.items()]
-        self._amounts.sort(key=lambda entry: (-entry[0].get(CPU, 0), -entry[0].get(MEMORY, 0)))
-        self._slots: dict[Size, int] = {}
-        # Slots of one unit compare the totals of a resource. In this order, CPU and memory come before the pod count.
-        resources = {resource for amounts, _ in self._amounts for resource in amounts}
-        sizes: list[Size] = [((resource, 1),) for resource in sorted(resources)]
-        for amounts, _ in self._amounts:
-            # With the pod count, full nodes have no slot. Without it, a large pod takes several.
-            sizes.append(tuple(amounts.items()))
-            sizes.append(tuple(entry for entry in amounts.items() if entry[0] != PODS))
-        self.sizes = [size for size in dict.fromkeys(sizes) if size]
+        by_spec: dict[SpecInfo, list[PodView]] = {}
+        for pod in pods:
+            by_spec.setdefault(pod.info, []).append(pod)
+        self.kinds = list(by_spec.values())
+        consumed = [dict(snapshot.consumed_resources(kind[0])) for kind in self.kinds]
+        self.resources = tuple(dict.fromkeys(chain((CPU, MEMORY, PODS), *consumed)))
+        rows = [[amounts.get(resource, 0) for amounts in consumed] for resource in self.resources]
+        self.amounts = np.array(rows, dtype=np.int64)
 
-    def slots(self, size: Size) -> int:
-        """Return the least number of slots that the pods take."""
-        if size not in self._slots:
-            self._slots[size] = sum(count * _slots_in(amounts, size) for amounts, count in self._amounts)
-        return self._slots[size]
+        # Slots of one unit compare the totals of a resource.
+        units = np.eye(len(rows), dtype=np.int64)
+        # With the pod count, full nodes have no slot. Without it, a large pod takes several.
+        largest = sorted(set(zip(*rows, strict=True)), reverse=True)[:_MAX_KINDS]
+        with_count = np.array(largest, dtype=np.int64).reshape(-1, len(rows))
+        without_count = with_count.copy()
+        without_count[:, self.resources.index(PODS)] = 0
+        sizes = np.concatenate([units, with_count, without_count])
+        self.sizes = sizes[sizes.any(axis=1)]
+        counts = np.array([len(kind) for kind in self.kinds], dtype=np.int64)
+        self.slots = _slots_in(self.amounts, self.sizes) @ counts
 
 
 class FreeCapacity:
@@ -62,51 +74,50 @@ class FreeCapacity:
     def __init__(self, snapshot: ClusterSnapshot, offerings: Offerings, names: Collection[str]) -> None:
         self._snapshot = snapshot
         self._offerings = offerings
-        self._names = names
+        self._columns = {name: column for column, name in enumerate(names)}
         self._nodes = NodeView(snapshot.table, [snapshot.table.index[name] for name in names])
-        self._slots: dict[Size, dict[str, int]] = {}
-        self._places: dict[SpecInfo, frozenset[str]] = {}
+        self._outside: dict[frozenset[str], BoolArray] = {}
 
     def replacements(self, leaving: Mapping[str, Demand], offered: BoolArray) -> BoolArray | None:
         """Narrow the ``offered`` machines to those with which the other nodes may hold the pods of ``leaving``.
 
         Return None if the pods need a machine, and none is enough.
         """
-        offerings = self._offerings
-        usable: set[str] = set()
-        stranded: list[PodView] = []
-        for pod in chain.from_iterable(demand.pods for demand in leaving.values()):
-            if places := self._places_of(pod).difference(leaving):
-                usable |= places
-            else:
-                stranded.append(pod)
+        demands = list(leaving.values())
+        if len(demands) == 1:
+            demand = demands[0]
+        else:
+            demand = Demand(self._snapshot, [pod for part in demands for pod in part.pods])
+        free = self._nodes.free_of(demand.resources)
+        np.maximum(free, 0, out=free)  # an overcommitted node takes nothing from others
+
+        places = self._places(demand, free) & self._except(frozenset(leaving))
+        stranded = list(chain.from_iterable(compress(demand.kinds, ~places.any(axis=1))))
         if stranded:
-            offered = offered & offerings.taking(stranded, consumed={})
+            offered = offered & self._offerings.taking(stranded, consumed={})
             if not offered.any():
                 return None
-        sizes = chain.from_iterable(demand.sizes for demand in leaving.values())
-        for size in islice(sizes, _MOST_SIZES):
-            needed = sum(demand.slots(size) for demand in leaving.values())
-            free = sum(slots for name, slots in self._free_slots(size).items() if name in usable)
-            if needed > free:
-                offered = offered & offerings.holding({resource: (needed - free) * amount for resource, amount in size})
-                if not offered.any():
-                    return None
-        return offered
 
-    def _places_of(self, pod: PodView) -> frozenset[str]:
-        """Return the nodes whose resources, labels and taints suit a pod."""
-        if pod.info not in self._places:
-            size = self._snapshot.consumed_resources(pod)
-            with_resources = frozenset(self._free_slots(size) if size else self._names)
-            self._places[pod.info] = with_resources - self._snapshot.excluded_nodes(pod)
-        return self._places[pod.info]
+        usable = free[:, places.any(axis=0)]
+        missing = demand.slots - _slots_in(usable, demand.sizes).sum(axis=1)
+        if not np.count_nonzero(missing > 0):
+            return offered
+        amounts = (missing[:, np.newaxis] * demand.sizes).max(axis=0).tolist()
+        needed = {resource: amount for resource, amount in zip(demand.resources, amounts, strict=True) if amount > 0}
+        offered = offered & self._offerings.holding(needed)
+        return offered if offered.any() else None
 
-    def _free_slots(self, size: Size) -> dict[str, int]:
-        """Count the free slots of each node that has any."""
-        if size not in self._slots:
-            resources, amounts = zip(*size, strict=True)
-            free = self._nodes.free_of(resources)
-            slots = np.minimum.reduce(free // np.array(amounts)[:, np.newaxis]).tolist()
-            self._slots[size] = {name: count for name, count in zip(self._names, slots, strict=True) if count > 0}
-        return self._slots[size]
+    def _places(self, demand: Demand, free: Int64Array) -> BoolArray:
+        """Mark the nodes whose resources, labels and taints suit each kind of pod: bool[kinds, nodes]."""
+        places: BoolArray = np.logical_and.reduce(free[:, np.newaxis] >= demand.amounts[:, :, np.newaxis])
+        for row, pods in enumerate(demand.kinds):
+            if excluded := self._snapshot.excluded_nodes(pods[0]):
+                places[row] &= self._except(excluded)
+        return places
+
+    def _except(self, names: frozenset[str]) -> BoolArray:
+        """Mark all nodes but some."""
+        if names not in self._outside:
+            mask = self._outside[names] = np.ones(len(self._columns), dtype=np.bool_)
+            mask[[self._columns[name] for name in names if name in self._columns]] = False
+        return self._outside[names]

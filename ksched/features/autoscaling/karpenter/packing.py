@@ -88,7 +88,7 @@ class Packing:
         """Test whether the claims can no longer end as one of the replacements."""
         if self._replacements is None or not self.claims:
             return False
-        return len(self.claims) > 1 or not (self.claims[0].possible & self._replacements).any()
+        return len(self.claims) > 1 or not np.count_nonzero(self.claims[0].possible & self._replacements)
 
     def could_be(self, claim: Claim, offerings: BoolArray) -> bool:
         """Return whether all pods of a claim fit on one of some offerings."""
@@ -148,11 +148,10 @@ class Packing:
     def _find_place(self, pod: PodView, nodes: Collection[str]) -> str | Claim | None:
         """Return an existing node or a claim for the pod, changing or adding a claim if necessary."""
         fitting = self._claim_nodes.fitting(pod, nodes)
-        existing = min(filter(nodes.__contains__, fitting), key=self._offerings.ties.of_node, default=None)
-        if existing is not None:
-            return existing
+        if existing := list(filter(nodes.__contains__, fitting)):
+            return self._offerings.ties.first_node(existing)
         suitable = self._offerings.suiting(pod)
-        if not suitable.any():
+        if not np.count_nonzero(suitable):
             return None
         ready = set(fitting)
         for claim in sorted(self.claims, key=lambda claim: len(claim.pods)):

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import cache, partial
+
 import numpy as np
 
 from ksched.common.randomness import Draws, draw, key
@@ -15,17 +18,23 @@ class Ties:
     def __init__(self, cloud: Cloud, seed: int | None) -> None:
         self._cloud = cloud
         self._seed = seed
-        self._ranks: dict[str, int] = {}
+        self._rank = cache(partial(key, seed or 0, "node-name"))
 
     def of_node(self, name: str) -> tuple[bool, int]:
         """Return a node's key. Starting machines come last."""
         if self._seed is None:
             return False, 0
-        if name not in self._ranks:
-            self._ranks[name] = key(self._seed, "node-name", name)
         machine = self._cloud.present.get(name)
         is_starting = machine is not None and machine.joining is not None
-        return is_starting, self._ranks[name]
+        return is_starting, self._rank(name)
+
+    def first_node(self, names: Sequence[str]) -> str:
+        """Return the node with the least key."""
+        if self._seed is None:
+            return names[0]
+        first = min(names, key=self._rank)
+        is_starting, _ = self.of_node(first)
+        return min(names, key=self.of_node) if is_starting else first
 
     def of_zones(self, zones: Draws, pod: PodView) -> Draws:
         """Return the keys of some hashed zones. They follow a machine's first pod, so a validation sees the same."""
