@@ -12,9 +12,8 @@ import threading
 import time
 import zipfile
 from collections.abc import Callable
-from functools import lru_cache, partial
+from functools import lru_cache
 from pathlib import Path
-from typing import BinaryIO
 
 from ksched.common.cache_files import read_cached, write_cached
 from ksched.common.files import file_sha256, replacing
@@ -25,9 +24,6 @@ from ksched.traces.schema import Manifest
 
 MIRROR_VARIABLE = "KSCHED_TRACE_MIRROR"
 DEFAULT_MIRROR = "https://raw.githubusercontent.com"
-TIMEOUT_S = 20
-"""How long a server may be silent."""
-_CHUNK_BYTES = 1 << 16
 _PARTIAL = "partial"
 """The subfolder with the files of an archive that is not yet complete."""
 _OTHER_CACHE = "name another cache in $KSCHED_CACHE"
@@ -167,55 +163,43 @@ def _download_all(data_set: DataSet, files: list[PinnedFile], staging: Path, fol
     progress = Progress(
         BarColumn(), DownloadColumn(), console=console, auto_refresh=False, disable=not console.is_terminal
     )
+    task = progress.add_task(data_set.name, total=size)
+    earlier_bytes = 0
+
+    def report(arrived_bytes: int) -> None:
+        progress.update(task, completed=earlier_bytes + arrived_bytes, refresh=True)
+
     with progress:
-        update = partial(progress.update, progress.add_task(data_set.name, total=size), refresh=True)
         for file in files:
             try:
-                _download(f"{mirror}/{file.location}", file, staging, lambda count: update(advance=count))
+                _download(f"{mirror}/{file.location}", file, staging, report)
             except (OSError, ValueError) as error:
                 hint = _manual_steps(_lacking(data_set, folder), printable_mirror, folder)
                 if done and data_set.archive:
                     hint = f"{done} of {len(data_set.files)} files are kept; {hint}"
                 raise InputError(f"cannot download {file.name}: {_reason(error)}", hint=hint) from None
             done += 1
+            earlier_bytes += file.size
             if progress.disable and done % _PROGRESS_EVERY == 0:
                 console.print(f"{done} of {len(data_set.files)} files")
 
 
-def _download(address: str, file: PinnedFile, staging: Path, advance: Callable[[int], None]) -> None:
+def _download(address: str, file: PinnedFile, staging: Path, report: Callable[[int], None]) -> None:
     """Download one file. Raise OSError if the transfer fails, and ValueError if the contents are wrong."""
     import pooch
 
-    def transfer(url: str, temporary: str, registry: object) -> None:
-        downloader = pooch.HTTPDownloader(chunk_size=_CHUNK_BYTES, timeout=TIMEOUT_S)
-        with open(temporary, "wb") as output:
-            downloader(url, _BoundedOutput(output, file.size, advance), registry)
+    from ksched.traces.http_transfer import transfer
+
+    def downloader(url: str, temporary: str, registry: object) -> None:
+        transfer(url, temporary, file.size, report)
 
     logger = pooch.get_logger()
     level = logger.level
     logger.setLevel(logging.WARNING)  # it would announce the temporary folder
     try:
-        pooch.retrieve(address, f"sha256:{file.sha256}", fname=file.name, path=staging, downloader=transfer)
+        pooch.retrieve(address, f"sha256:{file.sha256}", fname=file.name, path=staging, downloader=downloader)
     finally:
         logger.setLevel(level)
-
-
-class _BoundedOutput:
-    """A file that reports its progress, and refuses to grow beyond the pinned size."""
-
-    def __init__(self, output: BinaryIO, size: int, advance: Callable[[int], None]) -> None:
-        self._output = output
-        self._size = size
-        self._advance = advance
-
-    def write(self, chunk: bytes) -> None:
-        if self._output.tell() + len(chunk) > self._size:
-            raise ValueError("longer than the pinned file")
-        self._output.write(chunk)
-        self._advance(len(chunk))
-
-    def flush(self) -> None:
-        self._output.flush()
 
 
 def _reason(error: BaseException) -> str:

@@ -2,9 +2,11 @@
 
 import hashlib
 import threading
+import time
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 
 from ksched.traces.data_sets import DATA_SETS
 
@@ -29,10 +31,20 @@ class _Handler(BaseHTTPRequestHandler):
         if content is None:
             self.send_error(404)
             return
+        fault = self.server.faults.pop(0) if self.server.faults else None
+        if fault == "hang up":
+            return
+        if isinstance(fault, tuple):
+            status, retry_after = fault
+            self.send_response(status)
+            if retry_after:
+                self.send_header("Retry-After", retry_after)
+            self.end_headers()
+            return
         self.send_response(200)
         self.send_header("Content-Length", str(len(content)))
         self.end_headers()
-        if location in self.server.cut_off:
+        if location in self.server.cut_off or fault == "cut off":
             content = content[: len(content) // 2]
         with suppress(ConnectionError):
             self.wfile.write(content)
@@ -48,6 +60,9 @@ def serving(files, monkeypatch, cache):
         server.files = files
         server.requests = []
         server.cut_off = set()
+        server.faults = []  # of the next requests
+        server.pauses = []
+        monkeypatch.setattr("urllib3.util.retry.time", SimpleNamespace(time=time.time, sleep=server.pauses.append))
         server.address = f"http://127.0.0.1:{server.server_port}"
         monkeypatch.setenv("KSCHED_TRACE_MIRROR", server.address)
         monkeypatch.setenv("KSCHED_CACHE", str(cache))

@@ -89,11 +89,33 @@ def test_a_broken_connection_leaves_nothing(mirror, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.parametrize("fault", [(429, ""), (429, "soon"), (500, ""), (503, ""), "hang up", "cut off"], ids=str)
+def test_a_passing_fault_is_retried_with_growing_pauses(mirror, fault):
+    mirror.faults = [fault] * 3
+    assert (fetch() / "philly_jobs_pollux.csv").read_bytes() == PHILLY_JOBS
+    assert mirror.pauses == [1, 2]
+
+
+def test_a_download_waits_as_long_as_the_server_asks(mirror, capsys):
+    mirror.faults = [(429, "90"), (503, "7")]
+    fetch()
+    assert mirror.pauses == [90, 7]
+    assert "90 s" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("status", "requests"), [(429, 6), (502, 6), (403, 1), (404, 1)])
+def test_a_lasting_refusal_ends_the_download(mirror, status, requests):
+    mirror.faults = [(status, "")] * 20
+    with pytest.raises(InputError, match=f"HTTP {status}"):
+        fetch()
+    assert len(mirror.requests) == requests
+
+
 def test_an_interrupted_download_leaves_nothing(mirror, monkeypatch, tmp_path):
-    def interrupt(output):
+    def interrupt(*arguments, **keywords):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(downloads._BoundedOutput, "flush", interrupt)
+    monkeypatch.setattr("rich.progress.Progress.update", interrupt)
     with pytest.raises(KeyboardInterrupt):
         fetch()
     assert list(tmp_path.iterdir()) == []

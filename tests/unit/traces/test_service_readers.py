@@ -131,7 +131,7 @@ def test_a_download_resumes_and_leaves_one_archive(mirror, monkeypatch, capsys):
         load_trace("bitbrains-vms")
     mirror.cut_off.clear()
     folder = downloads.fetch(DATA_SETS["bitbrains-vms"])
-    assert mirror.requests == locations[:3] + locations[2:]
+    assert mirror.requests == locations[:3] + 5 * [locations[2]] + locations[2:]
     assert "resuming after 2 of 9 files\n4 of 9 files\n8 of 9 files" in capsys.readouterr().err
     assert sorted(path.name for path in folder.iterdir()) == ["2013-7.sha256", "2013-7.zip"]
     assert load_trace("bitbrains-vms").pods.num_rows == 9
