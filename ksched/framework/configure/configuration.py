@@ -336,6 +336,9 @@ def _configurations(
             yield document.where(), document
         case {"kind": kind} if kind == KIND and not data.keys() <= _REFERENCE_KEYS:
             yield document.where(at), document.part(data, at, "")
+        case {"kind": "SchedulerConfiguration", "spec": {"profiles": _} as spec} if "rawConfig" not in spec:
+            # The earlier form of AKS's resource has the keys themselves, without a kind.
+            yield document.where((*at, "spec")), document.part(spec, (*at, "spec"), "")
         case dict() if _is_talos_configuration(document, data, at):
             yield document.where(at), document.part(data, at, "")
         case dict() | list():

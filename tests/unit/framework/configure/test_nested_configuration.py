@@ -50,3 +50,12 @@ def test_kubectls_copy_of_an_object_is_no_second_configuration(tmp_path):
 def test_several_are_listed_with_their_places(tmp_path):
     with pytest.raises(InputError, match=r"found 2: .*:1: staging \(default-scheduler\); .*:5: production"):
         loaded(tmp_path, f"staging:\n{NESTED}production: |\n{NESTED}")
+
+
+@pytest.mark.parametrize("around", ["{}", "kind: List\nitems:\n-\n{}"])
+def test_an_aks_resource_may_list_its_profiles(tmp_path, around):
+    resource = "apiVersion: aks.azure.com/v1alpha1\nkind: SchedulerConfiguration\nspec:\n  profiles:\n"
+    text = around.format(indent(f"{resource}  - percentageOfNodesToScore: 77", "  "))
+    assert loaded(tmp_path, text)["profiles"][0]["percentageOfNodesToScore"] == 77
+    with pytest.raises(InputError, match=rf"outer\.yaml:{len(text.splitlines())}\b"):
+        loaded(tmp_path, text.replace("77", "most"))
