@@ -12,6 +12,7 @@ from ksched.features.autoscaling.karpenter.instance_labels import (
     describes_type,
     describes_zone,
     labels_of_type,
+    provider_spelling,
 )
 from ksched.features.autoscaling.karpenter.instance_types import (
     POD_LIMIT,
@@ -69,7 +70,7 @@ class Catalogue:
     ) -> None:
         self.unbuyable: dict[str, dict[str, None]] = {}
         self._machines = machines
-        self._table = table or PriceTable(())
+        self._table = _spelled_as_nodes(table or PriceTable(()), machines)
         self._types = InstanceTypes(machines, self._table)
         self._wanted_keys = wanted_keys
         rows = [row for rows in self._table.types.values() for row in rows.values()]
@@ -151,6 +152,19 @@ class Catalogue:
             return [ON_DEMAND]
         recorded = {capacity_type_of(machine.node.metadata.labels) for machine in self._machines}
         return sorted({ON_DEMAND, *recorded} - {RESERVED})
+
+
+def _spelled_as_nodes(table: PriceTable, machines: Sequence[RecordedMachine]) -> PriceTable:
+    """Give each type the letter case of its nodes, since selectors and requirements compare labels exactly."""
+    recorded = [machine.node.metadata.labels.get(INSTANCE_TYPE_LABEL, "") for machine in machines]
+    spellings = {name.casefold(): name for name in recorded}
+    respelled = []
+    for name, rows in table.types.items():
+        spelling = name if name in recorded else spellings.get(name.casefold(), provider_spelling(name))
+        for row in rows.values():
+            labels = dict(row["labels"]) | {INSTANCE_TYPE_LABEL: spelling}
+            respelled.append(row | {"labels": list(labels.items())})
+    return PriceTable(respelled)
 
 
 def _zone_labels(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:

@@ -15,6 +15,7 @@ _AWS_NAME = re.compile(
     r"(?P<family>(?P<category>[a-z]+)(?:-\d+tb)?(?P<generation>\d+)(?P<options>[\w-]*))\.(?P<size>[\w-]+)"
 )
 _AZURE_NAME = re.compile(r"Standard_(?P<family>[A-Z])[A-Z]*\d+(?:-\d+)?(?P<options>[a-z]*)\w*?(?:_v(?P<version>\d+))?")
+_AZURE_PARTS = re.compile(r"standard_(?P<series>[a-z]+)(?P<size>\d[a-z\d-]*)(?P<hardware>\w*?)(?P<version>_v\d+)?")
 _GOOGLE_NAME = re.compile(r"(?P<series>[a-z]\d[a-z]?)-(standard|high|ultra|mega|custom|micro|small|medium)[\w-]*")
 _GOOGLE_SERIES = {
     "arm64": "t2a c4a n4a a4x",
@@ -53,8 +54,24 @@ def is_set_by_provider(key: str) -> bool:
     return bool(_OF_PROVIDER.fullmatch(key))
 
 
+def provider_spelling(name: str) -> str:
+    """Write a type of AWS, Azure or Google in the letter case of its nodes' labels. Any other name stays."""
+    lower = name.lower()
+    if _AWS_NAME.fullmatch(lower) or _GOOGLE_NAME.fullmatch(lower):
+        return lower
+    parts = _AZURE_PARTS.fullmatch(lower)
+    if parts is None:
+        return name
+    start = f"Standard_{parts['series'].upper()}{parts['size']}"
+    version = parts["version"] or ""
+    if name.startswith(start) and name.endswith(version):  # what lies between follows no rule
+        return name
+    return start + parts["hardware"].upper() + version
+
+
 def labels_of_type(name: str, *, cores: int, memory_mib: int, gpus: int) -> dict[str, str]:
     """Derive a type's labels from its name and its nominal size, in which 0 means none or unknown."""
+    name = provider_spelling(name)
     sizes = {"cpu": cores, "memory": memory_mib, "gpu-count": gpus}
     labels = {prefix + key: str(size) for prefix in (*_AWS, _AZURE) for key, size in sizes.items() if size}
     if parts := _AWS_NAME.fullmatch(name):
@@ -72,6 +89,7 @@ def labels_of_type(name: str, *, cores: int, memory_mib: int, gpus: int) -> dict
 
 def architecture_of(name: str) -> str | None:
     """Return the architecture that a type's name tells, if any."""
+    name = provider_spelling(name)
     if (parts := _AWS_NAME.fullmatch(name)) and parts["category"] != "mac":
         is_graviton = parts["options"].startswith("g") or parts["family"] == "a1"
         return "arm64" if is_graviton else "amd64"
@@ -79,20 +97,20 @@ def architecture_of(name: str) -> str | None:
         return "arm64" if "p" in parts["options"] else "amd64"
     parts = _GOOGLE_NAME.fullmatch(name)
     for architecture, series in _GOOGLE_SERIES.items():
-        if architecture in name.split("-") or (parts and parts["series"] in series.split()):
+        if architecture in name.lower().split("-") or (parts and parts["series"] in series.split()):
             return architecture
     return None
 
 
 def is_without_devices(name: str) -> bool:
     """Return whether a type is of one of AWS's categories that have neither GPUs nor other accelerators."""
-    parts = _AWS_NAME.fullmatch(name)
+    parts = _AWS_NAME.fullmatch(name.lower())
     return parts is not None and parts["category"] in ("c", "m", "r", "t", "i", "x", "z")
 
 
 def has_local_disk(name: str) -> bool | None:
     """Return whether a type of AWS has an instance store, or None if its name does not tell."""
-    parts = _AWS_NAME.fullmatch(name)
+    parts = _AWS_NAME.fullmatch(name.lower())
     if parts is None:
         return None
     if "d" in parts["options"] or parts["category"] in ("i", "im", "is", "d", "h"):

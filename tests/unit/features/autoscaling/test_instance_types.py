@@ -101,3 +101,14 @@ def test_the_answer_names_what_was_assumed_and_explain_why_a_node_stayed():
     words = ["explain", "out", "--run", run.run_id, "--node", name]
     assert "lack the resources for its pods" in CliRunner().invoke(app, words).output
     assert json.loads(CliRunner().invoke(app, [*words, "--output", "json"]).output)[name][0]["searches"] >= 1
+
+
+@pytest.mark.parametrize("spell", [str, str.upper, str.lower, str.title])
+def test_a_type_is_recognized_in_any_letter_case(spell):
+    arm = {"m6g.large", "t2a-standard-2", "Standard_D2ps_v5"}
+    amd = {"m5.large", "Standard_NC4as_T4_v3", "Standard_NP10s", "Standard_E4-2ds_v5"}
+    rows = [f"{spell(name)},2,8,1" for name in sorted(arm | amd)]
+    Path("prices.csv").write_text("\n".join(["instance_type,cpu,mem_gb,price", *rows]))
+    trace = edit_trace(from_jobs(JOBS, [node("m5.large")]), TraceEdits(prices="prices.csv"))
+    assert offered(fleet(manifest((ARCH, "In", "arm64")), trace)).keys() == arm
+    assert offered(fleet(manifest((ARCH, "In", "amd64")), trace)).keys() == amd
