@@ -25,7 +25,7 @@ from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated
 from ksched.framework.configure.private_copy import own_copy
 from ksched.inspection.reopen import RecordedRun
-from ksched.result_directory.layout import ORIGIN, kubernetes_of, read_json
+from ksched.result_directory.layout import ORIGIN, kubernetes_of, possible_places, read_json
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.runs.run_spec import RunSpec, SchedulerSource
@@ -137,8 +137,7 @@ def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
     if given is not None:
         return [Path(given) / FILE if Path(given).is_dir() else Path(given)]
     original = Path(read_json(root / ORIGIN).get("experiment") or root / FILE)
-    candidates = dict.fromkeys([original, *(folder / original.name for folder in root.resolve().parents[:2])])
-    return sorted((file for file in candidates if file == original or file.is_file()), key=lambda f: not f.is_file())
+    return possible_places(original, root)
 
 
 def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:

@@ -15,6 +15,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Literal
@@ -157,6 +158,17 @@ def read_json(path: Path) -> dict[str, Any]:
     except (OSError, ValueError):
         return {}
     return value if isinstance(value, dict) else {}
+
+
+def possible_places(file: Path, root: Path) -> list[Path]:
+    """List where a file may be: where it was, or near the results in ``root`` if both were moved together.
+
+    Files that exist come first, and of those the one that has kept most of its path.
+    """
+    tails = [Path(*file.parts[start:]) for start in range(1, len(file.parts))]
+    nearby = [folder / tail for tail in tails for folder in root.resolve().parents[:2]]
+    existing = filter(os.path.isfile, [file, *nearby])
+    return list(dict.fromkeys([*existing, file]))
 
 
 def _size(path: Path) -> int:

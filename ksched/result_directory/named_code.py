@@ -18,7 +18,7 @@ from pathlib import Path
 from ksched.common.warning_record import print_warning
 from ksched.documents import read_documents
 from ksched.errors import InputError
-from ksched.result_directory.layout import ORIGIN, ResultDirectory, read_json
+from ksched.result_directory.layout import ORIGIN, ResultDirectory, possible_places, read_json
 
 VARIABLE = "KSCHED_RUN_CODE"
 _FILE = re.compile(r"(.+\.(?:py|pkl))(?::.+)?")
@@ -30,6 +30,20 @@ def place_of(directory: Path) -> str:
     """Identify where a directory is. The inode tells it from a copy under the same path, as in another container."""
     place = f"{directory.resolve()} {directory.stat().st_ino}"
     return hashlib.sha256(os.fsencode(place)).hexdigest()[:16]
+
+
+def is_moved(directory: Path) -> bool:
+    """Return whether a result directory is no longer where it was written."""
+    return read_json(directory / ORIGIN).get("place") != place_of(directory)
+
+
+def moved_file(file: Path, directory: Path) -> Path | None:
+    """Return the new place of a file that was moved together with a result directory, or else None."""
+    if not is_moved(directory):  # its code runs unannounced, so no namesake may stand in for a deleted file
+        return None
+    former = Path(os.path.abspath(file))
+    present = possible_places(former, directory)[0]
+    return None if present == former or os.path.isfile(file) else present
 
 
 def metric_code(references: Iterable[object], folder: Path) -> Iterator[str]:
@@ -106,12 +120,12 @@ def may_run(directory: Path, code: Iterable[str], choice: bool | None) -> bool:
         if preset not in ("0", "1"):
             raise InputError(f"expected 0 or 1, found {preset!r}", where=VARIABLE)
         return preset == "1"
-    place = read_json(directory / ORIGIN).get("place")
-    if place == place_of(directory):
+    if not is_moved(directory):
         return True
     names = tuple(dict.fromkeys(code))
     if not names:
         return True
+    place = read_json(directory / ORIGIN).get("place")
     reason = "has moved since it was written" if place else "does not record where it was written"
     return _consent(f"{directory.absolute()} {reason}", names)
 

@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.result_directory.named_code import VARIABLE, may_run, place_of, simulation_code
+from ksched.traces import from_jobs, write_trace
 
 ANNOUNCE = "import sys\nprint('LOADED', file=sys.stderr)\n"
 POLICY = """
@@ -74,6 +75,22 @@ def test_a_comparison_names_only_the_code_of_moved_results(original, moved, caps
     for directory in (original, moved):
         assert {"first", "listed"} <= ksched.compare(ksched.open_results(directory)).metrics.keys()
         assert ("first.py" in capsys.readouterr().err.partition("LOADED")[0]) == (directory == moved)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("folder", ["../code", "{home}/code"], ids=["relative", "absolute, as from --metric"])
+def test_a_project_that_is_moved_as_a_whole_keeps_its_metric(folder, tmp_path, capsys):
+    home = tmp_path / "home"
+    write_trace(from_jobs([{"submit": 0, "run": 9, "cpu": 1}], [{"cpu": 4}]), home / "study/trace")
+    (home / "code").mkdir()
+    (home / "code/own.py").write_text("def own(run): return 7")
+    (home / "own.py").write_text("raise RuntimeError('a namesake')")
+    keys = {"name": "moved", "trace": {"path": "trace"}, "primary": [f"{folder.format(home=home)}/own.py:own"]}
+    (home / "study/experiment.yaml").write_text(json.dumps(keys))
+    ksched.run_experiment(home / "study/experiment.yaml", home / "results/moved", jobs=1, progress=False)
+    renamed = home.rename(tmp_path / "renamed")
+    assert ksched.compare(ksched.open_results(renamed / "results/moved")).primary == (("own", ""),)
+    assert str(renamed / "code/own.py") in capsys.readouterr().err
 
 
 class Terminal(io.StringIO):

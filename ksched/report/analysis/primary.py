@@ -18,7 +18,7 @@ from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
 from ksched.report.data.results import Results, Run
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
-from ksched.result_directory.named_code import may_run, metric_code
+from ksched.result_directory.named_code import may_run, metric_code, moved_file
 
 Key = tuple[str, str]
 """(metric, part)"""
@@ -107,7 +107,16 @@ def _written(results: Results) -> dict[str, list[object]]:
     for key, texts in written.items():
         if not isinstance(texts, list):
             raise InputError("expected a list of metrics", where=results.where(key))
-    return written
+    return {key: [_relocated(text, results) for text in texts] for key, texts in written.items()}
+
+
+def _relocated(text: object, results: Results) -> object:
+    """Point a reference at its file's new place, if that was moved with the results."""
+    name, suffix, function = str(text).rpartition(".py:")
+    if not suffix:
+        return text
+    file = moved_file(results.origin / f"{name}.py", results.directory)
+    return text if file is None else f"{file}:{function}"
 
 
 def code_of(results: Results) -> list[str]:
