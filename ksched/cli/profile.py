@@ -52,7 +52,8 @@ def export(
     kubernetes: KubernetesOption = None,
     name: PolicyName = None,
     scheduler_name: Annotated[
-        str | None, typer.Option(metavar="NAME", help="The profile's schedulerName; of several profiles, selects one.")
+        str | None,
+        typer.Option(metavar="NAME", help="The profile's schedulerName and lease; of several profiles, selects one."),
     ] = None,
     output: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Write to this file instead of printing.")

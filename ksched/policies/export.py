@@ -7,6 +7,8 @@ Then every key is removed that does not change what loading the result gives.
 from __future__ import annotations
 
 import json
+import re
+import zlib
 from collections.abc import Callable, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import replace
@@ -29,6 +31,8 @@ from ksched.policies.reading import Policy, policy_of, read_policy
 from ksched.policies.upstream_limits import check_exportable, without_gpu_share
 
 _PERCENTAGE = "percentageOfNodesToScore"
+_CONTROL_PLANE_LEASES = ("kube-scheduler", "kube-controller-manager", "cloud-controller-manager")
+_MAX_LEASE_NAME = 240
 _PROCESS_KEYS = (
     "leaderElection",
     "parallelism",
@@ -66,7 +70,7 @@ def smallest_configuration(
         kubernetes: The version of kube-scheduler; by default the one that ksched models by default.
         folder: What the paths in a fragment's keys are relative to.
         where: The name of the keys in error messages.
-        scheduler_name: The name of the profile. Of several profiles, it selects one.
+        scheduler_name: The name of the profile and of its lease. Of several profiles, it selects one.
 
     Raises:
         InputError: The policy is invalid, or kube-scheduler of this version cannot act as it.
@@ -102,6 +106,15 @@ def export_policy(policy: Policy, kubernetes: str | None = None, scheduler_name:
     _restore_required(data, loaded, is_asked)
 
     notes = list(_notes(source.data, loaded, all(is_asked)))
+    if scheduler_name and scheduler_name != DEFAULT_SCHEDULER:
+        # With the default lease, it would wait for the cluster's own scheduler to fail.
+        lease = _lease_name(scheduler_name)
+        data["leaderElection"] = {"resourceName": lease}
+        notes.append(
+            f"As a second scheduler, it must be allowed to create, get and update the Lease kube-system/{lease}."
+        )
+    elif loaded.profile(DEFAULT_SCHEDULER) is None:
+        notes.append("A second scheduler needs its own leaderElection.resourceName, which --scheduler-name writes.")
     if any(len(old.plugins()) != len(new.plugins()) for old, new in zip(named.profiles, loaded.profiles, strict=True)):
         notes.append("GpuShare is left out: kube-scheduler counts whole GPUs, and cannot place shares of one.")
     return Export(data, loaded.kubernetes.name, notes)
@@ -129,8 +142,14 @@ def _notes(written: Mapping[str, Any], loaded: SchedulerConfiguration, has_perce
     ]
     if dropped := [*(key for key in _PROCESS_KEYS if key in written), *connection]:
         yield f"Settings of the process are left out: {', '.join(dropped)}."
-    if loaded.profile(DEFAULT_SCHEDULER) is None:
-        yield "A second scheduler needs its own leaderElection.resourceName, or leaderElection.leaderElect: false."
+
+
+def _lease_name(scheduler_name: str) -> str:
+    """Name a second scheduler's Lease after it, unless that name is invalid or the control plane has it."""
+    name = "-".join(re.findall("[a-z0-9]+", scheduler_name.lower()[:_MAX_LEASE_NAME]))
+    if name == scheduler_name and name not in _CONTROL_PLANE_LEASES:
+        return name
+    return f"{name or 'scheduler'}-{zlib.crc32(scheduler_name.encode()):08x}"
 
 
 def _effective(loaded: SchedulerConfiguration) -> dict[str, Any]:

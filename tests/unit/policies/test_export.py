@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 import subprocess
 from copy import deepcopy
 from dataclasses import replace
@@ -222,3 +223,13 @@ def test_a_class_is_not_exported_under_the_name_of_an_in_tree_plugin(tmp_path):
     (tmp_path / "mine.py").write_text(source)
     with pytest.raises(InputError, match=r"no plugin mine\.py:Mine"):
         smallest_configuration({"score": {"mine.py:Mine": 1}, "disable": ["ImageLocality"]}, folder=tmp_path)
+
+
+def test_a_second_scheduler_gets_a_valid_lease_of_its_own():
+    names = ["packed", "Packed", "my_packer", "my-packer", "_", "kube-scheduler"]
+    exports = [smallest_configuration("MostAllocated", scheduler_name=name) for name in names]
+    leases = [export["leaderElection"]["resourceName"] for export in exports]
+    assert leases[0] == "packed"
+    assert len(set(leases) - {"kube-scheduler"}) == len(names)
+    assert all(re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", lease) for lease in leases)
+    assert "leaderElection" not in smallest_configuration("MostAllocated", scheduler_name="default-scheduler")
