@@ -29,6 +29,7 @@ from ksched.cli import (
     snapshot,
     traces,
 )
+from ksched.cli.help_sections import CompareCommand
 from ksched.common.plugin_warnings import printing_once
 from ksched.common.warning_record import warning_line
 from ksched.errors import PluginWarning
@@ -116,7 +117,7 @@ def _one_line_warning(
 
 app.command("run")(run.run)
 app.command()(report.report)
-app.command("compare")(run.compare)
+app.command("compare", cls=CompareCommand)(run.compare)
 app.command()(benchmark.benchmark)
 app.command()(run.tune)
 app.command()(capacity.capacity)

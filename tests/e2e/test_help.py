@@ -34,3 +34,10 @@ def test_every_command_is_listed_once_and_research_comes_first():
     assert sorted(name for section in sections for name in section) == sorted(typer.main.get_command(app).commands)
     assert {"compare", "benchmark", "report"} <= set(sections[0])
     assert "serve" not in sections[0]
+
+
+def test_every_option_of_compare_is_in_a_section():
+    output = CliRunner().invoke(app, ["compare", "--help"], env={"COLUMNS": "80"}).output
+    sections = dict(part.split(":\n", 1) for part in output.split("\n\n")[2:])
+    assert sections["Policies"].split()[0] == "--policy"
+    assert [word for word in sections["Other options"].split() if word.startswith("--")] == ["--help"]
