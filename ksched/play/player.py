@@ -29,6 +29,7 @@ from ksched.play.remarks import (
     never_ending,
     unavailable_metrics,
     unbound_pods,
+    unknown_schedulers,
     without_effect,
 )
 from ksched.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
@@ -141,6 +142,7 @@ def _play(file: Play, cell: Cell) -> Record:
         *without_effect(options, record),
         *(warning.message for warning in records),
         *dict.fromkeys([*cluster.kubelets.warnings, *unbound_pods(cluster)]),
+        *unknown_schedulers(cluster),
         *missing_configuration(applied),
         *addon_warnings(cluster, applied),
         *never_ending(cluster),

@@ -14,7 +14,7 @@ from ksched.objects.ignored import ignored_fields
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, allocatable_amounts, pod_requests
-from ksched.objects.wellknown import RUNNING
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, RUNNING
 from ksched.play.picture import clock
 from ksched.play.record import Record
 from ksched.runs.builder import AssembledCluster
@@ -69,6 +69,22 @@ def unbound_pods(cluster: AssembledCluster) -> Iterator[str]:
                     "pods with an ephemeral-storage request or limit stay Pending, as no node has that resource: give "
                     "a node 'resources: {ephemeral-storage: 100Gi}'"
                 )
+
+
+def unknown_schedulers(cluster: AssembledCluster) -> Iterator[str]:
+    """Warn of pods that name a scheduler which the scenario lacks. As in a real cluster, they get no event."""
+    known = sorted({name for scheduler in cluster.schedulers for name in scheduler.frameworks})
+    waiting: dict[str, list[str]] = {}
+    for key, pod in cluster.pods().items():
+        name = pod.spec.scheduler_name or DEFAULT_SCHEDULER
+        if not pod.spec.node_name and name not in known:
+            waiting.setdefault(name, []).append(key)
+    for name, keys in waiting.items():
+        subject = f"pod {keys[0]} stays" if len(keys) == 1 else f"pod {keys[0]} and {len(keys) - 1} more stay"
+        yield (
+            f"{subject} Pending, as no scheduler is called {name!r}: set schedulerName to {' or '.join(known)}, or "
+            "give the policy a profile of that name"
+        )
 
 
 def missing_configuration(applied: list[KubeObject]) -> Iterator[str]:

@@ -191,3 +191,10 @@ def test_with_latencies_the_first_pod_finds_its_nodes_ready(tmp_path, as_manifes
     nodes = [make_node("n0").to_dict()] * as_manifest
     (pod,) = scenarios.played(tmp_path, header, *nodes, make_pod("first").to_dict()).pods.values()
     assert (pod.waited_for, pod.started_ns is not None) == ("", True)
+
+
+def test_pods_of_an_unknown_scheduler_are_explained_once(tmp_path):
+    workloads = scenarios.workload("lost", 1, 3, schedulerName="volcano"), scenarios.workload("huge", 999, 1)
+    with pytest.warns(Warning, match="lost-.* and 2 more .*'volcano'.*default-scheduler") as caught:
+        scenarios.played(tmp_path, {"nodes": 1, "for": "5s"}, *workloads)
+    assert len(caught) == 1
