@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -14,11 +14,15 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import mark_printed, not_printed
 from ksched.common.terminal import Console
+from ksched.experiments.file import SEED
 from ksched.experiments.plan import Plan
 from ksched.experiments.runner import Watcher
-from ksched.runs.run_spec import RunOutcome
+from ksched.experiments.time_left import TimeLeft
+from ksched.runs.run_spec import RunOutcome, RunSpec
 
-_LOG_EVERY_S = 10.0
+_FIRST_LOG_S = 10.0
+_MAX_LOG_PAUSE_S = 600.0
+"""The pause between the lines of a log doubles up to this."""
 _RATE_OVER_S = 5.0
 _shown: set[tuple[str, tuple[str, ...]]] = set()
 
@@ -55,13 +59,10 @@ class ConsoleWatcher(Watcher):
         self._finished = 0
         self._outlook: Outlook | None = None
         self._sizes: Mapping[str, float] = {}
-        self._computed = 0.0
-        self._unfinished = float(total)
-        """Like ``_computed``, a sum of the sizes of runs."""
-        self._after_start: tuple[float, float] | None = None
-        """The time and the work done, once the first run is under way."""
-        self._started = time.monotonic()
-        self._last_log = self._started
+        self._plans = 0
+        self._time_left = TimeLeft(time.monotonic())
+        self._last_log = time.monotonic()
+        self._log_pause_s = _FIRST_LOG_S
         self._fractions: dict[str, tuple[int, int]] = {}
         self._pods_finished = 0
         self._warned: set[object] = set()
@@ -86,24 +87,28 @@ class ConsoleWatcher(Watcher):
         self._bar.stop()
 
     def follow(self, outlook: Outlook, plan: Plan, root: Path) -> None:
-        """Show the first values and the time left of a whole comparison, of which ``plan`` is about to run."""
+        """Show the first values and the later runs of a whole comparison, of which ``plan`` is about to run."""
         self._outlook = outlook
         self._sizes = outlook.begin(plan, root)
-        self._unfinished = sum(self._sizes.values())
+
+    def planned(self, specs: Sequence[RunSpec]) -> None:
+        """Record the runs of a plan that is about to start."""
+        self._plans += 1  # the axes of two plans may be equal although their traces differ
+        for spec in specs:
+            values = [value for axis, value in spec.axes.items() if axis != SEED]
+            self._time_left.plan(spec.run_id, (self._plans, *values), self._sizes.get(spec.run_id, 1.0))
 
     def running(self, run_id: str, done: int, total: int) -> None:
         """Record that a run has handled ``done`` of its ``total`` arrivals."""
         self._fractions[run_id] = (done, total)
+        self._time_left.running(run_id, time.monotonic())
         self.tick()
 
     def finished(self, outcome: RunOutcome) -> None:
         """Record the end of a run."""
         self._pods_finished += self._fractions.pop(outcome.run_id, (0, 0))[1]
         self._finished += 1
-        size = self._sizes.get(outcome.run_id, 1.0)
-        self._unfinished -= size
-        if outcome.status != "kept":
-            self._computed += size
+        self._time_left.finished(outcome)
         if self._outlook is not None:
             for line in self._outlook.first_values(outcome):
                 self.console.print(line, markup=False, highlight=False, soft_wrap=True)
@@ -119,7 +124,8 @@ class ConsoleWatcher(Watcher):
 
     def waiting(self, reason: str) -> None:
         """Show why no run is being computed here."""
-        self._show(reason)
+        if self._is_due(time.monotonic()):
+            self._show(reason)
 
     def tick(self) -> None:
         """Refresh the display."""
@@ -128,54 +134,50 @@ class ConsoleWatcher(Watcher):
         self._history.append((now, pods))
         while now - self._history[0][0] > _RATE_OVER_S:
             self._history.popleft()
-        self._show(self._status(now))
+        if self._is_due(now):
+            self._show(self._status(now))
 
     def _status(self, now: float) -> str:
         parts = []
         (then, before), (_, pods) = self._history[0], self._history[-1]
         if now > then and pods > before:
             parts.append(f"{(pods - before) / (now - then):,.0f} pods/s")
-        # The time after a run's last arrival cannot be estimated, because its pods may wait and run for any length.
-        ending = sum(done >= total for done, total in self._fractions.values())
         later_runs = max(len(self._sizes) - self.total, 0)
-        if ending and ending == self.total - self._finished + later_runs:
-            parts.append("all pods submitted; waiting for the last to finish")
-        elif (left := self._seconds_left(now)) is not None:
-            parts.append(f"{'at least' if ending else 'about'} {_rounded_time(left)} left")
+        estimate = self._time_left.estimate(now)
+        if estimate is None:
+            if self._fractions:
+                parts.append(self._submitted())
             if later_runs:
-                parts.append(f"including {count(later_runs, 'later run')}")
+                parts.append(count(later_runs, "later run"))
+        elif unknown := self.total - self._finished + later_runs - estimate.runs:
+            parts.append(f"at least {_rounded_time(estimate.seconds)} left")
+            parts.append(f"no estimate for {count(unknown, 'run')}")
+        else:
+            parts.append(f"about {_rounded_time(estimate.seconds)} left")
         return ", ".join(parts)
 
-    def _seconds_left(self, now: float) -> float | None:
-        """Extrapolate the rate so far; None if it is too early for that."""
-        begun = 0.0
-        for run_id, (done, total) in self._fractions.items():
-            begun += self._sizes.get(run_id, 1.0) * done / max(total, 1)
-        work_left = max(self._unfinished - begun, 0.0)
-        if self._computed or begun >= 0.5:
-            return (now - self._started) / (self._computed + begun) * work_left
-        # Loading, and the pods that exist from the start, would dominate an early estimate.
-        if self._after_start is None:
-            if begun and now - self._started >= _RATE_OVER_S:
-                self._after_start = (now, begun)
-            return None
-        then, before = self._after_start
-        if begun <= before:
-            return None
-        return (now - then) / (begun - before) * work_left
+    def _submitted(self) -> str:
+        """Say how far the present runs are."""
+        done, total = map(sum, zip(*self._fractions.values(), strict=True))
+        if done >= total:
+            return "all pods submitted; waiting for the last to finish"
+        return f"{100 * done // max(total, 1)}% of the pods submitted"
+
+    def _is_due(self, now: float) -> bool:
+        return self.console.is_terminal or now - self._last_log >= self._log_pause_s
 
     def _show(self, status: str) -> None:
-        now = time.monotonic()
         if self.console.is_terminal:
             self._bar.update(self._task, completed=self._finished, status=status)
-        elif now - self._last_log >= _LOG_EVERY_S:
-            self._last_log = now
+        else:
+            self._last_log = time.monotonic()
+            self._log_pause_s = min(2 * self._log_pause_s, _MAX_LOG_PAUSE_S)
             self.console.print(f"{self._finished}/{self.total} runs {status}".rstrip(), markup=False, soft_wrap=True)
 
 
 def _rounded_time(seconds: float) -> str:
     if seconds < 120:
-        return f"{seconds:.0f} s"
+        return f"{max(seconds, 1):.0f} s"
     if seconds < 2 * 3600:
         return f"{seconds / 60:.0f} min"
     return f"{seconds / 3600:.1f} h"

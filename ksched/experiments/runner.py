@@ -27,6 +27,7 @@ class Interrupted(KeyboardInterrupt):
 class Watcher:
     """A receiver of sweep progress. This one shows nothing; see ksched.experiments.progress."""
 
+    def planned(self, specs: Sequence[RunSpec]) -> None: ...
     def running(self, run_id: str, done: int, total: int) -> None: ...
     def finished(self, outcome: RunOutcome) -> None: ...
     def waiting(self, reason: str) -> None: ...
@@ -68,6 +69,7 @@ def run_all(
     cannot be written, and Interrupted on Ctrl-C.
     """
     result, watcher = SweepResult(), watcher or Watcher()
+    watcher.planned(specs)
     try:
         with nullcontext() if is_open else executor:
             for outcome in _outcomes(specs, store, simulate, executor, watcher):
