@@ -262,7 +262,8 @@ class Simulation:
                 framework.pods.head_start_s = self.recorder.ledger.head_start_s
 
         client = cluster.api.client("trace")
-        source = cluster.populate(setup_source(setup, direct=direct), client)
+        with self.showing_history():  # the first pods of DaemonSets are scheduled here
+            source = cluster.populate(setup_source(setup, direct=direct), client)
         for feature in cluster.features:
             feature.record(cluster, self.recorder)
         self._mode = options["mode"]

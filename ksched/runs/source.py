@@ -26,6 +26,7 @@ from ksched.traces.kubernetes.recorded import (
     budget_changes,
     daemons,
     idle_owner,
+    is_replaced,
     recorded_objects,
 )
 from ksched.traces.kubernetes.scheduler_names import with_profiles
@@ -145,6 +146,7 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
     if replay.mode == "timestamp":
         owners: list[KubeObject] = [one.daemon_set for one in daemon_sets if not one.begin_ns]
     else:
+        daemon_sets = [daemon for daemon in daemon_sets if not is_replaced(trace, daemon)]
         owners = list(map(idle_owner, daemon_sets))
     published = published_objects(trace) if replay.node_ranks is None else ()
     initial = (*priority_classes(trace), *objects, *at_start, *published, *owners)

@@ -336,7 +336,8 @@ PODS = TableSchema(
             DICTIONARY,
             "JSON of a Kubernetes pod's namespace, labels, annotations and owner; also `static`, `unready` "
             "(its phase), `scheduler` (its schedulerName), `indexFailures` (earlier failures of its index in a Job) "
-            "and the `allocations` of its device claims.",
+            "and the `allocations` of its device claims. A further template of a DaemonSet has `variantOf`, and "
+            "`replaced` if a later version follows it.",
         ),
         Column(
             "containers",
@@ -396,7 +397,7 @@ USAGE = TableSchema(
     "usage",
     "Actual usage of nodes, pods or the cluster, by time window. A pod's value holds until its next window. The "
     "windows of a service follow the trace's clock, and may precede its pod. Those of a job count from the first. "
-    "A DaemonSet has the means of its pods, and the peaks of the busiest.",
+    "A DaemonSet has series for each node.",
     (
         Column("t0", I64, "Start of the window; negative before the trace's zero.", "us", nullable=False),
         Column("t1", I64, "End of the window.", "us", nullable=False),
@@ -419,6 +420,7 @@ USAGE = TableSchema(
         Column("pct", pa.list_(F32), "Percentiles of CPU within the window."),
         Column("unit", U8, "0 absolute, 1 of the request, 2 of the node.", nullable=False, minimum=0, maximum=2),
         Column("container", DICTIONARY, "The pod's container, which has a series of its own; null: the whole pod."),
+        Column("node", DICTIONARY, "For a DaemonSet, the name of the node whose pod was measured; null: every node."),
     ),
     sorted_by="t0",
 )

@@ -56,9 +56,15 @@ def series_numbers(usage: pa.Table, rows: Array) -> Array:
     """Number the series of pods and of their containers, given the windows' :func:`pod_rows`; -1 stays."""
     if usage["container"].null_count == usage.num_rows:
         return rows
-    names = usage["container"].unify_dictionaries().combine_chunks()
-    keys = rows.astype(np.int64) * (len(names.dictionary) + 1) + names.indices.fill_null(-1).to_numpy()
+    names, codes = name_codes(usage, "container")
+    keys = rows.astype(np.int64) * len(names) + codes
     return np.where(rows < 0, -1, pa.array(keys).dictionary_encode().indices.to_numpy())
+
+
+def name_codes(usage: pa.Table, name: str) -> tuple[list[str], Array]:
+    """Return the values of the column ``container`` or ``node``, with "" for null, and each window's place in them."""
+    names = usage[name].unify_dictionaries().combine_chunks()
+    return ["", *names.dictionary.to_pylist()], names.indices.cast(pa.int64()).fill_null(-1).to_numpy() + 1
 
 
 def is_pod_usage(usage: pa.Table) -> Array:

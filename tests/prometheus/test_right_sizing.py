@@ -44,7 +44,7 @@ def test_a_short_history_is_refused(history):  # noqa: F811
 def test_the_table_names_what_needs_a_look(advised):
     rows = pd.read_csv(advised[1] / "requests.csv").query("container == 'main'").set_index("name")
     assert rows.loc["web", ["cpu_today", "cpu_request", "memory_request"]].tolist() == ["1000m", "1000m", "115Mi"]
-    assert (rows.index[0], rows["cpu_request"]["logs"], rows["memory_request"]["logs"]) == ("logs", "200m", "230Mi")
+    assert (rows.index[0], rows["cpu_request"]["logs"], rows["memory_request"]["logs"]) == ("logs", "300m", "230Mi")
     expected = {"web": "HorizontalPodAutoscaler", "unmeasured": "no measured", "leak": "OOM", "resized": "in place"}
     for name, warning in expected.items():
         assert warning in rows["warnings"][name]

@@ -81,10 +81,10 @@ def test_pods_of_one_name_keep_their_own_usage(history, name):
     assert set(windows_of(history, name, 1)["mem_max"]) == {100 * MIB}
 
 
-def test_a_daemon_set_has_the_means_of_its_pods_and_the_peaks_of_the_busiest(history):
-    window = windows_of(history, "logs").iloc[3]
-    amounts = window[["cpu_mean", "cpu_max", "mem_mean", "mem_max"]]
-    assert list(amounts) == pytest.approx([200, 300, 150 * MIB, 200 * MIB])
+def test_a_daemon_set_has_a_series_on_each_node(history):
+    windows = windows_of(history, "logs").groupby("node", observed=True)
+    assert dict(windows["cpu_mean"].mean()) == pytest.approx({"a": 100, "b": 300})
+    assert dict(windows["mem_max"].max()) == {"a": 100 * MIB, "b": 200 * MIB}
 
 
 def test_daemon_sets_of_one_name_stay_apart_and_containers_without_requests_keep_their_names(history):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from statistics import NormalDist
 from typing import NamedTuple
@@ -13,6 +13,7 @@ import numpy as np
 from ksched.cluster.kubelet.execution.series import NEVER, Series, SeriesTable
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, memory_limit
 from ksched.common.randomness import keyed_uniform
+from ksched.features.usage.daemons import DaemonUsage
 from ksched.features.usage.options import Drawn, UsageOptions
 from ksched.features.usage.recorded import measured_pods, recorded_series
 from ksched.objects import CPU, MEMORY, Container, PodSpec
@@ -22,10 +23,14 @@ from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.tables import PodView
 from ksched.traces.kubernetes.recorded import daemons
+from ksched.traces.recorded_sizing import recorded_owners
 from ksched.traces.replay import Arrival
 from ksched.traces.times import first_submission
+from ksched.traces.trace import Trace
 from ksched.units import HOUR
 
+POD_TOTAL = "*"
+"""In the place of a container's name, for the series that several containers have together."""
 _DAY = 24 * HOUR
 _AS_REQUESTED = Drawn()
 _NORMAL = NormalDist()
@@ -47,6 +52,7 @@ class Demands:
     Attributes:
         ledger: Numbers the replicas of Deployments, whose pods have no index.
         is_measured: Marks the pods of the trace that have a series.
+        node_memory: The allocatable bytes of each node, which the caller keeps up to date.
     """
 
     def __init__(self, setup: Setup, options: UsageOptions, submitted_specs: Mapping[str, PodSpec]) -> None:
@@ -61,10 +67,54 @@ class Demands:
             self.is_measured = measured_pods(setup.trace(), self._recorded)
         self._origin_us = first_submission(setup.trace()) if setup.is_timed else None
         self._pod_rows: dict[tuple[str, int], int] = {}
-        self._daemon_rows = {daemon.job: daemon.row for daemon in daemons(setup.trace())} if self._recorded else {}
+        self.node_memory: dict[str, int] = {}
+        self._daemons: dict[str, DaemonUsage] = {}
+        self._services: dict[str, str] = {}
+        self._latest_rows: dict[str, int] = {}
+        """The last measured row of each service."""
+        if setup.replay is not None:
+            self._read_services(setup.trace())
         self.tables = {CPU: SeriesTable(), MEMORY: SeriesTable()}
         for resource, recorded in self._recorded.items():
             self.tables[resource] = SeriesTable(recorded.keys, recorded.values)
+
+    def _read_services(self, trace: Trace) -> None:
+        owners = recorded_owners(trace)
+        self._services = {job: f"{owner.namespace}/{owner.kind}/{owner.name}" for job, owner in owners.items()}
+        if not self._recorded:
+            return
+        self._daemons = {daemon.job: DaemonUsage(trace, daemon, self._recorded) for daemon in daemons(trace)}
+        for job, owner in owners.items():
+            service = self._services[job]
+            for row in filter(self.is_measured.item, owner.pod_rows):
+                self._latest_rows[service] = max(row, self._latest_rows.get(service, row))
+
+    def service(self, job: str) -> str:
+        """Name the service whose past a job shares, as the runs of a CronJob and the versions of a DaemonSet do."""
+        return self._services.get(job, job)
+
+    def has_only_total(self, pod: PodView, resource: str) -> bool:
+        """Return whether the containers of a pod's service were measured only together."""
+        if len(pod.container_requests) == 1 or resource not in self._recorded:
+            return False
+        row = self._latest_rows.get(self.service(pod.job), self._row(pod.workload, pod.index, pod.job))
+        return row is not None and self._recorded[resource].has_only_totals(row)
+
+    def daemon_series(self, resource: str) -> Iterator[tuple[str, str, Series, int, int]]:
+        """Yield what was recorded of DaemonSets on each node: job, container, series, and its begin and end (ns)."""
+        if resource not in self._recorded or self._origin_us is None:
+            return
+        for job, daemon in self._daemons.items():
+            for container, node, span in self._recorded[resource].of_row(daemon.row):
+                if node:
+                    begin = 1000 * (span.start_us - self._origin_us)
+                    end = 1000 * (span.end_us - self._origin_us)
+                    yield job, container or POD_TOTAL, Series(span.first, span.last, span.peak), begin, end
+
+    def _row(self, workload: str, number: int, job: str) -> int | None:
+        if job in self._daemons:
+            return self._daemons[job].row
+        return self._pod_rows.get((workload, number))
 
     def expect(self, arrival: Arrival) -> Arrival:
         """Note which rows of the trace the replicas of an arrival are."""
@@ -81,12 +131,12 @@ class Demands:
             number = attempt.replica.number
         elif attempt is not None and (owner := attempt.pod.metadata.controller) and owner.kind == "DaemonSet":
             workload = f"{workload}/{node}"
-        return Replica(workload, number, pod.job, pod.key, pod.uid, pod.info.spec)
+        return Replica(workload, number, pod.job, pod.key, pod.uid, pod.info.spec, node)
 
     def is_unmeasured(self, pod: PodView) -> bool:
         if not self._recorded or self._options.draws:
             return False
-        row = self._pod_rows.get((pod.workload, pod.index), self._daemon_rows.get(pod.job))
+        row = self._row(pod.workload, pod.index, pod.job)
         return row is None or not self.is_measured[row]
 
     def demand(self, replica: Replica, container: Container, resource: str, now: int, work_done: int) -> Demand:
@@ -97,17 +147,35 @@ class Demands:
         self, replica: Replica, container: Container, resource: str, now: int, work_done: int
     ) -> Demand | None:
         """Return a container's demand if the trace has a series for it."""
-        row = self._pod_rows.get((replica.workload, replica.number), self._daemon_rows.get(replica.job))
+        row = self._row(replica.workload, replica.number, replica.job)
         if row is None or resource not in self._recorded:
             return None
+        if daemon := self._daemons.get(replica.job):
+            size = self.node_memory.get(replica.node, 0)
+            if daemon.was_measured_on(replica.node, size):
+                own = self._from_series(row, replica.node, replica, container, resource, now, work_done)
+                if own is not None:
+                    return own._replace(is_sampled=False)  # plugins read daemon_series instead
+            typical = daemon.typical(resource, container.name or "", size)
+            if typical is not None:
+                return Demand(self.tables[resource].constant(typical))
+        return self._from_series(row, "", replica, container, resource, now, work_done)
+
+    def _from_series(
+        self, row: int, node: str, replica: Replica, container: Container, resource: str, now: int, work_done: int
+    ) -> Demand | None:
         name = container.name or ""
-        own = self._recorded[resource].find(row, name)
-        span = own or self._recorded[resource].find(row)
+        own = self._recorded[resource].find(row, name, node)
+        span = own or self._recorded[resource].find(row, "", node)
         if span is None:
             return None
+        if own is None:
+            # The first container carries the pod's total, which says nothing about any one of several.
+            if name != replica.spec.containers[0].name:
+                return Demand(self.tables[resource].constant(0))
+            if len(lasting_containers(replica.spec)) > 1:
+                name = POD_TOTAL
         series = Series(span.first, span.last, span.peak)
-        if own is None and name != replica.spec.containers[0].name:  # the first one has the whole pod's series
-            series = self.tables[resource].constant(0)
         limit = NEVER
         if resource == MEMORY:
             limit = memory_limit(replica.spec, container) if own else _pod_memory_limit(replica.spec)

@@ -43,7 +43,7 @@ class UsageFeature(Feature[UsageOptions]):
         self._demands = Demands(self.setup, options, cluster.api.admission.submitted_specs)
         self._usage = cluster.processes.usage = Usage(cluster.kernel, self._demands)
         self._metrics = MetricsServer(self._usage, options.scrape, options.window, is_warm=options.warm_start)
-        self._history = self._usage.history = UsageHistory(self._usage)
+        self._history = self._usage.history = UsageHistory(self._usage, self._demands)
         self._first_submissions: dict[str, int] = {}
         self._samples: list[int] = []
         self._wanted: list[Wanted] = []
@@ -59,6 +59,8 @@ class UsageFeature(Feature[UsageOptions]):
         node = event.object
         amounts = {} if event.type == DELETED else allocatable_amounts(node.status)
         self._metrics.set_size(node.name, amounts.get(CPU, 0), amounts.get(MEMORY, 0))
+        if amounts:
+            self._demands.node_memory[node.name] = amounts.get(MEMORY, 0)
         usable = usable_memory(node, self._cluster.config.kubelet.eviction_memory)
         self._usage.loads[MEMORY].watch(node.name, self._usage.check_memory, NEVER if usable is None else usable)
 

@@ -15,6 +15,7 @@ from weakref import WeakKeyDictionary
 import numpy as np
 
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, Usage
+from ksched.features.usage.demand import POD_TOTAL, Demands
 from ksched.features.usage.sampling import Sampler, Subject
 from ksched.objects import MEMORY
 from ksched.objects.resources import container_requests
@@ -37,7 +38,7 @@ class _Window:
     Row 0 of ``values`` is all zeros, and is the slot of every other subject.
     """
 
-    def __init__(self, sampler: Sampler, length: int) -> None:
+    def __init__(self, sampler: Sampler, demands: Demands, length: int) -> None:
         self.length = length
         self.end = sampler.present
         self.first = self.end - length
@@ -46,6 +47,7 @@ class _Window:
         """The slots whose earlier samples have changed, in that order."""
         self.sums: WeakKeyDictionary[NodeTable, dict[str, _NodeSums]] = WeakKeyDictionary()
         self._sampler = sampler
+        self._demands = demands
         self._slots = np.zeros(16, np.int64)
         self._named: dict[Subject, int] = {}
         self._known_from = np.zeros(16, np.int64)
@@ -60,14 +62,15 @@ class _Window:
 
     def slot(self, job: str, container: str) -> int:
         """Return the row of a subject's samples."""
-        slot = self._named.get((job, container))
+        key = (self._demands.service(job), container)
+        slot = self._named.get(key)
         if slot is None:
             subject = self._sampler.number((job, container))
             self._cover_subjects()
             if self._count == len(self.values):
                 self.values = np.concatenate([self.values, np.zeros_like(self.values)])
                 self._known_from = grown(self._known_from, len(self.values))
-            slot = self._named[job, container] = self._count
+            slot = self._named[key] = self._count
             self._slots[subject] = slot
             self._count += 1
             self._load(subject)
@@ -111,11 +114,15 @@ class _Window:
         self.values[1 : self._count, self.columns(len(steps))] = added[1:]
         self._known_from[np.isnan(added.ravel()).nonzero()[0] // len(steps)] = self.end
 
-    def members(self, asked: Query, pod: PodView) -> list[_Member]:
-        """List a pod's containers."""
+    def members(self, asked: Query, pod: PodView, container: str | None = None) -> list[_Member]:
+        """List what adds up to a pod's usage, or to that of one container."""
         job = pod.job
-        requests = pod.container_requests.items()
-        return [(self.slot(job, name), asked.fill(amounts.get(asked.resource, 0))) for name, amounts in requests]
+        requests = {name: amounts.get(asked.resource, 0) for name, amounts in pod.container_requests.items()}
+        if container is not None:
+            requests = {container: requests[container]}
+        elif self._demands.has_only_total(pod, asked.resource):
+            requests = {POD_TOTAL: sum(requests.values())}
+        return [(self.slot(job, name), asked.fill(request)) for name, request in requests.items()]
 
     def is_complete(self, slot: int, length: int) -> bool:
         """Return True only if all of a slot's latest samples are known."""
@@ -253,9 +260,15 @@ class _NodeSums:
 class UsageHistory:
     """The :class:`~ksched.tables.usage_history.History` of a run."""
 
-    def __init__(self, usage: Usage) -> None:
+    def __init__(self, usage: Usage, demands: Demands) -> None:
         self._usage = usage
-        self._samplers = {name: Sampler(load, takes_peaks=name == MEMORY) for name, load in usage.loads.items()}
+        self._demands = demands
+        self._samplers: dict[str, Sampler] = {}
+        for resource, load in usage.loads.items():
+            sampler = self._samplers[resource] = Sampler(load, demands.service, takes_peaks=resource == MEMORY)
+            # A replay may have other nodes than the cluster had. That must neither hide a peak nor add a guess.
+            for recorded in demands.daemon_series(resource):
+                sampler.add_recorded(*recorded)
         self._windows: dict[str, _Window] = {}
         self._kills: defaultdict[tuple[str, str], list[OomKill]] = defaultdict(list)
         self._read_kills = 0
@@ -263,22 +276,21 @@ class UsageHistory:
     def add_earlier(self, resource: str, replica: Replica, demand: Demand) -> None:
         """Note the samples from before a replica's submission, if its present demand has any."""
         if demand.container and demand.position > 0 and not demand.follows_work:
-            self._samplers[resource].add_earlier(replica, demand)
+            now = self._usage.kernel.now
+            sampler = self._samplers[resource]
+            sampler.add_recorded(replica.job, demand.container, demand.series, now - demand.position, now)
 
     def _window(self, asked: Query) -> _Window:
         """Return a current window, which is as long as the longest query so far."""
         window = self._windows.get(asked.resource)
         if window is None or window.length < asked.length or not window.advance():
             length = max(asked.length, window.length if window else 0)
-            window = self._windows[asked.resource] = _Window(self._samplers[asked.resource], length)
+            window = self._windows[asked.resource] = _Window(self._samplers[asked.resource], self._demands, length)
         return window
 
     def of_pod(self, asked: Query, pod: PodView, container: str | None) -> FloatArray:
         window = self._window(asked)
-        members = window.members(asked, pod)
-        if container is not None:
-            members = [members[list(pod.container_requests).index(container)]]
-        return window.total(members, asked.length)
+        return window.total(window.members(asked, pod, container), asked.length)
 
     def of_nodes(self, asked: Query, table: NodeTable) -> FloatArray:
         window = self._window(asked)
@@ -303,6 +315,7 @@ class UsageHistory:
         for kill in self._usage.kills[self._read_kills :]:
             if requests := container_requests(kill.replica.spec).get(kill.container):
                 pod = self._samplers[MEMORY].pods[kill.replica.uid]
-                self._kills[kill.replica.job, kill.container].append(OomKill(pod, kill.time, requests.get(MEMORY, 0)))
+                service = self._demands.service(kill.replica.job)
+                self._kills[service, kill.container].append(OomKill(pod, kill.time, requests.get(MEMORY, 0)))
         self._read_kills = len(self._usage.kills)
-        return self._kills[job, container]
+        return self._kills[self._demands.service(job), container]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -12,18 +12,19 @@ import pyarrow.compute as pc
 from ksched.objects import CPU, MEMORY
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.traces.trace import Trace, column, per_trace, valid, workload_rows
-from ksched.traces.usage_windows import MEANS, OF_REQUEST, PEAKS, is_pod_usage, pod_rows
+from ksched.traces.usage_windows import MEANS, OF_REQUEST, PEAKS, is_pod_usage, name_codes, pod_rows
 
 _COLUMNS: Final = {CPU: "cpu_mean", MEMORY: "mem_mean"}
 
 
 class Span(NamedTuple):
-    """The ``first`` and ``last`` window of a series, its highest value, and its start on the trace's clock."""
+    """The ``first`` and ``last`` window of a series, its highest value, and its extent on the trace's clock."""
 
     first: int
     last: int
     peak: int
     start_us: int
+    end_us: int
 
 
 class Recorded(NamedTuple):
@@ -32,26 +33,44 @@ class Recorded(NamedTuple):
     Attributes:
         keys: With ``values``, the arrays of a ``SeriesTable``.
         first_numbers: For each row of ``pods``, the number of its replica's series as a whole.
-        containers: What to add to that for the series of a container; 0 for "".
+        parts: The pairs of a container and a node that have series. The first, ("", ""), is a replica as a whole.
+        offsets: What to add to a first number for the series of each part.
         numbers: The series that exist, ascending. ``spans`` has a :class:`Span` for each.
     """
 
     keys: Int64Array
     values: Int64Array
     first_numbers: Int64Array
-    containers: dict[str, int]
+    parts: list[tuple[str, str]]
+    offsets: dict[tuple[str, str], int]
     numbers: Int64Array
     spans: Int64Array
 
-    def find(self, row: int, container: str = "") -> Span | None:
-        """Return the series of a pod as a whole, or of one of its containers."""
-        if container not in self.containers:
+    def find(self, row: int, container: str = "", node: str = "") -> Span | None:
+        """Return the series of a pod as a whole, or of one of its containers. A DaemonSet's has a node."""
+        if (container, node) not in self.offsets:
             return None
-        number = self.first_numbers.item(row) + self.containers[container]
+        number = self.first_numbers.item(row) + self.offsets[container, node]
         place = int(self.numbers.searchsorted(number))
         if place == len(self.numbers) or self.numbers.item(place) != number:
             return None
         return Span(*self.spans[place].tolist())
+
+    def of_row(self, row: int) -> Iterator[tuple[str, str, Span]]:
+        """Yield all series of a row of ``pods``, each after its container and node."""
+        first = self.first_numbers.item(row)
+        for place in range(*self.numbers.searchsorted([first, first + len(self.parts)])):
+            container, node = self.parts[self.numbers.item(place) - first]
+            yield container, node, Span(*self.spans[place].tolist())
+
+    def has_only_totals(self, row: int) -> bool:
+        """Return whether a row of ``pods`` has series, but none of a single container."""
+        has_series = False
+        for container, _, _ in self.of_row(row):
+            if container:
+                return False
+            has_series = True
+        return has_series
 
 
 @per_trace
@@ -63,10 +82,12 @@ def recorded_series(trace: Trace, memory_peaks: bool = False) -> dict[str, Recor
     owners = pod_rows(usage, trace.pods)
     unit = column(usage, "unit")
     is_of_pod = (owners >= 0) & is_pod_usage(usage)
-    containers, codes = _containers(usage)
-    first_numbers = _replica_numbers(trace) * len(containers)
+    parts, codes = _parts(usage)
+    offsets = {part: offset for offset, part in enumerate(parts)}
+    first_numbers = _replica_numbers(trace) * len(parts)
     # NumPy sorts short integers in linear time.
-    numbers = first_numbers.astype(np.min_scalar_type(len(first_numbers) * len(containers)))[owners] + codes
+    number_type = np.min_scalar_type(len(first_numbers) * len(parts))
+    numbers = first_numbers.astype(number_type)[owners] + np.asarray(codes, number_type)
     series = {}
     sorted_for = layout = None
     for resource, mean in _COLUMNS.items():
@@ -85,8 +106,9 @@ def recorded_series(trace: Trace, memory_peaks: bool = False) -> dict[str, Recor
             values = values * np.where(unit == OF_REQUEST, column(trace.pods, MEANS[mean])[owners], 1)
         values = np.rint(values[layout.rows]).clip(0).astype(np.int64)
         peaks = np.maximum.reduceat(values, layout.first)
-        spans = np.column_stack([layout.first, layout.last, peaks, layout.starts])
-        series[resource] = Recorded(layout.keys, values, first_numbers, containers, layout.numbers, spans)
+        ends = column(usage, "t1")[layout.rows[layout.last]]
+        spans = np.column_stack([layout.first, layout.last, peaks, layout.starts, ends])
+        series[resource] = Recorded(layout.keys, values, first_numbers, parts, offsets, layout.numbers, spans)
     return series
 
 
@@ -94,17 +116,19 @@ def measured_pods(trace: Trace, series: Mapping[str, Recorded]) -> BoolArray:
     """Mark the rows of ``pods`` that have any of a trace's series."""
     is_measured = np.zeros(trace.pods.num_rows, np.bool_)
     for recorded in series.values():
-        is_measured |= np.isin(recorded.first_numbers, recorded.numbers - recorded.numbers % len(recorded.containers))
+        is_measured |= np.isin(recorded.first_numbers, recorded.numbers - recorded.numbers % len(recorded.parts))
     return is_measured
 
 
-def _containers(usage: pa.Table) -> tuple[dict[str, int], Int64Array | int]:
-    """Number the names of containers from 1, and return each window's number."""
-    if "container" not in usage.column_names or usage["container"].null_count == usage.num_rows:
-        return {"": 0}, 0
-    names = usage["container"].combine_chunks()
-    containers = {name: code for code, name in enumerate(["", *names.dictionary.to_pylist()])}
-    return containers, names.indices.cast(pa.int32()).fill_null(-1).to_numpy() + 1
+def _parts(usage: pa.Table) -> tuple[list[tuple[str, str]], Int64Array | int]:
+    """List the pairs of a container and a node, and return each window's place among them."""
+    if usage["container"].null_count == usage["node"].null_count == usage.num_rows:
+        return [("", "")], 0
+    containers, container_codes = name_codes(usage, "container")
+    nodes, node_codes = name_codes(usage, "node")
+    pairs = pa.array(np.append(0, container_codes * len(nodes) + node_codes)).dictionary_encode()
+    parts = [(containers[code // len(nodes)], nodes[code % len(nodes)]) for code in pairs.dictionary.to_pylist()]
+    return parts, pairs.indices.to_numpy()[1:]
 
 
 def _replica_numbers(trace: Trace) -> Int64Array:

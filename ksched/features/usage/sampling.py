@@ -6,18 +6,19 @@ Nothing here reads beyond the last sample that has ended.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable
 from typing import NamedTuple
 
 import numpy as np
 
-from ksched.cluster.kubelet.execution.series import Stays
-from ksched.cluster.kubelet.execution.usage import Demand, Load, Replica
+from ksched.cluster.kubelet.execution.series import Series, Stays
+from ksched.cluster.kubelet.execution.usage import Load
 from ksched.tables.arrays import FloatArray, Int64Array, grown
 from ksched.tables.usage_history import STEP
 
 Subject = tuple[str, str]
-"""A job and the name of one of its containers."""
-_FIRST_EARLIER_POD = -(1 << 31)
+"""A job and the name of one of its containers. The jobs of one service are the same subject."""
+_FIRST_RECORDED_POD = -(1 << 31)
 
 
 class Cells(NamedTuple):
@@ -49,17 +50,19 @@ class Sampler:
     Attributes:
         subjects: The number of each subject that has been seen.
         pods: The number of each pod, by uid.
-        revised: The subjects that have got a past from before their first pod, in that order.
+        revised: The subjects that have got samples from the trace instead of the replay, in that order.
     """
 
-    def __init__(self, load: Load, *, takes_peaks: bool) -> None:
+    def __init__(self, load: Load, service_of: Callable[[str], str], *, takes_peaks: bool) -> None:
         self.subjects: dict[Subject, int] = {}
         self.pods: dict[str, int] = {}
         self.revised: list[int] = []
         self._load = load
+        self._service_of = service_of
         self._takes_peaks = takes_peaks
-        self._earlier = Stays(load.stays.table)
-        self._earlier_rows: defaultdict[int, list[int]] = defaultdict(list)
+        self._recorded = Stays(load.stays.table)
+        """In the place of a node, each has its subject."""
+        self._recorded_rows: defaultdict[int, list[int]] = defaultdict(list)
         self._rows: defaultdict[int, list[int]] = defaultdict(list)
         self._owners = np.zeros((2, 64), np.int64)
         """The subject and the pod of each stay that has been read."""
@@ -72,13 +75,13 @@ class Sampler:
 
     def number(self, subject: Subject) -> int:
         """Return the number of a subject."""
-        return self.subjects.setdefault(subject, len(self.subjects))
+        job, container = subject
+        return self.subjects.setdefault((self._service_of(job), container), len(self.subjects))
 
-    def add_earlier(self, replica: Replica, demand: Demand) -> None:
-        """Note the part of a replica's series that precedes its submission, which is now."""
-        now = self._load.kernel.now
-        subject = self.number((replica.job, demand.container))
-        self._earlier_rows[subject].append(self._earlier.add(demand.series, 0, -1, now - demand.position, now))
+    def add_recorded(self, job: str, container: str, series: Series, begin: int, end: int) -> None:
+        """Let a series count as a pod between two times, whatever runs in the replay."""
+        subject = self.number((job, container))
+        self._recorded_rows[subject].append(self._recorded.add(series, 0, subject, begin, end))
         self.revised.append(subject)
 
     def _read_log(self) -> None:
@@ -94,15 +97,15 @@ class Sampler:
         self._read = count
 
     def _of_subject(self, subject: int, steps: range) -> Cells:
-        """Return a subject's cells, labelled by pod. The pods from before the replay have negative numbers."""
+        """Return a subject's cells, labelled by pod. The recorded pods have negative numbers."""
         self._read_log()
         rows = np.array(self._rows[subject], np.int64)
         cells = _cells(self._load.stays, rows, self._owners[1, rows], steps)
-        rows = np.array(self._earlier_rows[subject], np.int64)
-        if not len(rows) or self._earlier.end[rows[-1]] <= steps.start * STEP:
+        rows = np.array(self._recorded_rows[subject], np.int64)
+        if not len(rows) or self._recorded.end[rows].max() <= steps.start * STEP:
             return cells
-        earlier = _cells(self._earlier, rows, _FIRST_EARLIER_POD + rows, steps)
-        return Cells(*map(np.concatenate, zip(earlier, cells, strict=True)))
+        recorded = _cells(self._recorded, rows, _FIRST_RECORDED_POD + rows, steps)
+        return Cells(*map(np.concatenate, zip(recorded, cells, strict=True)))
 
     def _reduced(self, cells: Cells, places: Int64Array, size: int) -> FloatArray:
         """Combine the cells of each place. Whole numbers make later sums exact in any order."""
@@ -139,10 +142,9 @@ class Sampler:
         """Return the samples of some stays, float64[count, steps]. ``slots`` has the row of each subject."""
         cells = _cells(self._load.stays, rows, slots[self._owners[0, rows]], steps)
         # A series from before its pod ends within a step, in which it still counts.
-        ends = self._earlier.end[: self._earlier.count]
-        first = int(ends.searchsorted(steps.start * STEP, "right"))
-        if first < len(ends):
-            earlier = _cells(self._earlier, np.arange(first, len(ends)), slots[self.revised[first:]], steps)
-            cells = Cells(*map(np.concatenate, zip(earlier, cells, strict=True)))
+        current = np.flatnonzero(self._recorded.end[: self._recorded.count] > steps.start * STEP)
+        if len(current):
+            recorded = _cells(self._recorded, current, slots[self._recorded.node[current]], steps)
+            cells = Cells(*map(np.concatenate, zip(recorded, cells, strict=True)))
         places = cells.label * len(steps) + cells.step - steps.start
         return self._reduced(cells, places, count * len(steps)).reshape(count, -1)

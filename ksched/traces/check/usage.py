@@ -10,7 +10,7 @@ from ksched.common import nouns
 from ksched.common.warning_record import Rank
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.trace import Array, Trace, column, valid
-from ksched.traces.usage_windows import MEANS, OF_POD, OF_REQUEST, PEAKS, is_pod_usage, pod_rows
+from ksched.traces.usage_windows import MEANS, OF_POD, OF_REQUEST, PEAKS, is_pod_usage, name_codes, pod_rows
 
 _ROUNDING = 1 + 1e-6
 """Usage is stored with fewer digits than limits are."""
@@ -49,6 +49,8 @@ def implausible(trace: Trace) -> Iterator[Finding]:
     is_read = (row >= 0) & is_pod_usage(usage)
     of_container = is_read & valid(usage, "container")
     _, moments = np.unique(column(usage, "t0")[of_container], return_inverse=True)
+    nodes, codes = name_codes(usage, "node")
+    moments = moments * len(nodes) + codes[of_container]
     _, of_pod = np.unique(moments * len(trace.pods) + row[of_container], return_inverse=True)
 
     def peaks(mean: str) -> Array:

@@ -13,6 +13,7 @@ from pydantic import BeforeValidator, ConfigDict, Field, PositiveInt, TypeAdapte
 from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.traces.edit.cells import cell_of
+from ksched.traces.edit.daemons import version_rows
 from ksched.traces.edit.jobs import chosen, joined, sampled
 from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
@@ -33,8 +34,12 @@ def faster(tables: Tables, factor: float) -> Change:
     """
     submit = column(tables["workloads"], "t_submit")
     by = np.rint(submit / factor).astype(np.int64) - submit
+    owners = workload_rows(tables)
+    for rows in version_rows(tables):  # they move with the first, or a node would run two at once
+        versions = owners[rows]
+        by[versions] = by[versions[submit[versions].argmin()]]
     result = {name: table for name, table in tables.items() if name != "pod_events"}
-    result["pods"] = moved(tables["pods"], POD_TIMES, by[workload_rows(tables)])
+    result["pods"] = moved(tables["pods"], POD_TIMES, by[owners])
     result["workloads"] = moved(tables["workloads"], WORKLOAD_TIMES, by)
     if "usage" in tables:
         result["usage"] = copied(tables["usage"], tables["pods"], np.arange(len(tables["pods"])), result["pods"])

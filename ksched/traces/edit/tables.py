@@ -12,6 +12,7 @@ import pyarrow.compute as pc
 from ksched.common.times import parse_duration
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
+from ksched.traces.edit.daemons import with_past_versions
 from ksched.traces.edit.usage_cuts import resumed, with_inherited_past
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import Manifest, Quality, WorkloadKind
@@ -146,6 +147,7 @@ def _with_past(tables: Tables, keep: Array, begin_us: int) -> Tables:
     if "usage" not in tables:
         return tables
     is_over = services(tables)[workload_rows(tables)] & ~keep & (column(tables["pods"], "t_submit") < begin_us)
+    tables = tables | {"usage": with_past_versions(tables, is_over, keep)}
     return tables | {"usage": with_inherited_past(tables, is_over, keep, begin_us)}
 
 

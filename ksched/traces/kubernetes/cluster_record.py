@@ -32,16 +32,18 @@ from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.budget_history import BudgetHistory
-from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, template_numbers, unpinned
+from ksched.traces.kubernetes.daemon_sets import DaemonTemplate, daemon_templates, only_on, target_node, unpinned
+from ksched.traces.kubernetes.daemon_versions import DaemonPod
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
 from ksched.traces.kubernetes.measurements import (
     AUTOSCALED,
     CRON_JOB,
+    NODE_MEMORY,
     Autoscaled,
     Measured,
     Windows,
-    averaged,
     incidents,
+    on_nodes,
     usage_table,
 )
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
@@ -340,32 +342,39 @@ class _Builder:
         for (namespace, name, is_static), pods in groups.items():
             pods.sort(key=lambda pod: pod.submit)
             ends = [pod.end for pod in pods if pod.end is not None]
-            life: Json = {
-                "submit": pods[0].submit,
-                "start": pods[0].submit,
-                "end": max(ends) if len(ends) == len(pods) else None,
-            }
-            owner, placed = self._objects.get("DaemonSet", namespace, name), [(pod.node, pod.spec) for pod in pods]
-            templates = list(daemon_templates(f"{namespace}/{name}", placed, nodes, owner=owner, is_static=is_static))
-            numbers = template_numbers(templates)
-            measured: defaultdict[int, list[Measured]] = defaultdict(list)
-            for pod in pods:
-                measured[numbers.get(pod.node, 0)] += pod.measured
-            for number, (spec, example, labels) in enumerate(templates):
-                for node, more in labels.items():
+            last_end = max(ends) if len(ends) == len(pods) else None
+            owner = self._objects.get("DaemonSet", namespace, name)
+            placed = [DaemonPod(pod.node, pod.spec, pod.submit, pod.end) for pod in pods]
+            templates = daemon_templates(f"{namespace}/{name}", placed, nodes, owner=owner, is_static=is_static)
+            for number, template in enumerate(templates):
+                for node, more in template.node_labels.items():
                     self._node_labels[node] |= more
                 own = f"{name}-{number + 1}" if number else name
-                meta = {**self._metadata[pods[example].metadata], "owner": {"kind": "DaemonSet", "name": own}}
-                meta.pop("unready", None)  # the example stands for the pods of all nodes
+                marks: Json = {}
                 if is_static:
-                    meta["static"] = True
+                    marks["static"] = True
                 elif number:
-                    meta["variantOf"] = name
-                self._metadata[text := canonical(meta)] = meta
-                self._examples[text] = pods[example].name
-                row = replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)
-                row.measured = tuple(measured[number])
-                yield row
+                    marks["variantOf"] = name
+                end = last_end
+                if template.end < math.inf:
+                    marks["replaced"] = True
+                    end = template.end
+                yield replace(self._daemon_row(own, template, pods, marks), end=end)
+
+    def _daemon_row(self, name: str, template: DaemonTemplate, pods: Sequence[RecordedPod], marks: Json) -> RecordedPod:
+        example = pods[template.example]
+        meta = {**self._metadata[example.metadata], "owner": {"kind": "DaemonSet", "name": name}, **marks}
+        meta.pop("unready", None)  # the example stands for the pods of all nodes
+        text = canonical(meta)
+        self._metadata[text] = meta
+        self._examples[text] = example.name
+        row = replace(example, name=name, metadata=text, spec=template.spec, node=None, state=None)
+        row.submit = row.start = max(template.begin, pods[0].submit)
+        members = [pods[position] for position in template.pods]
+        row.measured = on_nodes(
+            [(valid_node_name(pod.node), own) for pod in members if pod.node for own in pod.measured]
+        )
+        return row
 
     def _job(self, pod: RecordedPod) -> str:
         """Name a pod's workload, and note its kind."""
@@ -583,11 +592,13 @@ class _Builder:
         by_pod_id = {}
         for pod_id, pod in enumerate(self._pods):
             usage = [windows for measured in pod.measured for windows in measured.usage]
-            if usage and self._owner(pod) == "DaemonSet":
-                by_pod_id[pod_id] = list(averaged(usage))
-            elif usage:
+            if usage:
                 by_pod_id[pod_id] = usage
         return by_pod_id
+
+    @cached_property
+    def _node_memory(self) -> dict[str, int]:
+        return {valid_node_name(node.name): node_sizes(node)["memory"] or 0 for node, _ in self._nodes}
 
     def _sizing_facts(self, pods: Sequence[RecordedPod]) -> Json:
         """Return the entries of ``source_meta`` that bear on the requests of a workload with these pods."""
@@ -596,6 +607,10 @@ class _Builder:
         kind, name = self._objects.workload_of(meta, pods[0].name)
         if kind == "Job" and (cron_job := self._record.cron_jobs.get((meta["namespace"], name))):
             facts[CRON_JOB] = cron_job
+        if kind == "DaemonSet":
+            nodes = {windows.node for measured in pods[0].measured for windows in measured.usage}
+            if nodes:
+                facts[NODE_MEMORY] = {node: self._node_memory.get(node, 0) for node in sorted(nodes)}
         resources = self._record.autoscaled.of(meta["namespace"], kind, name)
         if resources is not None:
             facts[AUTOSCALED] = sorted(resources)

@@ -1,17 +1,19 @@
 """Turn the pods that belong to nodes into templates that select exactly the nodes on which they ran.
 
-Most DaemonSets need one template. Where a node differs from it, as during a rollout, or has a static pod, the node gets
-a label that selects another template or none. A copy of the node inherits that label.
+Most DaemonSets need one template for each version. Where a node differs from these, as in a slow rollout, or has a
+static pod, the node gets a label that selects other templates or none. A copy of the node inherits that label.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 from zlib import crc32
 
 from ksched.objects import Node, PodSpec
 from ksched.objects.daemons import DaemonNodes
+from ksched.traces.kubernetes.daemon_versions import DaemonPod, Stage, Versions
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
 
 DAEMON_LABEL = "daemons.ksched.dev/"
@@ -20,11 +22,20 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 class DaemonTemplate(NamedTuple):
-    """A spec, the position of a pod that has it, and the labels that nodes need for it, by node name."""
+    """A spec, and the position of an ``example`` among the ``pods`` that it stands for.
+
+    Attributes:
+        node_labels: The labels that nodes need for it, by node name.
+        begin: When it replaces another template; minus infinity if it is the first.
+        end: When another replaces it; infinity if it is the last.
+    """
 
     spec: Json
     example: int
+    pods: list[int]
     node_labels: dict[str, dict[str, str]]
+    begin: float
+    end: float
 
 
 def target_node(spec: Mapping[str, Any]) -> str | None:
@@ -55,43 +66,68 @@ def only_on(spec: Json, requirement: Mapping[str, Any], field: str = "matchExpre
 
 
 def daemon_templates(
-    name: str, pods: Sequence[tuple[str | None, Json]], nodes: Sequence[Node], *, owner: Json | None, is_static: bool
+    name: str, pods: Sequence[DaemonPod], nodes: Sequence[Node], *, owner: Json | None, is_static: bool
 ) -> Iterator[DaemonTemplate]:
-    """Yield the templates of one DaemonSet or static pod.
+    """Yield the templates of one DaemonSet or static pod, the current one first.
 
     Args:
         name: Its unique name.
-        pods: The node and the unpinned spec of each pod, oldest first. Equal specs are one object.
+        pods: Its pods, oldest first.
         nodes: All nodes; empty if they are unknown.
         owner: The DaemonSet, if it is known. Otherwise its node affinity is inferred from the nodes without a pod.
         is_static: Whether kubelets start the pods from their own files.
     """
-    key, latest = f"{DAEMON_LABEL}{crc32(name.encode()):08x}", {node: at for at, (node, _) in enumerate(pods)}
-    newest = pods[-1][1]
-    selection = picked(at(owner, "spec.template.spec.affinity"), ["nodeAffinity"])
-    usual = {**newest, "affinity": {**newest.get("affinity", {}), **selection}} if selection else newest
-    eligible = DaemonNodes(PodSpec.model_validate(usual))
-    others: dict[str, DaemonTemplate] = {}
+    key = f"{DAEMON_LABEL}{crc32(name.encode()):08x}"
+    versions = Versions(pods)
+    specs = {period: _with_affinity_of(owner, pods[period.newest].spec) for period in versions.periods}
+    eligible = {period: DaemonNodes(PodSpec.model_validate(spec)) for period, spec in specs.items()}
+
+    def is_usual(stage: Stage, node: Node) -> bool:
+        return not is_static and versions.is_usual(stage) and eligible[versions.period_at_start(stage)].on(node)[0]
+
+    others: dict[str, list[Stage]] = {}
     excluded: dict[str, dict[str, str]] = {}
     for node in nodes:
-        position, is_wanted = latest.get(node.name), not is_static and eligible.on(node)[0]
-        if position is None:
-            if is_wanted and owner is None:
-                excluded[node.name] = {key: "none"}
-        elif not is_wanted or pods[position][1] is not newest:
-            spec, value = pods[position][1], str(len(others) + 1)
-            if (text := canonical(spec)) not in others:
-                others[text] = DaemonTemplate(
-                    only_on(spec, {"key": key, "operator": "In", "values": [value]}), position, {}
-                )
-            labels = others[text].node_labels
-            labels[node.name] = next(iter(labels.values()), {key: value})
+        if stages := versions.stages.get(node.name):
+            if not all(is_usual(stage, node) for stage in stages):
+                others[node.name] = stages
+        elif owner is None and any(selection.on(node)[0] for selection in eligible.values()):
+            excluded[node.name] = {key: "none"}
+    members = defaultdict(list)
+    for node_name, stages in versions.stages.items():
+        if node_name not in others:
+            for stage in stages:
+                members[versions.period_at_start(stage)] += stage.pods
     if not is_static:
-        spec = with_requirement(usual, {"key": key, "operator": "DoesNotExist"}) if others or excluded else usual
-        yield DaemonTemplate(spec, len(pods) - 1, excluded)
-    yield from others.values()
+        for period in reversed(versions.periods):
+            spec = specs[period]
+            if others or excluded:
+                spec = with_requirement(spec, {"key": key, "operator": "DoesNotExist"})
+            yield DaemonTemplate(spec, period.newest, members[period], excluded, period.begin, period.end)
+    yield from _labelled_templates(key, pods, others)
 
 
-def template_numbers(templates: Sequence[DaemonTemplate]) -> dict[str | None, int]:
-    """Return the position of each labelled node's template. All other nodes have the first."""
-    return {node: number for number, template in enumerate(templates) for node in template.node_labels}
+def _with_affinity_of(owner: Json | None, spec: Json) -> Json:
+    if selection := picked(at(owner, "spec.template.spec.affinity"), ["nodeAffinity"]):
+        return {**spec, "affinity": {**spec.get("affinity", {}), **selection}}
+    return spec
+
+
+def _labelled_templates(
+    key: str, pods: Sequence[DaemonPod], stages_by_node: Mapping[str, Sequence[Stage]]
+) -> Iterator[DaemonTemplate]:
+    """Yield a template for each distinct stage. Nodes whose stages are all equal share a value of the label."""
+    values: dict[tuple[object, ...], str] = {}
+    templates: dict[object, DaemonTemplate] = {}
+    for node, stages in stages_by_node.items():
+        identities = tuple((canonical(pods[stage.pods[-1]].spec), stage.begin, stage.end) for stage in stages)
+        value = values.setdefault(identities, str(len(values) + 1))
+        for identity, stage in zip(identities, stages, strict=True):
+            if identity not in templates:
+                example = stage.pods[-1]
+                templates[identity] = DaemonTemplate(pods[example].spec, example, [], {}, stage.begin, stage.end)
+            templates[identity].pods.extend(stage.pods)
+            templates[identity].node_labels[node] = {key: value}
+    for template in templates.values():
+        selected = sorted({labels[key] for labels in template.node_labels.values()})
+        yield template._replace(spec=only_on(template.spec, {"key": key, "operator": "In", "values": selected}))

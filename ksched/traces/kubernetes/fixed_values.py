@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from ksched.common.nouns import first_of
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
-from ksched.traces.kubernetes.attempts import ObservedPod
 from ksched.traces.kubernetes.cluster_record import ClusterRecord
 from ksched.traces.kubernetes.reduction import Json, at, picked, reduced_object
 from ksched.traces.kubernetes.states import disruption_annotations
@@ -18,7 +17,6 @@ _TEXTS = {
     "resized-pods": "pods that were resized in place keep their first requests",
     "changed-pods": "pods whose labels or protections changed keep their first ones",
     "changed-nodes": "nodes whose protections changed keep their first ones",
-    "changed-daemon-sets": "DaemonSets whose requests or nodes changed have their last template throughout",
     "changed-node-pools": "NodePools were created, changed or deleted, but those at the end apply throughout",
     "changed-objects": "objects that changed have their last state throughout",
 }
@@ -64,16 +62,6 @@ class FixedValues:
         for field, value in (*_assigned_values(old).items(), *_assigned_values(new).items()):
             if self._assigned.setdefault((name, field), value) != value:
                 self.note("changed-objects", name)
-
-    def compare_daemons(self, pods: Iterable[ObservedPod]) -> None:
-        """Compare the pods that a DaemonSet had on each node. A new image alone changes no decision."""
-        first: dict[tuple[str, str | None], tuple[int, Json]] = {}
-        for pod in pods:
-            if pod.links.owner is not None and pod.links.owner.kind == "DaemonSet":
-                name = f"{pod.links.namespace}/{pod.links.owner.name}"
-                template = (pod.requests, picked(pod.row.spec, ("nodeSelector", "tolerations")))
-                if first.setdefault((name, pod.row.node), template) != template:
-                    self.note("changed-daemon-sets", name)
 
     def warn(self, record: ClusterRecord) -> None:
         """Add the warnings to a record."""

@@ -221,7 +221,6 @@ class History:
             self._fixed.note("changed-nodes", node)
         for pool in self.record.objects.node_pools.changed_since(self.begin):
             self._fixed.note("changed-node-pools", pool)
-        self._fixed.compare_daemons(self._all)
         self._fixed.warn(self.record)
         HistoryJobs(self.record, self.submissions, self.begin).convert(self._all)
         self._forget_objects()

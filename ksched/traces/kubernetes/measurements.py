@@ -7,7 +7,7 @@ Usage becomes the table ``usage``. The rest goes into ``workloads.source_meta``,
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -24,6 +24,7 @@ WHOLE_POD = ""
 SIZED = frozenset({CPU, MEMORY})
 AUTOSCALED = "autoscaled"
 CRON_JOB = "cron_job"
+NODE_MEMORY = "node_memory"
 OOM_KILLS = "oom_kills"
 RESIZED_PODS = "resized_pods"
 """Keys in ``workloads.source_meta``."""
@@ -39,6 +40,15 @@ class Windows(NamedTuple):
     mem_mean: Array
     mem_max: Array
     cpu_max: Array | None = None
+    node: str = ""
+    """Only for the pod of a DaemonSet."""
+
+    def before(self, time: float) -> Windows:
+        """Return the part up to a time."""
+        count = self.begins.searchsorted(time)
+        arrays: Json = {name: own[:count] for name, own in self._asdict().items() if isinstance(own, np.ndarray)}
+        arrays["ends"] = np.minimum(arrays["ends"], time)
+        return self._replace(**arrays)
 
 
 class Measured(NamedTuple):
@@ -90,32 +100,21 @@ def incidents(pods: Sequence[Measured]) -> Json:
     return picked(entries, entries)
 
 
-def averaged(usage: Iterable[Windows]) -> Iterator[Windows]:
-    """Reduce the pods of a DaemonSet to one, which has their mean usage, and the peaks of the busiest."""
-    by_container: defaultdict[str, list[Windows]] = defaultdict(list)
-    for windows in usage:
-        by_container[windows.container].append(windows)
-    if len(by_container) > 1:  # the totals of some pods would count the containers of the others twice
-        by_container.pop(WHOLE_POD, None)
-    return map(_averaged_container, by_container.values())
-
-
-def _averaged_container(parts: Sequence[Windows]) -> Windows:
-    begins = _joined(parts, "begins")
-    order = np.argsort(begins, kind="stable")
-    begins = begins[order]
-    ends = _joined(parts, "ends")[order]
-    _, firsts = np.unique(begins // WINDOW_S, return_index=True)
-    amounts = {}
-    for name in ("cpu_mean", "mem_mean"):
-        values = _joined(parts, name)[order]
-        weights = (ends - begins) * ~np.isnan(values)
-        with np.errstate(invalid="ignore"):
-            means = np.add.reduceat(np.nan_to_num(values) * weights, firsts) / np.add.reduceat(weights, firsts)
-        amounts[name] = means.astype(np.float32)
-    for name, source in (("cpu_max", "cpu_mean"), ("mem_max", "mem_max")):
-        amounts[name] = np.fmax.reduceat(_joined(parts, source)[order], firsts)
-    return Windows(parts[0].container, begins[firsts], np.maximum.reduceat(ends, firsts), **amounts)
+def on_nodes(pods: Sequence[tuple[str, Measured]]) -> tuple[Measured, ...]:
+    """Mark the usage of a DaemonSet's pods, oldest first, with their nodes. A node has one series at a time."""
+    by_container = {node for node, pod in pods for windows in pod.usage if windows.container != WHOLE_POD}
+    handovers: dict[str, float] = {}
+    marked = []
+    for node, pod in reversed(pods):
+        handover = handovers.get(node, np.inf)
+        usage = []
+        for windows in pod.usage:
+            if windows.container == WHOLE_POD and node in by_container:  # it would count them twice
+                continue
+            usage.append(windows.before(handover)._replace(node=node))
+            handovers[node] = windows.begins.min(initial=handover)
+        marked.append(pod._replace(usage=usage))
+    return tuple(reversed(marked))
 
 
 def usage_table(by_pod_id: Mapping[int, Sequence[Windows]], epoch_us: int) -> pa.Table:
@@ -126,8 +125,10 @@ def usage_table(by_pod_id: Mapping[int, Sequence[Windows]], epoch_us: int) -> pa
     sizes = [len(windows.begins) for windows in parts]
     part = np.repeat(np.arange(len(parts), dtype=np.int32), sizes)[order]
     times = [np.rint(_joined(parts, name)[order] * 1e6).astype(np.int64) - epoch_us for name in ("begins", "ends")]
-    names = pa.array([windows.container or None for windows in parts], pa.utf8())
-    columns = {"container": names.dictionary_encode().take(part)}
+    columns = {}
+    for name in ("container", "node"):
+        names = pa.array([getattr(windows, name) or None for windows in parts], pa.utf8())
+        columns[name] = names.dictionary_encode().take(part)
     for name in ("cpu_mean", "cpu_max", "mem_mean", "mem_max"):
         columns[name] = pa.array(_joined(parts, name)[order], from_pandas=True)
     return pod_windows(pod_ids[part], *times, **columns)

@@ -345,6 +345,11 @@ def daemons(trace: Trace, *, claims: bool = False) -> list[Daemon]:
     return found
 
 
+def is_replaced(trace: Trace, daemon: Daemon) -> bool:
+    """Return whether a later version of a DaemonSet takes this one's place within a trace."""
+    return daemon.end_ns is not None and "replaced" in origins_of(trace).metadata(daemon.row)
+
+
 def idle_owner(daemon: Daemon) -> KubeObject:
     """Build the DaemonSet that owns :func:`daemon_pods` in a replay without time. Its controller does nothing."""
     selector = daemon.daemon_set.spec.selector

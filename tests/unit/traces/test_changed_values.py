@@ -144,7 +144,7 @@ RUNNING = on("a", pod("p", 1))
         ([event(5, "patch", edited(RUNNING, labels={"topology.kubernetes.io/zone": "a"}))], {}),
         ([event(5, "patch", on("a", pod("p", 1, "2")), "resize")], {"resized-pods": ("ml/p",)}),
         ([event(5, "patch", edited(node("a"), annotations=PROTECTION))], {"changed-nodes": ("a",)}),
-        (rollout("2"), {"changed-daemon-sets": ("ml/agent",)}),
+        (rollout("2"), {}),
         (rollout("1"), {}),
         (states_of("Service", {"selector": {"a": "b"}}, {}), {"changed-objects": ("Service ml/x",)}),
         (states_of("PersistentVolumeClaim", {}, {"volumeName": "a"}), {}),

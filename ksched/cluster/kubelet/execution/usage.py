@@ -35,6 +35,7 @@ class Replica(NamedTuple):
     pod: str
     uid: str
     spec: PodSpec
+    node: str = ""
 
 
 class Demand(NamedTuple):
@@ -46,6 +47,7 @@ class Demand(NamedTuple):
         follows_work: Whether the series advances with the pod's work, instead of with time.
         sequel: For a series that is made in pieces: when the next one begins, and the function that makes it.
         container: The container's name, unless its demand is merely taken to be its request.
+        is_sampled: Whether it adds to the past that plugins read.
     """
 
     series: Series
@@ -54,6 +56,7 @@ class Demand(NamedTuple):
     follows_work: bool = False
     sequel: tuple[int, Callable[[], Demand]] | None = None
     container: str = ""
+    is_sampled: bool = True
 
 
 class DemandSource(Protocol):
@@ -121,7 +124,7 @@ class Load:
         number = self.numbers.setdefault(node, len(self.numbers))
         row = self.stays.add(demand.series, demand.position, number, self.kernel.now, pace=pace)
         self.replicas.append(replica)
-        self.containers.append(demand.container)
+        self.containers.append(demand.container if demand.is_sampled else "")
         load = self._nodes[node]
         load.rows[row] = None
         load.peak += demand.series.peak
