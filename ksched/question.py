@@ -107,6 +107,8 @@ class TraceTraits(NamedTuple):
         kubernetes: The modelled version that is nearest to its nodes', if they record one.
         allows_cells: Whether :data:`SUGGESTED_CELLS` cells could replace its separate periods, if it has those.
         has_services: Whether it has workloads, other than DaemonSets, that run until they are deleted.
+        has_placed_services: Whether it is a table of services that says on which nodes they were running.
+        has_lasting_usage: Whether it has the usage of services whose pods stay unless somebody replaces them.
     """
 
     own_metric: str = ""
@@ -116,6 +118,13 @@ class TraceTraits(NamedTuple):
     kubernetes: str = ""
     allows_cells: bool = False
     has_services: bool = False
+    has_placed_services: bool = False
+    has_lasting_usage: bool = False
+
+    @property
+    def is_running_today(self) -> bool:
+        """Whether it shows a cluster as it runs, against which a saving is measured."""
+        return self.is_cluster or self.has_placed_services
 
 
 def shared_traits(traits: Sequence[TraceTraits]) -> TraceTraits:
@@ -245,7 +254,7 @@ def choose_question(
     question = question._replace(baseline=question.topic.baseline, rival=question.topic.rival)
     if workload.filled == "gpu":  # best fit is no match for the published scores that read each GPU
         return question._replace(rival="FGD")
-    if workload.traits.is_cluster and question.topic is PLACEMENT:  # a saving is measured against today
+    if workload.traits.is_running_today and question.topic is PLACEMENT:  # a saving is measured against today
         question = question._replace(baseline=OTHER.baseline, rival=PLACEMENT.baseline)
     if workload.traits.has_prices and question.metric in _OF_MONEY:  # a score that ignores prices wins only by luck
         return question._replace(rival="CheapestFit")

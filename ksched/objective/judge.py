@@ -22,7 +22,7 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
-from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
+from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
 from ksched.policies.names import split_names
 from ksched.question import FEW_WAITING
 from ksched.report.analysis.grid import Grid
@@ -148,6 +148,8 @@ class Judge:
         if (baseline := self._problem.baseline) is not None:
             given = self._inputs.experiment(keys | {"defaults": "auto"}, _CANDIDATE)
             traits = traits_in(self._default_plan, expand_first_seed(given)[0].policy)
+            if traits.sizing and self._problem.with_rollout is not None:
+                raise InputError(NEEDS_ROLLOUT)
             fragment, _ = baseline.complete(given.axes["policy"].values[0].value, traits.own_keys, traits.lacks_scores)
             keys = self._keys_with(_CANDIDATE, fragment)
         plan = self._plan(self._inputs.experiment(keys, _CANDIDATE))

@@ -9,7 +9,7 @@ import tempfile
 import uuid
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import chdir, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -29,16 +29,16 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
-from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
+from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
 from ksched.question import MEAN_WAIT, TraceTraits, usual_metrics, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
+from ksched.study.defaults import Study
 from ksched.study.facts import Purpose
 from ksched.study.metrics import experiment_metrics, goal_of
 from ksched.study.planner import Planner, run_in_scratch, to_stderr
-from ksched.study.policy_traits import Baseline
 from ksched.traces import load_trace
 from ksched.traces.edit import edit_trace
 from ksched.traces.replicates import RECORDED_SEED
@@ -119,15 +119,21 @@ class Objective:
         keys = {"name": "objective", **keys}
         is_auto = keys.get("defaults") == "auto"
         completer = None
+        with_rollout = None
         if is_auto:
             keys |= {} if metric is None else {"primary": texts[:1]}
-            experiment, completer = _resolved(baseline, workload, nodes, keys, functions, data, holds_out=bool(holdout))
+            unresolved = _unresolved(baseline, workload, nodes, keys)
+            experiment, study = _resolved(unresolved, functions, data, holds_out=bool(holdout))
+            completer = study.baseline
+            if study.unused_rollout:
+                with_rollout = plain_keys(unresolved) | {"right_sizing": {"after": study.unused_rollout}}
         else:
             experiment = inline_experiment({BASELINE: baseline}, workload, nodes, (), Inputs(), keys, CALLER)
         written = experiment.document.data
         has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, [*texts, *limits]))
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
-        keys = _with_traces(_with_price_edit(written), partial(_prepared, data=data, keeps_decisions=has_own_metrics))
+        self._prepare = partial(_prepared, data=data, keeps_decisions=has_own_metrics)
+        keys = _with_traces(_with_price_edit(written), self._prepare)
         if metric is None:
             texts.insert(0, keys["primary"][0] if is_auto and keys.get("primary") else _default_metric(keys, data))
         experiment_metrics(experiment, functions, texts, CALLER)
@@ -143,13 +149,14 @@ class Objective:
             )
         self.direction: Literal["minimize", "maximize"] = "minimize" if better == "lower" else "maximize"
         self._held_out_seeds = seeds[len(seeds) - holdout :]
+        self._own_seeds = slice(-holdout or None)
         self._set_up(
             Problem(
                 keys=keys,
                 metric=texts[0],
                 metrics=tuple(texts[1:]),
                 functions=cloudpickle.dumps(functions),
-                seeds=seeds[: len(seeds) - holdout],
+                seeds=seeds[self._own_seeds],
                 folder=Path.cwd(),
                 data=None if data is None else Path(data),
                 import_path=tuple(map(os.path.abspath, sys.path)),
@@ -159,6 +166,7 @@ class Objective:
                 has_default_metric=metric is None and not written.get("primary"),
                 limits=limits,
                 baseline=completer,
+                with_rollout=with_rollout,
             )
         )
         self.notes = self._workers.notes
@@ -170,7 +178,39 @@ class Objective:
         self._baseline = self._workers.baseline
         self.seeds = [int(seed) for seed in problem.seeds]
         self._held_out: Objective | None = None
+        self._for_sizing: Objective | None = None
+        self._has_values = False
         self._warned: set[str] = set()
+
+    def _variant(self, problem: Problem, own_seeds: slice) -> Objective:
+        """Return an objective like this one, for another problem."""
+        other = object.__new__(Objective)
+        other.direction = self.direction
+        other.notes = self.notes
+        other._prepare = self._prepare
+        other._held_out_seeds = ()
+        other._own_seeds = own_seeds
+        other._set_up(problem)
+        return other
+
+    def _with_rollout(self) -> Objective:
+        """Return the objective of the candidates that set requests. A search of scores never pays for it."""
+        if self._for_sizing is not None:
+            return self._for_sizing
+        problem = self._problem
+        assert problem.with_rollout is not None
+        with chdir(problem.folder):
+            unresolved = Inputs().experiment(dict(problem.with_rollout), CALLER)
+            experiment, study = _resolved(
+                unresolved, cloudpickle.loads(problem.functions), problem.data, holds_out=False
+            )
+            keys = _with_traces(_with_price_edit(experiment.document.data), self._prepare)
+        seeds = tuple(experiment.axis_values[SEED])[self._own_seeds]
+        if not seeds:
+            raise InputError("all seeds of the rollout are held out", where=CALLER, hint="pass seed=range(1, 13)")
+        problem = replace(problem, keys=keys, metric=keys["primary"][0], seeds=seeds, baseline=study.baseline)
+        self._for_sizing = self._variant(replace(problem, with_rollout=None), self._own_seeds)
+        return self._for_sizing
 
     def _warn(self, warnings: Iterable[str]) -> None:
         """Print each warning once: a search repeats a mistake in many candidates."""
@@ -185,10 +225,8 @@ class Objective:
         if not self._held_out_seeds:
             raise InputError("no seeds are held out", where=CALLER, hint="pass holdout=2, for example")
         if self._held_out is None:
-            other = object.__new__(Objective)
-            other.direction, other.notes, other._held_out_seeds = self.direction, self.notes, ()
-            other._set_up(replace(self._problem, seeds=self._held_out_seeds))
-            self._held_out = other
+            last_seeds = slice(-len(self._held_out_seeds), None)
+            self._held_out = self._variant(replace(self._problem, seeds=self._held_out_seeds), last_seeds)
         return self._held_out
 
     def __call__(self, candidate: Any) -> Outcome:
@@ -231,18 +269,39 @@ class Objective:
                 except (TypeError, RecursionError) as error:
                     answers[number] = f"the candidate is not a plugin or plain data: {error}"
 
-        if executor == PROCESSES:
-            answers.update(self._workers.answers(packed(), jobs or default_jobs()))
-        elif isinstance(executor, str) and executor.startswith("dask://"):
-            with connect(executor.removeprefix("dask://")) as client:
-                futures = [client.submit(self._answer, numbered, pure=False) for numbered in packed()]
-                answers.update(client.gather(futures))
-        else:
-            raise InputError(f"there is no executor {executor!r}", hint=f"use {PROCESSES} or dask://HOST:PORT")
+        answers.update(self._answers(packed(), jobs, executor))
         worst = math.inf if self.direction == "minimize" else -math.inf
         outcomes = [Outcome(worst, one) if isinstance(one, str) else one for _, one in sorted(answers.items())]
         self._warn(warning for outcome in outcomes for warning in outcome.warnings)
         return outcomes
+
+    def _answers(
+        self, candidates: Iterable[tuple[int, Candidate]], jobs: int | None, executor: str
+    ) -> dict[int, Outcome | str]:
+        """Measure each candidate in the study that a comparison would give it."""
+        if self._problem.with_rollout is None:
+            return self._own_answers(candidates, jobs, executor)
+        candidates = list(candidates)
+        answers = self._own_answers(candidates, jobs, executor)
+        self._has_values |= any(isinstance(answer, Outcome) for answer in answers.values())
+        if sizers := [(number, candidate) for number, candidate in candidates if answers[number] == NEEDS_ROLLOUT]:
+            answers |= self._with_rollout()._own_answers(sizers, jobs, executor)
+        if self._has_values and self._for_sizing is not None:
+            option = f"right_sizing={self._problem.with_rollout['right_sizing']}"
+            problem = "candidates that set requests are measured after their rollout, and others on the whole trace"
+            self._warn([f"{problem}; to rank both kinds together, pass {option}"])
+        return answers
+
+    def _own_answers(
+        self, candidates: Iterable[tuple[int, Candidate]], jobs: int | None, executor: str
+    ) -> dict[int, Outcome | str]:
+        if executor == PROCESSES:
+            return dict(self._workers.answers(candidates, jobs or default_jobs()))
+        if not (isinstance(executor, str) and executor.startswith("dask://")):
+            raise InputError(f"there is no executor {executor!r}", hint=f"use {PROCESSES} or dask://HOST:PORT")
+        with connect(executor.removeprefix("dask://")) as client:
+            futures = [client.submit(self._answer, numbered, pure=False) for numbered in candidates]
+            return dict(client.gather(futures))
 
     def _answer(self, numbered: tuple[int, Candidate]) -> tuple[int, Outcome | str]:
         (answer,) = self._workers.answers([numbered], 1)
@@ -251,8 +310,8 @@ class Objective:
     def close(self) -> None:
         """Stop the worker processes, as the end of Python does. A later call starts new ones."""
         self._workers.close()
-        if self._held_out is not None:
-            self._held_out.close()
+        for variant in filter(None, (self._held_out, self._for_sizing)):
+            variant.close()
 
     def __enter__(self) -> Self:
         return self
@@ -274,24 +333,21 @@ class Objective:
         return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
 
 
-def _resolved(
-    baseline: Any,
-    workload: Any,
-    nodes: Any,
-    keys: dict[str, Any],
-    metrics: list[Metric],
-    data: Path | str | None,
-    *,
-    holds_out: bool,
-) -> tuple[Experiment, Baseline]:
-    """Choose the defaults as for a comparison. The experiment's only policy is the baseline."""
+def _unresolved(baseline: Any, workload: Any, nodes: Any, keys: dict[str, Any]) -> Experiment:
+    """Build the experiment of an objective with automatic defaults."""
     if "rivals" in keys:
         raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
     policies = None
     if baseline is not None:
         policies = {BASELINE: baseline}
         keys = keys | {"baseline": BASELINE}
-    given = inline_experiment(policies, workload, nodes, (), Inputs(), keys, CALLER)
+    return inline_experiment(policies, workload, nodes, (), Inputs(), keys, CALLER)
+
+
+def _resolved(
+    given: Experiment, metrics: list[Metric], data: Path | str | None, *, holds_out: bool
+) -> tuple[Experiment, Study]:
+    """Choose the defaults as for a comparison. The experiment's only policy is the baseline."""
     planner = Planner(given, data=data, purpose=Purpose.SEARCH, metrics=metrics, notify=to_stderr)
     planner.settle(run_in_scratch)
     resolved = plain_keys(planner.experiment)
@@ -300,7 +356,7 @@ def _resolved(
     if holds_out and axes.get(SEED) == [RECORDED_SEED]:  # only replicates can be held out
         del axes[SEED]
     assert planner.study is not None
-    return Inputs().experiment(resolved | {"axes": axes}, CALLER), planner.study.baseline
+    return Inputs().experiment(resolved | {"axes": axes}, CALLER), planner.study
 
 
 def _checked_limits(limits: object) -> Limits:

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 
 CALLER = "ksched.Objective"
 BASELINE = "baseline"
+NEEDS_ROLLOUT = "the candidate sets requests, and needs a rollout"
+"""A worker's answer for a candidate that belongs to :attr:`Problem.with_rollout`."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +56,8 @@ class Problem:
     limits: Mapping[str, float | Literal["baseline"]] = field(default_factory=dict)
     baseline: Baseline | None = None
     """Completes each candidate, under automatic defaults."""
+    with_rollout: Mapping[str, Any] | None = None
+    """The unresolved keys of the study that measures a candidate which sets requests, if that is another one."""
 
 
 @dataclass(frozen=True)

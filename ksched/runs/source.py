@@ -131,7 +131,11 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
     nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
     at_start: Sequence[KubeObject] = nodes
     changes = node_changes(trace, max_pods=named["max_pods"]) if replay.mode == "timestamp" else []
-    objects, daemon_sets = recorded_objects(trace), daemons(trace, claims=claims_gpus(named))
+    objects = recorded_objects(trace)
+    # A table that was joined with a history may share its namespaces.
+    stored = {(obj.KIND, obj.key) for obj in objects}
+    objects += tuple(obj for obj in replay.owners if (obj.KIND, obj.key) not in stored)
+    daemon_sets = daemons(trace, claims=claims_gpus(named))
     if claims_gpus(named):
         templates = shapes_of(trace).gpu_templates()
         namespaces = sorted({obj.name for obj in objects if isinstance(obj, Namespace)} - {DEFAULT_NAMESPACE})

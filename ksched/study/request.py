@@ -25,11 +25,14 @@ from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.load import capacities, requests
 from ksched.traces.replicates import own_cells, suggest_replicates
-from ksched.traces.trace import Trace, valid
-from ksched.traces.usage_windows import has_pod_usage
+from ksched.traces.times import services, usage_span
+from ksched.traces.trace import Trace, valid, workload_rows
 
 ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
+MIN_HOURS_TO_SPLIT = 24
+"""Shorter usage may lack the daily peak in both of its halves."""
+_US_PER_HOUR = 3.6e9
 
 
 class GivenTrace:
@@ -57,6 +60,7 @@ class GivenTrace:
             if experiment.prices and self.keys.edit.nodes is None:
                 _check_prices(source, self.keys.edit.located(experiment.folder).prices, experiment)
             raise
+        self.traits = study_traits(self.trace)
         self.is_generated = source.manifest.generator is not None
         self.has_rollouts = bool(has_rollouts(source.workloads).any())
         modes = {variant.replay.mode or self.trace.manifest.replay_mode for variant in variants}
@@ -79,7 +83,8 @@ class GivenTrace:
         """Whether it is a log of jobs that run to completion."""
         if self.is_generated or is_cluster(self.trace) or not self.is_timed:
             return False
-        return bool(valid(self.trace.pods, "run_us").mean() > 0.9)
+        completes = valid(self.trace.pods, "run_us") & ~services(self.trace)[workload_rows(self.trace)]
+        return bool(completes.mean() > 0.9)
 
     @cached_property
     def filled_resource(self) -> str | None:
@@ -136,7 +141,7 @@ class Request:
             GivenTrace(name, _distinct(cell.trace for cell in self._cells_with("trace", name)), workloads, given)
             for name in given.axis_values["trace"]
         ]
-        self.traits = shared_traits([study_traits(one.trace) for one in self.traces])
+        self.traits = shared_traits([one.traits for one in self.traces])
         self._kubernetes = versions[0] if self.cluster_values("kubernetes") else self.traits.kubernetes or None
         listed = [value.name for value in given.axes["policy"].values if value.at]
         self.policies = {label: self._traits_of(label) for label in listed}
@@ -184,16 +189,40 @@ class Request:
         configs = [{"replay": replays[cell.axes["trace"]], "cluster": cell.cluster.data} for cell in self.cells]
         return workload_of(self.traits, configs, self.keys)
 
+    @property
+    def sets_requests(self) -> bool:
+        """Whether a listed policy sets requests."""
+        return any(policy.sizing for policy in self.policies.values())
+
+    @cached_property
+    def usage_hours(self) -> tuple[float, float]:
+        """When the usage that all traces have begins and ends."""
+        spans = [usage_span(given.trace) for given in self.traces]
+        return max(first for first, _ in spans) / _US_PER_HOUR, min(last for _, last in spans) / _US_PER_HOUR
+
+    @cached_property
+    def suits_rollout(self) -> bool:
+        """Whether the defaults would roll out the requests of a policy."""
+        if not (self.is_timed and self.traits.has_lasting_usage):
+            return False
+        if any("right_sizing" in cell.cluster.data for cell in self.cells):
+            return False
+        return all(value in (None, ONE_REPLAY) for given in self.traces for value in given.values("replicates"))
+
+    @property
+    def usual_rollout(self) -> str | None:
+        """The middle of the usage; None unless the study suits a rollout, and the usage is long enough to be split."""
+        if not self.suits_rollout:
+            return None
+        first_h, last_h = self.usage_hours
+        if round(last_h - first_h) < MIN_HOURS_TO_SPLIT:
+            return None
+        return f"{round((first_h + last_h) / 2)}h"
+
     @cached_property
     def rolls_out_requests(self) -> bool:
-        """Whether new requests are rolled out once, as they are by default in a history with usage."""
-        if any("right_sizing" in cell.cluster.data for cell in self.cells):
-            return bool(self.cluster_values("right_sizing"))
-        if not self.is_timed or not any(policy.sizing for policy in self.policies.values()):
-            return False
-        if any(value not in (None, ONE_REPLAY) for given in self.traces for value in given.values("replicates")):
-            return False
-        return all(is_cluster(given.trace) and has_pod_usage(given.trace) for given in self.traces)
+        """Whether new requests are rolled out once."""
+        return bool(self.cluster_values("right_sizing") or (self.sets_requests and self.usual_rollout))
 
     def feature_key(self, name: str) -> str:
         """Return the dotted key of a feature's options, which may be at the top level or in the cluster."""

@@ -43,6 +43,7 @@ from ksched.tables.node_columns import (
 from ksched.tables.pod_counts import CountColumn, PodCounts, PodSelector, SelectorColumn
 from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
+from ksched.tables.replica_counts import ReplicaCounts
 from ksched.tables.resource_columns import NONZERO_ROWS, POD_SLOTS, ResourceColumns, packed
 from ksched.tables.volumes import VolumeColumns
 
@@ -195,6 +196,7 @@ class NodeTable:
         self.ports = self._add_column(PortColumns(sidecars=sidecar_ports))
         self.volumes = self._add_column(VolumeColumns())
         self.counts = self._add_column(PodCounts(capacity, self.index, self.namespaces))
+        self._replicas: ReplicaCounts | None = None
         self._fields: dict[str, FieldColumn] = {}
         """The columns that ``NodeView`` declares, by name. Each joins the list when it is first read."""
 
@@ -637,6 +639,15 @@ class NodeTable:
             # From the first selector on, the counts track every pod.
             self._contributions.clear()
         return self.counts.column(selector, ((name, placed.pod) for name, placed in self.pods()))
+
+    def _replica_counts(self) -> ReplicaCounts:
+        """Return the counts by job, created on first use and then kept current."""
+        if self._replicas is None:
+            self._replicas = self._add_column(ReplicaCounts(self.index))
+            self._contributions.clear()
+            for name, placed in self.pods():
+                self._replicas.hold_pod(self.index[name], name, placed.pod, placed.devices, 1)
+        return self._replicas
 
     def per_domain(self, column: CountColumn, domains: Domains) -> Int64Array:
         """Sum a column by domain, int64[domains.size]; treat the result as read-only."""

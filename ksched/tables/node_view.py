@@ -488,6 +488,14 @@ class NodeView:
         self.reads |= USAGE | COUNTED | SPECIFIC
         return readonly(self._table.pods_matching(pod_selector(selector)).counts[self._select])
 
+    def replicas(self, pod: PodView) -> Int64Array:
+        """Count the pods on the node that belong to the same service or job as ``pod``, int64[n].
+
+        Terminating pods do not count. Pods with equal labels may get different counts, so this is not node-local.
+        """
+        self.reads |= ELSEWHERE
+        return readonly(self._table._replica_counts().of(pod.namespace, pod.job)[self._select])
+
     def pods_per_domain(self, selector: PodSelector | Mapping[str, str], domains: Domains) -> Int64Array:
         """Count the pods that ``selector`` matches per domain of the whole cluster, int64[domains.size]."""
         self.reads |= ELSEWHERE

@@ -1,4 +1,4 @@
-"""What a cluster's trace knows about each workload, for a policy that changes its requests."""
+"""What a trace knows about each workload, for a policy that changes its requests."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from ksched.traces.edit.resampling import undrawn_names
 from ksched.traces.kubernetes.measurements import AUTOSCALED, CRON_JOB, OOM_KILLS, RESIZED_PODS, Autoscaled
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND, daemons, is_cluster, origins_of, recorded_pod_autoscalers
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of
+from ksched.traces.service_identity import ServiceId, table_identities, valid_namespace
 from ksched.traces.specs import object_name
 from ksched.traces.trace import Trace, per_trace, workload_rows
 
@@ -38,14 +39,20 @@ class RecordedOwner(NamedTuple):
     resized_pods: tuple[str, ...]
     pod_rows: tuple[int, ...]
 
+    @property
+    def identity(self) -> ServiceId:
+        """What the runs of a CronJob share, and the versions of a DaemonSet."""
+        return ServiceId(self.namespace, self.kind, self.name)
+
 
 @per_trace
 def recorded_owners(trace: Trace) -> dict[str, RecordedOwner]:
-    """Return the owners of a Kubernetes cluster's pods, by ``PodView.job`` in the trace's own mode of replay.
+    """Return the owners in a cluster or a table of services, by ``PodView.job`` in the trace's own mode of replay.
 
     Each Job of a CronJob, and each template of a DaemonSet, has its own entry with the same kind and name.
     """
-    if not is_cluster(trace):
+    identities = table_identities(trace)
+    if not (identities or is_cluster(trace)):
         return {}
     rows_of: defaultdict[int, list[int]] = defaultdict(list)
     for row, position in enumerate(workload_rows(trace).tolist()):
@@ -61,6 +68,9 @@ def recorded_owners(trace: Trace) -> dict[str, RecordedOwner]:
     for position, rows in rows_of.items():
         workload = workloads[position]
         facts = json.loads(workload["source_meta"] or "{}")
+        job = daemon_jobs.get(rows[0]) or object_name(workload["name"], workload["workload_id"])
+        if position in identities:
+            owners[job] = _owner_in_table(identities[position], rows)
         if KUBERNETES_KIND not in facts:  # joined from another kind of trace
             continue
         metadata = origins_of(trace).metadata(rows[0])
@@ -69,10 +79,15 @@ def recorded_owners(trace: Trace) -> dict[str, RecordedOwner]:
         autoscaled = in_snapshot.of(namespace, kind, name)
         if AUTOSCALED in facts or kind in _NOT_SCALABLE:
             autoscaled = frozenset(facts.get(AUTOSCALED, ())).union(autoscaled or ())
-        job = daemon_jobs.get(rows[0]) or object_name(workload["name"], workload["workload_id"])
         resized = tuple(facts.get(RESIZED_PODS, ()))
         owners[job] = RecordedOwner(namespace, kind, name, autoscaled, facts.get(OOM_KILLS, {}), resized, tuple(rows))
     return owners
+
+
+def _owner_in_table(service: ServiceId, rows: list[int]) -> RecordedOwner:
+    autoscaled = frozenset[str]() if service.kind in _NOT_SCALABLE else None
+    namespace = valid_namespace(service.namespace)
+    return RecordedOwner(namespace, service.kind, service.name, autoscaled, {}, (), tuple(rows))
 
 
 def _top_owner(title: str, facts: Json, metadata: Json) -> tuple[str, str]:

@@ -23,6 +23,7 @@ from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
 from ksched.traces.pod_metadata import PodMetadata, label_text
 from ksched.traces.schema import EndState, ReplayMode
+from ksched.traces.service_identity import DerivedOwners, table_identities
 from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns
 from ksched.traces.times import cut_off, daemon_rows, first_submission, services
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
@@ -179,7 +180,7 @@ class Replay:
 
     ``awaited`` has the pod count of each workload that others depend on, and ``think_ns`` each workload's least delay
     after its dependencies end. ``node_ranks`` is for :func:`cluster_nodes`. In mode timestamp, ``last_ns()`` is when
-    the last pod would end if none waited.
+    the last pod would end if none waited. ``owners`` have to exist before the pods, and are not in the trace.
     """
 
     mode: ReplayMode
@@ -190,6 +191,7 @@ class Replay:
     awaited: Mapping[int, int] = field(default_factory=dict)
     last_ns: Callable[[], int] = lambda: 0
     think_ns: Mapping[int, int] = field(default_factory=dict)
+    owners: tuple[KubeObject, ...] = ()
 
     def __len__(self) -> int:
         return self._arrivals
@@ -222,6 +224,7 @@ def timestamp(
     pods begin, by workload ID and index.
 
     The replicas of a Kubernetes cluster become Pods with their recorded owners. Its DaemonSets are no arrivals.
+    The services of a table, and those whose replicas come and go, become Pods with one owner too.
 
     The attempts of a logical pod become one pod, with the submission of the first, the run time of the longest and
     otherwise the fields of the last. A pod without a run time is deleted at its t_end or, without that, runs for as
@@ -235,7 +238,7 @@ def timestamp(
         )
     if expand not in ("workloads", "pods"):
         raise InputError(f"expand: {expand!r} is neither workloads nor pods")
-    work = _LogicalPods(trace, "timestamp", claims)
+    work = _LogicalPods(trace, "timestamp", claims, has_workloads=expand == "workloads")
     if not len(work.rows):
         return Replay("timestamp", 0, 0, list)
     groups = _Submissions(work, nodes or {})
@@ -250,6 +253,7 @@ def timestamp(
         awaited={workload: count for workload, count in pods if workload in awaited},
         last_ns=groups.last_ns,
         think_ns=dict(zip(work.workload_id[think > 0].tolist(), think[think > 0].tolist(), strict=True)),
+        owners=work.derived.objects,
     )
 
 
@@ -262,7 +266,7 @@ def snapshot(trace: Trace, *, claims: bool = False) -> Replay:
             workload, pod = work.pod(i)
             yield Arrival(0, (pod,), _ENDLESS, None, workload, pod_rows=(work.rows.item(i),))
 
-    return Replay("snapshot", len(work.rows), len(work.rows), arrivals)
+    return Replay("snapshot", len(work.rows), len(work.rows), arrivals, owners=work.derived.objects)
 
 
 def snapshot_pods(trace: Trace) -> list[tuple[int, Pod]]:
@@ -349,7 +353,7 @@ def shuffle_then_sample(problem: InflateProblem, seed: int) -> Order:
 class _LogicalPods:
     """A trace's logical pods as NumPy columns, with objects built on demand. ``rows`` are rows of ``pods``."""
 
-    def __init__(self, trace: Trace, mode: ReplayMode, claims: bool) -> None:
+    def __init__(self, trace: Trace, mode: ReplayMode, claims: bool, *, has_workloads: bool = False) -> None:
         self.trace = trace
         self.shapes = shapes_of(trace)
         self._claims = claims
@@ -374,6 +378,27 @@ class _LogicalPods:
         self.metadata = PodMetadata(trace, mode, self.siblings)
         self._specs: dict[tuple[int, bool], PodSpec] = {}
         self._lasting: dict[int, tuple[str, Pod]] = {}
+        self.has_owner = self._needs_owner(mode, has_workloads)
+        """Marks the workloads whose owner is derived."""
+        self.derived = DerivedOwners(trace, np.flatnonzero(self.has_owner))
+
+    def _needs_owner(self, mode: ReplayMode, has_workloads: bool) -> Array:
+        """Mark the services that a table names, and those that no single Deployment could stand for."""
+        needs_owner = np.zeros(len(self.service), dtype=np.bool_)
+        if mode == "inflate":  # its pods are drawn one by one
+            return needs_owner
+        rows = self.rows[self.service[self.workload_row[self.rows]]]
+        rows = rows[~valid(self.trace.pods, "metadata")[rows]]
+        if not len(rows):
+            return needs_owner
+        workloads = self.workload_row[rows]
+        needs_owner[workloads] = np.isin(workloads, list(table_identities(self.trace)))
+        if has_workloads:
+            examples = np.zeros(len(needs_owner), dtype=np.int64)
+            examples[workloads] = rows
+            for values in (self.submit, self.shapes.code, self.run >= 0, column(self.trace.pods, "t_end", -1)):
+                needs_owner[workloads[values[rows] != values[examples[workloads]]]] = True
+        return needs_owner
 
     def workload_name(self, workload: int) -> str:
         """Return the Kubernetes name of the workload in this row."""
@@ -425,7 +450,9 @@ class _LogicalPods:
         return pairing, _from(self.origin(row), blank.replaced(metadata=metadata, spec=spec))
 
     def origin(self, row: int) -> Origin | None:
-        """Return what the pod in this row was in a Kubernetes cluster."""
+        """Return the namespace, labels and owner of the pod in this row, if it has its own."""
+        if self.derived.origins and (origin := self.derived.origins.get(self.workload_row.item(row))):
+            return origin
         return None if self.origins is None else self.origins.of(row)
 
     def lasting_pod(self, i: int) -> tuple[str, Pod]:
@@ -513,10 +540,13 @@ class _Submissions:
         if self._has_usage:
             # A replica that outlived its series would have invented usage.
             keys += (np.where(work.service[work.workload_row[rows]] & has_end, end, -1),)
+        is_owned = work.has_owner[work.workload_row[rows]]
         if work.origins is not None:
-            # A recorded replica keeps its own deletion, as it is no part of a Deployment that would replace it.
-            alone = np.where(work.service[work.workload_row[rows]] & (work.origins.code[rows] >= 0), rows, -1)
-            keys += (work.origins.code[rows], alone)
+            keys += (work.origins.code[rows],)
+            is_owned |= work.service[work.workload_row[rows]] & (work.origins.code[rows] >= 0)
+        if is_owned.any():
+            # Such a replica keeps its own deletion, as it is no part of a Deployment that would replace it.
+            keys += (np.where(is_owned, rows, -1),)
         # Within a group by index, so that run_ns[i] is that of completion index i.
         order = np.lexsort((work.index[rows], *reversed(keys)))
         new = np.ones(len(order), dtype=bool)

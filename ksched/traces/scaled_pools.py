@@ -213,7 +213,7 @@ def _waits(trace: Trace, rows: Array) -> list[tuple[int, int]]:
     """List when the pods of some rows of ``nodes`` waited, on the clock of a replay."""
     if not is_as_recorded(trace):
         return []
-    is_bound, bound_us = bound_at(trace.pods)
+    is_bound, bound_us = bound_at(trace)
     is_own = is_bound & np.isin(column(trace.pods, "node_id"), column(trace.nodes, "node_id")[rows])
     origin_us = first_submission(trace)
     begins_us = column(trace.pods, "t_submit")[is_own] - origin_us

@@ -101,7 +101,7 @@ class Shapes:
         template = _gpu_template(pod) if claims and pod["gpu_count"] else None
         if template is not None:
             pod.update(gpu_count=None, gpu_models=None)
-        resources: dict[str, Any] = _resources(pod)
+        resources: dict[str, Any] = resources_of_row(pod)
         if template is not None:
             claim = {"name": GPU_CLAIM, "resourceClaimTemplateName": template.name}
             data["resourceClaims"] = [*data.get("resourceClaims", ()), claim]
@@ -139,7 +139,8 @@ class Shapes:
         except ValidationError as error:
             raise InputError(f"not the containers of a pod: {error.errors()[0]['msg']}", where=where) from None
         asked = [{k: v for k, v in pod_requests(one).items() if v and k not in GPU_RESOURCES} for one in (own, plain)]
-        keeps_gpus = gpu_request(own) == gpu_request(plain) and (self._names_gpus or not pod["gpu_count"])
+        are_offered = self._names_gpus or not pod["gpu_count"] or GPU_MILLI in pod_requests(own)
+        keeps_gpus = gpu_request(own) == gpu_request(plain) and are_offered
         if own.containers and asked[0] == asked[1] and keeps_gpus and not claims_gpus:
             return recorded
         ports = [port.to_dict() for container in own.containers for port in container.ports]
@@ -222,7 +223,8 @@ def _gpu_template(pod: Mapping[str, Any]) -> ResourceClaimTemplate:
     return gpu_template(pod["gpu_count"], pod["gpu_milli"], tuple(pod["gpu_models"] or ()))
 
 
-def _resources(pod: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+def resources_of_row(pod: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+    """Return the requests and limits of one container that stands for a row of ``pods``."""
     requests, limits = {}, {}
     if pod["cpu_milli"] is not None:
         requests["cpu"] = f"{whole_millicores(pod['cpu_milli'])}m"

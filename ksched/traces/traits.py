@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from ksched.question import TraceTraits
+from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named_workloads import named_workload_of
 from ksched.traces.nodes import VM_SLOTS
 from ksched.traces.pools import SIZE_TOLERANCE
+from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.schema import WorkloadKind
+from ksched.traces.times import has_sampled_services
 from ksched.traces.trace import Trace, column
+from ksched.traces.usage_windows import has_pod_usage
 
 _SIZES = {"gpu": "gpu_count", "cpu": "cpu_milli", "memory": "memory_b"}
 
@@ -22,7 +26,16 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_prices=bool(column(trace.nodes, "price").any()) and not trace.nodes["price"].null_count,
         unequal_resources=_unequal_resources(trace),
         has_services=has_services(trace),
+        has_placed_services=has_sampled_services(trace.manifest) and bool(start_nodes(trace)),
+        has_lasting_usage=_has_lasting_usage(trace),
     )
+
+
+def _has_lasting_usage(trace: Trace) -> bool:
+    # A cluster's CronJobs and DaemonSets last too.
+    if not (has_services(trace) or is_cluster(trace)):
+        return False
+    return has_pod_usage(trace) and not has_rollouts(trace.workloads).any()
 
 
 def has_services(trace: Trace) -> bool:

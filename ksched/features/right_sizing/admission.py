@@ -81,9 +81,11 @@ class Sizer:
     def _ask(self, submitted: PodView) -> Sizes:
         owner = self.owner(submitted)
         pod = submitted
-        if owner.kind:
+        if pod.job in self._owners:
             annotations = {**pod.plain_annotations, OWNER_ANNOTATION: f"{owner.kind}/{owner.name}"}
-            pod = PodView(pod.pod.replaced(metadata=pod.pod.metadata.replaced(annotations=annotations)))
+            pod = PodView(
+                pod.pod.replaced(metadata=pod.pod.metadata.replaced(namespace=owner.namespace, annotations=annotations))
+            )
         sizes: Sizes = {}
         for plugin in self.plugins.get(pod.scheduler_name, ()):
             if sizes:

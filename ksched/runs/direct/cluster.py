@@ -38,6 +38,7 @@ from ksched.tables.pod_view import completion_index
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival, PodRows
+from ksched.traces.service_identity import table_identities
 
 _COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
 _SUPPORTED_OPTIONS = frozenset({"job_backoff", "job_max_backoff", "terminated_pods", "default_toleration_seconds"})
@@ -112,7 +113,9 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
     is_recorded = is_cluster(setup.trace())
     if not setup.is_timed:
         yield from _untimed_reasons(setup, is_recorded)
-    supported = _SUPPORTED_SPEC | _RECORDED_SPEC if is_recorded else _SUPPORTED_SPEC
+    supported = _SUPPORTED_SPEC
+    if is_recorded or table_identities(setup.trace()):
+        supported |= _RECORDED_SPEC
     for pod in expected_pods(setup.trace()):
         if fields := pod.info.spec.model_fields_set - supported:
             yield f"pods set spec.{camel(min(fields))}"

@@ -39,6 +39,8 @@ class Study(NamedTuple):
         movers: The labels of the rivals that move pods.
         open_facts: The unknown facts that a choice depends on. The first can be measured on this experiment.
         messages: The choices that a user would not expect, and the warnings.
+        sizers: The labels of the policies under study that set requests.
+        unused_rollout: When it would roll out requests, if a policy set any; None if it does so already, or cannot.
     """
 
     experiment: Experiment
@@ -48,6 +50,8 @@ class Study(NamedTuple):
     movers: tuple[str, ...]
     open_facts: tuple[Fact, ...]
     messages: tuple[Message, ...]
+    sizers: tuple[str, ...]
+    unused_rollout: str | None
 
 
 def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
@@ -95,4 +99,14 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
     is_assumed = Fact.WAITS in facts.open or request.purpose is Purpose.TABLES
     experiment = draft.experiment(title_of(request.given), () if is_assumed else asked.question.metrics)
     messages = tuple(draft.messages)
-    return Study(experiment, asked.question, baseline, tuple(request.studied), rivals.movers, facts.open, messages)
+    return Study(
+        experiment,
+        asked.question,
+        baseline,
+        tuple(request.studied),
+        rivals.movers,
+        facts.open,
+        messages,
+        sizers=tuple(label for label, policy in request.studied.items() if policy.sizing),
+        unused_rollout=None if request.rolls_out_requests else request.usual_rollout,
+    )

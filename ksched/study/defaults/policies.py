@@ -169,7 +169,7 @@ def _rival_names(
 def _shipped_policies(request: Request, question: Question) -> list[str]:
     if request.workload.has_node_groups:  # these replays are slow, and a spreading score cannot win
         scores = ["best-fit"]
-    elif request.traits.is_cluster:
+    elif request.traits.is_running_today:
         scores = [PACKING, "best-fit"]
     elif question.topic is PLACEMENT:
         scores = ["free-memory", "best-fit", "DotProduct", "L2Norm"]

@@ -49,7 +49,8 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     workload = request.workload
     usual = choose_question(named, workload, known)
     reason = "it is the goal of the search" if named else _reason_of(workload)
-    if usual.metric in PROVISIONED and not workload.traits.is_cluster and facts.get(Fact.BATCH, False):
+    is_observed = workload.traits.is_running_today or workload.traits.has_lasting_usage
+    if usual.metric in PROVISIONED and not is_observed and facts.get(Fact.BATCH, False):
         of_batch = choose_question(named, workload._replace(is_batch=True), known)
         if of_batch.metrics != usual.metrics:
             reason = "most jobs run after the last arrival, so the whole bill counts"
@@ -137,7 +138,7 @@ def title(request: Request, question: Question, baseline: str) -> str:
         return f"Is {subject} better than {other} {setting}?"
     if workload.filled:
         return "How much capacity does each policy leave idle when the cluster is filled?"
-    if not workload.traits.is_cluster:
+    if not workload.traits.is_running_today:
         return "How long do the pods of this trace wait, and how evenly are nodes used, under different policies?"
     if workload.is_snapshot:
         return "How many nodes does tighter packing free, and how much does it concentrate services?"

@@ -12,22 +12,18 @@ from ksched.report.analysis.primary import own_metrics
 from ksched.study.defaults.question import Asked, has_queue_policies, stops
 from ksched.study.draft import Setting, Step
 from ksched.study.facts import Facts
-from ksched.study.request import GivenTrace, Request
-from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.study.request import MIN_HOURS_TO_SPLIT, GivenTrace, Request
 from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.price_table import price_table
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.scaled_pools import recorded_autoscaler
-from ksched.traces.times import services, usage_span
+from ksched.traces.times import services
 from ksched.traces.trace import valid
 from ksched.traces.traits import has_services, has_virtual_machines
 from ksched.traces.usage_windows import has_pod_usage
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
 """As in benchmark suite 3."""
-_FEWEST_HOURS = 24
-"""A shorter history may lack the daily peak in both of its halves."""
-_US_PER_HOUR = 3.6e9
 
 
 def choose_kubernetes(request: Request) -> Iterator[Step]:
@@ -107,9 +103,9 @@ def choose_usage(request: Request, asked: Asked) -> Iterator[Step]:
         return
     if not any("usage" in cell.cluster.data for cell in request.cells):
         # The first metrics of a cluster that starts with running pods are unknown, and not zero.
-        is_empty = not any(_starts_as_recorded(given, asked) for given in request.traces)
+        is_empty = not any(_starts_as_recorded(request, given, asked) for given in request.traces)
         yield Setting("cluster.usage", {"warm_start": is_empty}, "the trace has measured usage")
-        if all(is_cluster(given.trace) for given in measured):
+        if any(_has_peaks_of_services(given) for given in measured):
             yield Setting("cluster.usage.memory_peaks", True, "a request has to cover the peak, and not the mean")
     elif not request.cluster_values("usage"):
         return
@@ -117,22 +113,29 @@ def choose_usage(request: Request, asked: Asked) -> Iterator[Step]:
         yield Setting("cluster.run_time.overload", True, "a job that gets too little CPU takes longer")
 
 
+def _has_peaks_of_services(given: GivenTrace) -> bool:
+    """Return whether to replay peaks. A batch job has one for its whole run, which would overstate its usage."""
+    usage = given.trace.table("usage")
+    return usage is not None and given.traits.has_lasting_usage and usage["mem_max"].null_count < usage.num_rows
+
+
 def choose_rollout(request: Request) -> Iterator[Step]:
     """Split a history, so that no request is judged on the samples from which it was computed."""
-    if not request.rolls_out_requests or request.cluster_values("right_sizing"):
+    if not (request.sets_requests and request.suits_rollout):
         return
-    spans = [usage_span(given.trace) for given in request.traces]
-    first_h = max(first_us for first_us, _ in spans) / _US_PER_HOUR
-    last_h = min(last_us for _, last_us in spans) / _US_PER_HOUR
-    if round(last_h - first_h) < _FEWEST_HOURS:
+    if after := request.usual_rollout:
+        reason = "the first half teaches the policy, and the second tests it"
+        yield Setting("cluster.right_sizing.after", after, reason)
+        return
+    # A cluster's running pods would never be sized. Those of a table can all be created, with the policy's requests.
+    if request.traits.is_cluster:
+        first_h, last_h = request.usage_hours
         raise InputError(
             f"the history has {max(last_h - first_h, 0):.3g} h of usage, which is too short to find requests and test "
-            f"them: that takes at least {_FEWEST_HOURS} h",
+            f"them: that takes at least {MIN_HOURS_TO_SPLIT} h",
             where=request.traces[0].name,
             hint="import two days or, better, two weeks; the key `right_sizing: {after: 1h}` overrides this",
         )
-    after = f"{round((first_h + last_h) / 2)}h"
-    yield Setting("cluster.right_sizing.after", after, "the first half teaches the policy, and the second tests it")
 
 
 def choose_risk_limits(request: Request) -> Iterator[Step]:
@@ -155,7 +158,7 @@ def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[
     has_policies = request.is_search or bool(request.schedulers)
     if given.is_timed and (has_policies or has_queue_policies(request, asked.question)):
         yield "estimates", *choose_estimates(request)
-    if _starts_as_recorded(given, asked):
+    if _starts_as_recorded(request, given, asked):
         yield "start", "recorded", "a new scheduler finds the running pods on their nodes"
     if given.is_timed and is_named_workload(given.trace) and not request.cluster_values("autoscaling.descheduler"):
         yield "expand", "pods", "Job objects only cost time on a named workload"
@@ -180,10 +183,13 @@ def choose_estimates(request: Request) -> tuple[str, str]:
     return "run-time", "some jobs have no time limit; the answer names a policy that reads the true times"
 
 
-def _starts_as_recorded(given: GivenTrace, asked: Asked) -> bool:
+def _starts_as_recorded(request: Request, given: GivenTrace, asked: Asked) -> bool:
     if own := given.values("replay.start"):
         return own == ["recorded"]
-    if not (given.is_timed and is_cluster(given.trace)):
+    if not (given.is_timed and given.traits.is_running_today):
+        return False
+    # Without a rollout, only new pods get the policy's requests.
+    if given.traits.has_placed_services and request.sets_requests and not request.rolls_out_requests:
         return False
     if given.values("replicates.cells"):  # a cell lacks most of the recorded nodes
         return False
@@ -197,7 +203,7 @@ def measures_a_saving(request: Request, asked: Asked) -> bool:
     """Return whether the nodes of a recorded cluster are in question, from the placement that it had."""
     if asked.question.topic.is_about_times:
         return False
-    return all(_starts_as_recorded(given, asked) for given in request.traces)
+    return all(_starts_as_recorded(request, given, asked) for given in request.traces)
 
 
 def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:

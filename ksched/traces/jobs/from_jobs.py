@@ -21,6 +21,7 @@ from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
+from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
@@ -200,7 +201,11 @@ def from_jobs(
     notes += contradictions(work, fit)
     if is_generic and usage is None:
         notes += usage_offers(rows, {*taken, *table.columns}, ignored_columns(table, taken))
-    windows, usage_notes = usage_table(work, measured.samples, scale)
+    tables["workloads"] = with_identities(tables["workloads"], work)
+    containers = named_containers(work, table) if scale == 1 else None
+    if containers is not None:
+        tables["pods"] = with_containers(tables["pods"], containers)
+    windows, usage_notes = usage_table(work, measured.samples, scale, containers)
     notes += [*measured.notes, *usage_notes]
     if windows is not None:
         tables["usage"] = windows

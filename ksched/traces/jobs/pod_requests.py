@@ -20,6 +20,7 @@ from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.joined_rows import JoinedRows, times_of
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_amounts import read_measures
+from ksched.traces.jobs.usage_windows import container_parts
 from ksched.traces.jobs.usual_columns import Taken, assign
 from ksched.traces.jobs.vocabulary import LIMITS, MEANINGS, SHARES, UNITS, USED, has_word_for, words_of
 from ksched.traces.rows import Array, Rows, matches
@@ -83,19 +84,22 @@ class PodRequests:
         hint = f"keep the rows of one cluster and of requests alone; {each_a_job}"
         self._rows.refuse(is_different.any(axis="columns").to_numpy(), container, problem, hint)
 
-    def put_sums(self, joined: JoinedRows, begin: Array, end: Array, ignored: Collection[str], read: set[str]) -> None:
+    def put_sums(
+        self, table: InputTable, joined: JoinedRows, begin: Array, end: Array, ignored: Collection[str]
+    ) -> None:
         """Give each pod the sum of its containers' requests, or that of an init container if it is larger.
 
-        A container counts with its largest request and its mean usage. ``read`` gets the other columns that were used.
+        A container counts with its largest request and its mean usage. Updates ``table`` too.
         """
         is_total = self._settle_totals(joined.job) if self._has_containers else False
         is_joined = joined.job >= 0
-        frame = self._values.assign(begin=begin, end=end, is_total=is_total, is_init=self._are_init(ignored, read))[
-            is_joined
-        ]
+        is_init = self._are_init(ignored, table.counted)
+        frame = self._values.assign(begin=begin, end=end, is_total=is_total, is_init=is_init)[is_joined]
         by_container = frame.groupby([joined.job[is_joined], self._series[is_joined]])
         spans = by_container.agg({"begin": "min", "end": "max", "is_init": "max", "is_total": "max"})
         runs_alone = spans["is_init"] | _overlap_none(spans)
+        if self._has_containers and "service" in self._taken:
+            table.containers = self._containers(joined, by_container.max().assign(runs_alone=runs_alone))
         for name in map(str, self._values):
             values = by_container[name].mean() if name in ("cpu_used", "memory_used") else by_container[name].max()
             together = values.mask(runs_alone).groupby(level=0).sum(min_count=1)
@@ -113,12 +117,27 @@ class PodRequests:
             if name in REQUESTS:
                 self._note_changes(column, (values > by_container[name].min()).groupby(level=0).any().to_numpy())
 
+    def _containers(self, joined: JoinedRows, largest: pd.DataFrame) -> pd.DataFrame:
+        """Name the containers, which are indexed by pod and series."""
+        largest = largest[~largest["is_total"]].sort_values(
+            ["runs_alone", "is_init", "end"], ascending=[True, True, False]
+        )
+        pod = largest.index.get_level_values(0)
+        first_rows = np.unique(self._series, return_index=True)[1][largest.index.get_level_values(1)]
+        return largest.reset_index(drop=True).assign(
+            origin=self._rows.origins()[joined.first][pod],
+            container=self._rows.text(self._taken["container"].column).take(first_rows).to_pandas(),
+            # If all ran one after the other, the last is the pod's ordinary container.
+            is_init=largest["runs_alone"].to_numpy() & pod.duplicated(),
+        )
+
     def keep_samples(self, table: InputTable, joined: JoinedRows, begin: Array, end: Array, is_live: Array) -> None:
         """Store in ``table`` the usage of each row in which its pod ran."""
         names = [name for name in USED if name in self._values]
         if names:
             origin = self._rows.origins()[joined.first][joined.job]
-            samples = self._values[names].assign(origin=origin, part=self._series, t0=begin, t1=end)
+            part = container_parts(self._rows.text(self._taken["container"].column)) if self._has_containers else 0
+            samples = self._values[names].assign(origin=origin, part=part, t0=begin, t1=end)
             table.samples = samples[is_live & (joined.job >= 0)]
 
     def shares(self) -> dict[str, str]:

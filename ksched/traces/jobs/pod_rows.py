@@ -152,7 +152,7 @@ class _PodRows:
                 )
             spans = spans._replace(pod=np.where(is_unseen, -1, spans.pod))
         joined = JoinedRows(self._table, self._taken, spans.pod, order)
-        requests.put_sums(joined, spans.begin, spans.end, self._ignored, self._table.counted)
+        requests.put_sums(self._table, joined, spans.begin, spans.end, self._ignored)
         if sampled:
             self._put_sampled_times(joined, sampled, spans, is_live)
         else:

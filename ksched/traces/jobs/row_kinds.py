@@ -14,6 +14,7 @@ import pyarrow.compute as pc
 from ksched.common.csv_files import column_key
 from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.event_rows import join_events
+from ksched.traces.jobs.identities import note_identities
 from ksched.traces.jobs.joined_rows import identity, varies
 from ksched.traces.jobs.lifetimes import further_times
 from ksched.traces.jobs.pod_requests import divide_time_products, spread_resources, sum_lists
@@ -58,6 +59,7 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
     if "sampled" in taken and may_be_samples and taken.keys().isdisjoint(("submit", "start")):
         unit = table.units.get("submit", "").casefold() or taken["sampled"].unit
         taken |= {name: Taken(MEANINGS[name], taken["sampled"].column, unit) for name in ("submit", "sampled")}
+    note_identities(table, taken)
     _qualify_names(table, taken)
     _drop_names_of_rows(table, taken, pod)
     sum_lists(table, taken)

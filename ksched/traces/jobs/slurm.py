@@ -73,6 +73,8 @@ class InputTable:
     counted: set[str] = field(default_factory=set)
     samples: pd.DataFrame | None = None
     """The usage in rows that were joined, with the ``origin`` of the row that stands for them."""
+    containers: pd.DataFrame | None = None
+    """Likewise, the name, requests and limits of each container of a service's pod."""
     read_as: dict[str, str] = field(default_factory=dict)
     """By meaning, the column and unit of the values that were converted when rows were joined."""
 

@@ -26,7 +26,7 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_headers import find_usage, parse_header
-from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, first_pods, for_each_pod, warn_of_repeats
+from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, container_parts, first_pods, for_each_pod, warn_of_repeats
 from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
 from ksched.traces.jobs.vocabulary import LIMITS, SCRAPE_LABELS, USAGE_COLUMNS, USED
 from ksched.traces.rows import Array, Rows, matches, translated
@@ -93,10 +93,8 @@ def read_usage(table: InputTable, jobs: JobRows, names: Mapping[str, pa.Array]) 
 
     samples = pd.DataFrame(_values(table.rows, taken, jobs, row), copy=False)
     samples["part"] = 0
-    if "container" in taken:  # by hash, so that the containers of several files agree
-        containers = table.rows.text(taken["container"].column).fill_null("").dictionary_encode()
-        hashes = pd.util.hash_array(containers.dictionary.to_numpy(zero_copy_only=False))
-        samples["part"] = hashes.view(np.int64)[containers.indices.to_numpy()]
+    if "container" in taken:
+        samples["part"] = container_parts(table.rows.text(taken["container"].column))
         series = identity(table.rows, [taken["container"].column], series)
     samples["t0"] = jobs.begin()[row]
     if times is not None:

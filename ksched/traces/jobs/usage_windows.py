@@ -14,7 +14,7 @@ import pyarrow as pa
 
 from ksched.common import limits, nouns
 from ksched.common.warning_record import Rank, WarningRecord
-from ksched.traces.build import table_of
+from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.vocabulary import USED
 from ksched.traces.rows import Array, Rows
@@ -31,6 +31,13 @@ def warn_of_repeats(rows: Rows, column: str, repeats: Array) -> None:
     """Warn of the rows that repeat the pod and time of another."""
     text = f"{repeats.sum():,} of {len(rows):,} rows repeat the pod and time of another, and the largest value counts"
     rows.warn(column, "repeated-samples", f"{text}; first: {rows.place(int(repeats.argmax()))}")
+
+
+def container_parts(names: pa.Array) -> Array:
+    """Return the ``part`` of each container. It is a hash of the name, so that several tables agree."""
+    containers = names.fill_null("").dictionary_encode()
+    hashes = pd.util.hash_array(containers.dictionary.to_numpy(zero_copy_only=False))
+    return np.asarray(hashes.view(np.int64)[containers.indices.to_numpy()])
 
 
 def first_pods(jobs: JobRows) -> Array:
@@ -74,9 +81,12 @@ def peak_usage(jobs: JobRows, samples: pd.DataFrame | None, resource: str) -> Ar
 
 
 def usage_table(
-    jobs: JobRows, samples: pd.DataFrame | None, cpu_scale: int
+    jobs: JobRows, samples: pd.DataFrame | None, cpu_scale: int, containers: pd.DataFrame | None
 ) -> tuple[pa.Table | None, list[WarningRecord]]:
-    """Build the table, or None if no pod has usage. Also return notes on what it holds and lacks."""
+    """Build the table, or None if no pod has usage. Also return notes on what it holds and lacks.
+
+    The named ``containers`` keep a series each, and those of other pods are summed.
+    """
     means = _means(jobs)
     if samples is None and not means:
         return None, []
@@ -85,12 +95,12 @@ def usage_table(
     has_mean = np.zeros(len(jobs.row), dtype=bool)
     for values in means.values():
         has_mean |= ~np.isnan(values)
-    if samples is not None and len(windows := _summed(samples)):
+    if samples is not None and len(windows := _windows(samples, containers)):
         windows = _within_lives(jobs, windows, notes)
         pod = windows["pod"].to_numpy()
         for name in filter(means.__contains__, ("cpu_used", "memory_used")):
             own = windows[name].to_numpy() if name in windows else np.nan
-            windows[name] = np.where(np.isnan(own), means[name][pod], own)
+            windows[name] = np.where(np.isnan(own) & (windows["container"] < 0), means[name][pod], own)
         has_mean[pod] = False
         parts.append(windows)
     if has_mean.any():
@@ -110,6 +120,10 @@ def usage_table(
     columns["unit"] = np.zeros(len(order), dtype=np.uint8)
     for name in filter(windows.__contains__, USED):
         columns[_STORED[name]] = windows[name].to_numpy(np.float32)[order]
+    if containers is not None and (windows["container"] >= 0).any():
+        rows = windows["container"].to_numpy()[order]
+        names = pa.array(containers["container"].tolist(), pa.utf8()).dictionary_encode()
+        columns["container"] = names.take(masked(rows, rows >= 0))
     return table_of(USAGE, columns), [*notes, _summary(windows, len(jobs.row))]
 
 
@@ -121,7 +135,7 @@ def _means(jobs: JobRows) -> dict[str, Array]:
 def _whole_runs(jobs: JobRows, pod: Array, means: Mapping[str, Array]) -> pd.DataFrame:
     row = jobs.row[pod]
     begin = jobs.begin()[row]
-    columns = {"pod": pod, "t0": begin, "t1": begin + jobs.known_run()[row]}
+    columns = {"pod": pod, "container": np.int32(-1), "t0": begin, "t1": begin + jobs.known_run()[row]}
     return pd.DataFrame(columns | {name: values[pod] for name, values in means.items()}, copy=False)
 
 
@@ -130,6 +144,21 @@ def _begins_run(*keys: Array) -> Array:
     is_new = np.ones(len(keys[0]), dtype=bool)
     is_new[1:] = np.logical_or.reduce([key[1:] != key[:-1] for key in keys])
     return is_new
+
+
+def _windows(samples: pd.DataFrame, containers: pd.DataFrame | None) -> pd.DataFrame:
+    """Build the windows, each with its row of ``containers``, or -1 if it is for a whole pod."""
+    if containers is None:
+        return _summed(samples).assign(container=np.int32(-1))
+    known = pd.MultiIndex.from_frame(containers[["pod", "part"]])
+    row = known.get_indexer(pd.MultiIndex.from_frame(samples[["pod", "part"]]))
+    # The usage of a container that the pod's rows lack must not vanish from its node.
+    is_measured = samples.filter(list(USED)).notna().any(axis="columns").to_numpy()
+    is_summed = samples["pod"].isin(samples["pod"][(row < 0) & is_measured]).to_numpy()
+    own = _summed(samples.assign(pod=row)[~is_summed & is_measured])
+    own = own.assign(container=own["pod"], pod=containers["pod"].to_numpy()[own["pod"]])
+    parts = [part for part in (own, _windows(samples[is_summed], None)) if len(part)]
+    return pd.concat(parts or [own], ignore_index=True)
 
 
 def _summed(samples: pd.DataFrame) -> pd.DataFrame:
@@ -206,7 +235,9 @@ def _within_lives(jobs: JobRows, windows: pd.DataFrame, notes: list[WarningRecor
         windows = windows[~is_outside]
         row = row[~is_outside]
         begin = begin[~is_outside]
-    is_moved = _begins_run(windows["pod"].to_numpy()) & (jobs.started & ~jobs.is_service)[row]
+    is_moved = (
+        _begins_run(windows["pod"].to_numpy(), windows["container"].to_numpy()) & (jobs.started & ~jobs.is_service)[row]
+    )
     t0 = np.where(is_moved, begin, np.maximum(windows["t0"], begin))
     return windows.assign(t0=t0, t1=np.maximum(windows["t1"], t0))
 
