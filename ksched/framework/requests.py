@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import math
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from numbers import Real
-from typing import Any, Protocol
+from typing import Protocol
 
 from ksched.errors import PluginError
 from ksched.framework.mistakes import line_of, wrong_answer
@@ -41,18 +42,25 @@ class RunningWorkload(Protocol):
         """The seconds for which each of the ``pods`` has had its node."""
 
 
-def _call(plugin: PluginRecord, hook: str, argument: object) -> Any:
+@contextmanager
+def _allowing_nan(plugin: PluginRecord) -> Iterator[None]:
     if plugin.is_shipped:
-        return plugin.call(hook, argument)
+        yield
+        return
     with warnings.catch_warnings():
         # A workload without a past is usual, and NaN is a valid answer for it.
         warnings.filterwarnings("ignore", "All-NaN|Mean of empty slice|Degrees of freedom", RuntimeWarning)
-        return plugin.call(hook, argument)
+        yield
 
 
-def ask_replacements(plugin: PluginRecord, workload: RunningWorkload) -> list[PodView]:
-    """Return the pods of a workload that a plugin wants replaced. Raise PluginError if it names others."""
-    answer = _call(plugin, "replace_pods", workload)
+def ask_replacements(plugin: PluginRecord, *workloads: RunningWorkload) -> list[PodView]:
+    """Return the pods of some workloads that a plugin wants replaced. Raise PluginError if it names others."""
+    with _allowing_nan(plugin):  # this costs more than a simple plugin does for one workload
+        return [pod for workload in workloads for pod in _replacements_in(plugin, workload)]
+
+
+def _replacements_in(plugin: PluginRecord, workload: RunningWorkload) -> list[PodView]:
+    answer = plugin.call("replace_pods", workload)
     pods = list(answer) if isinstance(answer, Iterable) else [answer]
     if answer is None or not pods:
         return []
@@ -64,7 +72,8 @@ def ask_replacements(plugin: PluginRecord, workload: RunningWorkload) -> list[Po
 
 def ask_requests(plugin: PluginRecord, pod: PodView) -> Sizes:
     """Return the requests that a plugin sets, within the pod's limits. Raise PluginError if its answer is invalid."""
-    answer = _call(plugin, _HOOK, pod)
+    with _allowing_nan(plugin):
+        answer = plugin.call(_HOOK, pod)
     if answer is None:
         return {}
     if not isinstance(answer, Mapping):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import insort
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -51,11 +52,11 @@ class Workload:
     def _add(self, attempt: Attempt) -> None:
         pod = PodView(attempt.pod)
         self.scheduler_name = pod.scheduler_name
-        self._placed.append(_Placed(attempt, pod, self._kernel.now))
+        placed = _Placed(attempt, pod, self._kernel.now)
+        insort(self._placed, placed, key=lambda other: (other.since, other.attempt.row))
 
     def _running(self) -> list[_Placed]:
-        running = [placed for placed in self._placed if placed.is_running]
-        self._placed = sorted(running, key=lambda placed: (placed.since, placed.attempt.row))
+        self._placed = [placed for placed in self._placed if placed.is_running]
         return self._placed
 
     @property
@@ -111,9 +112,9 @@ class Replacements:
             self._idle.append((profile, plugin))
             return
         pods = []
-        for workload in self._workloads.values():
-            if workload.scheduler_name == profile and self._sizer.is_active:
-                pods += ask_replacements(plugin, workload)
+        if self._sizer.is_active:
+            own = [workload for workload in self._workloads.values() if workload.scheduler_name == profile]
+            pods = ask_replacements(plugin, *own)
         for pod in pods:
             if self._may_evict(pod):
                 self._asked[pod.uid] = plugin.name

@@ -19,6 +19,7 @@ from ksched.tables.usage_history import STEP
 Subject = tuple[str, str]
 """A job and the name of one of its containers. The jobs of one service are the same subject."""
 _FIRST_RECORDED_POD = -(1 << 31)
+_POD_NUMBERS = 1 << 32
 
 
 class Cells(NamedTuple):
@@ -44,6 +45,17 @@ def _cells(stays: Stays, rows: Int64Array, labels: Int64Array, steps: range) -> 
     return Cells(labels[stay], step, values, ends - begins)
 
 
+class _Round(NamedTuple):
+    """The samples of all pods in one ``step``, by subject and pod. Those of subject k begin at ``starts[k]``."""
+
+    step: int
+    revisions: int
+    starts: list[int]
+    pods: Int64Array
+    steps: Int64Array
+    values: FloatArray
+
+
 class Sampler:
     """The samples of one resource: the highest value in each step if ``takes_peaks``, and otherwise the mean.
 
@@ -67,6 +79,8 @@ class Sampler:
         self._owners = np.zeros((2, 64), np.int64)
         """The subject and the pod of each stay that has been read."""
         self._read = 0
+        self._round: _Round | None = None
+        self._round_stays: tuple[Int64Array, int] = (np.zeros(0, np.int64), 0)
 
     @property
     def present(self) -> int:
@@ -124,6 +138,14 @@ class Sampler:
 
     def by_pod(self, subject: int, steps: range) -> tuple[Int64Array, Int64Array, FloatArray]:
         """Return the pod, the step and the value of each known sample of a subject."""
+        if len(steps) == 1 and steps.stop == self.present:
+            # A plugin that follows pods asks for the newest sample of every subject in turn.
+            latest = self._round
+            if latest is None or latest.step != steps.start:
+                latest = self._round = self._sample_all(steps)
+            if latest.revisions == len(self.revised) and subject + 1 < len(latest.starts):
+                own = slice(latest.starts[subject], latest.starts[subject + 1])
+                return latest.pods[own].copy(), latest.steps[own], latest.values[own].copy()
         cells = self._of_subject(subject, steps)
         width = max(len(steps), 1)
         keys = cells.label * width + cells.step - steps.start
@@ -131,6 +153,26 @@ class Sampler:
             return cells.label, cells.step, cells.value.astype(np.float64)
         keys, places = np.unique(keys, return_inverse=True)
         return keys // width, keys % width + steps.start, self._reduced(cells, places, len(keys))
+
+    def _sample_all(self, steps: range) -> _Round:
+        """Sample every pod in a single step, which follows that of the last call."""
+        self._round_stays = self.stays_from(steps.start, *self._round_stays)
+        rows, _ = self._round_stays
+        replayed = _cells(self._load.stays, rows, rows, steps)
+        rows = np.flatnonzero(self._recorded.end[: self._recorded.count] > steps.start * STEP)
+        recorded = _cells(self._recorded, rows, rows, steps)
+        subjects = np.concatenate([self._recorded.node[recorded.label], self._owners[0, replayed.label]])
+        ranks = np.concatenate([recorded.label, self._owners[1, replayed.label] - _FIRST_RECORDED_POD])
+        keys, places = np.unique(subjects * _POD_NUMBERS + ranks, return_inverse=True)
+        cells = Cells(*map(np.concatenate, zip(recorded, replayed, strict=True)))
+        return _Round(
+            step=steps.start,
+            revisions=len(self.revised),
+            starts=keys.searchsorted(np.arange(len(self.subjects) + 1) * _POD_NUMBERS).tolist(),
+            pods=keys % _POD_NUMBERS + _FIRST_RECORDED_POD,
+            steps=np.full(len(keys), steps.start),
+            values=self._reduced(cells, places, len(keys)),
+        )
 
     def stays_from(self, step: int, known: Int64Array, searched: int) -> tuple[Int64Array, int]:
         """Return the stays that reach into a step or beyond, given those among the first ``searched`` that may."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+from bisect import bisect_left
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -18,7 +20,7 @@ _DAY = 24 * HOUR
 _GROWTH = 1.05
 _BUCKETS = 176
 """They reach 1,000 cores, or a terabyte."""
-_POLLS = np.arange(0, STEP, MINUTE)
+_POLLS = range(0, STEP, MINUTE)
 """The recommender polls every minute, so it meets each sample several times."""
 _FIRST_WIDTHS = {CPU: 0.01, MEMORY: 1e7}
 _UNITS = {CPU: 1000, MEMORY: 1}
@@ -29,6 +31,11 @@ _EDGES = {
     resource: np.array([width * (_GROWTH**bucket - 1) / (_GROWTH - 1) for bucket in range(_BUCKETS)])
     for resource, width in _FIRST_WIDTHS.items()
 }
+_AMOUNTS: dict[str, list[float]] = {
+    resource: np.floor(np.append(edges[1:], edges[-1]) * _UNITS[resource]).tolist()
+    for resource, edges in _EDGES.items()
+}
+"""What a percentile in each bucket is reported as: the start of the next bucket, if there is one."""
 
 
 class Recommendation(NamedTuple):
@@ -44,24 +51,25 @@ class _Histogram:
 
     def __init__(self, resource: str) -> None:
         self.weights = np.zeros(_BUCKETS)
-        self._resource = resource
+        self._ends = _EDGES[resource][1:]
+        self._unit = float(_UNITS[resource])
         self._day: int | None = None
         """The day whose beginning has weight 1. It follows the samples, so that weights stay finite."""
 
-    def weigh(self, times: Int64Array, amounts: FloatArray) -> FloatArray:
-        """Return the weights that some samples would add. This may rescale ``weights``."""
-        if len(times):
-            day = int(times.max()) // _DAY
-            if self._day is not None:
-                day = max(day, self._day)
-                self.weights *= 2.0 ** (self._day - day)
+    def weigh(self, times: Int64Array, amounts: FloatArray, latest: int) -> FloatArray:
+        """Return the weights that some samples up to the time ``latest`` would add. This may rescale ``weights``."""
+        day = latest // _DAY
+        if self._day is None:
             self._day = day
-        buckets = _EDGES[self._resource].searchsorted(amounts / _UNITS[self._resource], "right") - 1
-        return np.bincount(buckets, np.exp2(times / _DAY - (self._day or 0)), _BUCKETS).astype(np.float64)
+        elif day > self._day:
+            self.weights *= 2.0 ** (self._day - day)
+            self._day = day
+        buckets = self._ends.searchsorted(amounts / self._unit, "right")
+        return np.asarray(np.bincount(buckets, np.exp2(times / _DAY - self._day), _BUCKETS), np.float64)
 
-    def add(self, times: Int64Array, amounts: FloatArray) -> None:
+    def add(self, times: Int64Array, amounts: FloatArray, latest: int) -> None:
         """Add samples."""
-        added = self.weigh(times, amounts)
+        added = self.weigh(times, amounts, latest)
         self.weights += added
 
 
@@ -85,73 +93,84 @@ class Recommender:
         self.latest: dict[str, int] = {}
         self._histograms = {CPU: _Histogram(CPU), MEMORY: _Histogram(MEMORY)}
         self._days: dict[int, _Day] = {}
+        self._totals: dict[str, FloatArray] = {}
+        """The cumulative weights of each resource's buckets."""
         self._first = math.inf
         self._polls = 0
 
     def add(self, resource: str, samples: UsageSamples) -> None:
         """Add samples that follow all earlier ones."""
-        if not len(samples.time):
+        # The updater brings one sample of each pod at a time, and lists are faster than arrays for so few.
+        times = samples.time.tolist()
+        if not times:
             return
-        self.latest[resource] = int(samples.time.max())
+        latest = self.latest[resource] = max(times)
         if resource == CPU:
+            histogram = self._histograms[CPU]
             # The further polls of each sample would scale all weights alike.
-            self._histograms[CPU].add(samples.time, samples.value)
-            self._first = min(self._first, int(samples.time.min()))
-            self._polls += len(samples.time) * len(_POLLS)
-            return
-        for pod in np.unique(samples.pod).tolist():
-            is_own = samples.pod == pod
-            kills = [kill for kill in samples.oom_kills if kill.pod == pod]
-            self._add_memory(pod, samples.time[is_own], samples.value[is_own], kills)
+            histogram.add(samples.time, samples.value, latest)
+            self._totals[CPU] = np.add.accumulate(histogram.weights)
+            if not self._polls:
+                self._first = min(times)
+            self._polls += len(times) * len(_POLLS)
+        elif self._add_peaks(samples, times):
+            self._totals[MEMORY] = np.add.accumulate(self._memory_weights())
 
-    def _add_memory(self, pod: int, times: Int64Array, values: FloatArray, kills: list[OomKill]) -> None:
-        begin = 0
-        for kill in kills:
-            end = int(times.searchsorted(kill.time, "right"))
-            self._add_peaks(pod, times[begin:end], values[begin:end])
-            begin = end
-            # Upstream reads the peak before it begins a new day.
-            used = max(kill.request, self._days[pod].real_peak if pod in self._days else 0)
-            day = self._day_of(pod, kill.time)
-            day.peak = max(day.peak, used + _OOM_STEP, int(used * _OOM_FACTOR))
-        self._add_peaks(pod, times[begin:], values[begin:])
+    def _add_peaks(self, samples: UsageSamples, times: list[int]) -> bool:
+        """Raise the pods' daily peaks, and return whether any has changed."""
+        pods = samples.pod.tolist()
+        events: Iterable[tuple[int, int, float | OomKill]] = zip(pods, times, samples.value.tolist(), strict=True)
+        if samples.oom_kills:
+            sampled = set(pods)
+            kills = [(kill.pod, kill.time, kill) for kill in samples.oom_kills if kill.pod in sampled]
+            events = sorted([*events, *kills], key=lambda event: event[:2])
+        has_changed = False
+        for pod, time, value in events:
+            if isinstance(value, OomKill):
+                self._add_kill(value)
+                has_changed = True
+                continue
+            day = self._days.get(pod)
+            if day is None or time >= day.end:
+                day = self._day_of(pod, time)
+                has_changed = True
+            if value > day.peak:
+                day.peak = day.real_peak = value
+                has_changed = True
+        return has_changed
 
-    def _add_peaks(self, pod: int, times: Int64Array, values: FloatArray) -> None:
-        begin = 0
-        while begin < len(times):
-            day = self._day_of(pod, times.item(begin))
-            end = int(times.searchsorted(day.end))
-            highest = float(values[begin:end].max())
-            if highest > day.peak:
-                day.peak = day.real_peak = highest
-            begin = end
+    def _add_kill(self, kill: OomKill) -> None:
+        # Upstream reads the peak before it begins a new day.
+        used = max(kill.request, self._days[kill.pod].real_peak if kill.pod in self._days else 0)
+        day = self._day_of(kill.pod, kill.time)
+        day.peak = max(day.peak, used + _OOM_STEP, int(used * _OOM_FACTOR))
 
     def _day_of(self, pod: int, time: int) -> _Day:
         day = self._days.setdefault(pod, _Day(time + _DAY))
         if time >= day.end:
-            self._histograms[MEMORY].add(np.array([day.end]), np.array([day.peak]))
+            self._histograms[MEMORY].add(np.array([day.end]), np.array([day.peak]), day.end)
             self._days[pod] = _Day(time - (time - day.end) % _DAY + _DAY)
         return self._days[pod]
 
-    def _weights(self, resource: str) -> FloatArray:
-        histogram = self._histograms[resource]
-        if resource == CPU:
-            return histogram.weights
-        days = self._days.values()
-        unfinished = histogram.weigh(np.array([day.end for day in days]), np.array([day.peak for day in days]))
+    def _memory_weights(self) -> FloatArray:
+        histogram = self._histograms[MEMORY]
+        ends = [day.end for day in self._days.values()]
+        peaks = [day.peak for day in self._days.values()]
+        unfinished = histogram.weigh(np.array(ends), np.array(peaks), max(ends))
         return histogram.weights + unfinished
 
     def recommend(
         self, resource: str, containers: int, percentile: float = 0.9, margin: float = 0.15
     ) -> Recommendation:
         """Recommend the request of one of a pod's ``containers``. There must have been a sample of the resource."""
-        totals = self._weights(resource).cumsum()
-        buckets = totals.searchsorted(totals[-1] * np.array([0.5, percentile, 0.95]))
-        edges = _EDGES[resource][np.minimum(buckets + 1, _BUCKETS - 1)]
-        amounts = np.floor(edges * _UNITS[resource])
-        lower, target, upper = (amounts + np.floor(amounts * margin)).tolist()
+        totals = self._totals[resource].data
+        amounts = []
+        for share in (0.5, percentile, 0.95):
+            amount = _AMOUNTS[resource][bisect_left(totals, totals[-1] * share)]
+            amounts.append(amount + math.floor(amount * margin))
+        lower, target, upper = amounts
         if self._polls:
-            span = self.latest[CPU] + _POLLS.item(-1) - self._first
+            span = self.latest[CPU] + _POLLS[-1] - self._first
             confidence = min(span / _DAY, self._polls * MINUTE / _DAY)
             lower = int(lower * (1 + 0.001 / confidence) ** -2)
             upper = int(upper * (1 + 1 / confidence))

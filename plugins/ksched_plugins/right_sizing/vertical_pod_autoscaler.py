@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import math
-from collections import Counter, defaultdict
+from collections import defaultdict
 from typing import Literal, NamedTuple
 
 from pydantic import Field
 
 from ksched.framework import RunningWorkload
 from ksched.objects import CPU, MEMORY
-from ksched.objects.resources import amounts
-from ksched.tables import PodView
+from ksched.objects.resources import amount
+from ksched.tables import PodView, SpecInfo
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.right_sizing.recommender import Recommendation, Recommender
 
@@ -95,9 +94,12 @@ class VerticalPodAutoscaler:
         if allowed <= 0:
             return []
         recommended = self._recommend(pods[-1])
+        updates: dict[SpecInfo, _Update] = {}
         due = {}
-        for pod, running_s in zip(pods, workload.running_s, strict=True):
-            update = _update(pod, recommended)
+        for pod, running_s in zip(pods, workload.running_s.tolist(), strict=True):
+            if pod.info not in updates:
+                updates[pod.info] = _update(pod, recommended)
+            update = updates[pod.info]
             is_worthwhile = running_s >= _LONG_LIVED_S and update.change >= _WORTHWHILE_CHANGE
             if update.change and (update.is_out_of_range or is_worthwhile):
                 due[pod] = update
@@ -105,18 +107,22 @@ class VerticalPodAutoscaler:
 
 
 def _update(pod: PodView, recommended: _Recommendations) -> _Update:
-    requested: Counter[str] = Counter()
-    targets: Counter[str] = Counter()
+    requested: dict[str, int] = {}
+    targets: dict[str, int] = {}
     grows = False
     is_out_of_range = False
     for container in pod.spec.containers:
         name = container.name or ""
-        limits = amounts(container.resources.limits)
+        requests = pod.container_requests[name]
+        limits = container.resources.limits
         for resource, values in recommended.get(name, {}).items():
-            lower, target, upper = (min(value, limits.get(resource, math.inf)) for value in values)
-            request = pod.container_requests[name].get(resource, 0)
-            requested[resource] += request
-            targets[resource] += int(target)
+            lower, target, upper = values
+            if resource in limits:
+                limit = amount(resource, limits[resource])
+                lower, target, upper = (min(value, limit) for value in values)
+            request = requests.get(resource, 0)
+            requested[resource] = requested.get(resource, 0) + request
+            targets[resource] = targets.get(resource, 0) + int(target)
             grows |= target > request
             is_out_of_range |= not lower <= request <= upper
     change = sum(abs(requested[name] - target) / max(requested[name], 1) for name, target in targets.items())
