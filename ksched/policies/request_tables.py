@@ -1,4 +1,4 @@
-"""Read a table of requests as a policy: the CSV file of a report, or the output of KRR (csv, csv-raw and json)."""
+"""Read a table of requests as a policy: the CSV file of a report, KRR's output, or VerticalPodAutoscalers."""
 
 from __future__ import annotations
 
@@ -10,27 +10,23 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common import csv_files
-from ksched.documents import read_text
+from ksched.documents import read_documents, read_text
 from ksched.errors import InputError
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU, MEMORY, amount
 from ksched.policies.names import TABLE_SUFFIXES
+from ksched.policies.vpa_recommendations import vpa_rows
 
 _PLUGIN = "RequestTable"
 _WORKLOAD = ("namespace", "kind", "name")
-_HEADERS = {
-    "namespace": ("namespace",),
-    "kind": ("kind", "type"),
-    "name": ("name", "workload"),
-    "container": ("container",),
-    CPU: ("cpu_request", "cpu_requests", "cpu_requests_recommended", "cpu"),
-    MEMORY: ("memory_request", "memory_requests", "memory_requests_recommended", "memory"),
-    "cpu_today": ("cpu_today",),
-    "memory_today": ("memory_today",),
-}
-"""The headers that each field may have, the most specific first."""
 _NO_ADVICE = ("", "?", "unset", "none", "nan")
 _EXAMPLES = {CPU: "250m or 0.25", MEMORY: "512Mi or 1.5Gi"}
+_CORES = "cores"
+_SUFFIXES: dict[str, dict[float, str]] = {
+    CPU: {1e-6: "n", 1: "m", 1000: _CORES},
+    MEMORY: {1: "", 2**10: "Ki", 2**20: "Mi", 2**30: "Gi", 2**40: "Ti"},
+}
+"""What a number lacks under a header with a unit, by that unit's millicores or bytes."""
 _MOST_PLAIN_CORES = 49
 """A higher whole number without a unit may be meant as millicores."""
 _FEWEST_BYTES = 1 << 20
@@ -44,21 +40,29 @@ def read_request_table(path: Path) -> dict[str, Any] | None:
         rows = _csv_rows(path)
     elif (scans := _krr_scans(path)) is not None:
         rows = _json_rows(path, scans)
+    elif (targets := _vpa_targets(path)) is not None:
+        rows = ((where, cells | {CPU: _with_unit(cells[CPU], _CORES)}) for where, cells in targets)
     else:
         return None
     return {"requests": [_PLUGIN], "args": {_PLUGIN: {"rows": _parsed(path, rows)}}}
 
 
 def _csv_rows(path: Path) -> Iterator[tuple[str, _Cells]]:
-    table = csv_files.read_text(path, (), usual={header for headers in _HEADERS.values() for header in headers})
+    # The importer takes long to load, and most policies are no tables.
+    from ksched.policies.request_columns import USUAL_HEADERS, request_columns
+    from ksched.traces.jobs.vocabulary import UNITS
+
+    table = csv_files.read_text(path, (), usual=USUAL_HEADERS)
     columns = {}
-    for field, headers in _HEADERS.items():
-        if present := [header for header in headers if header in table.columns]:
-            columns[field] = table.columns[present[0]].to_pylist()
-    if not {"name", "container"} <= columns.keys() or columns.keys().isdisjoint((CPU, MEMORY)):
-        problem = f"expected a table of requests, but the columns are {', '.join(table.names.values())}"
-        hint = "give it the columns namespace, name, container, cpu_request and memory_request"
-        raise InputError(problem, where=str(path), hint=hint)
+    for field, taken in request_columns(list(table.names.values()), str(path)).items():
+        key = csv_files.column_key(taken.column)
+        columns[field] = table.columns[key].to_pylist()
+        if taken.unit is not None:
+            suffix = _SUFFIXES[field].get(UNITS[field][taken.unit])
+            if suffix is None:
+                hint = f"write amounts such as {_EXAMPLES[field]} under {field}_request"
+                raise InputError(f"expected requests, but {taken.column} has shares", where=str(path), hint=hint)
+            columns[field] = [_with_unit(cell or "", suffix) for cell in columns[field]]
     previous: _Cells = {}
     for row, line in enumerate(table.lines.tolist()):
         cells = {field: values[row] or "" for field, values in columns.items()}
@@ -67,6 +71,18 @@ def _csv_rows(path: Path) -> Iterator[tuple[str, _Cells]]:
             cells |= {field: previous.get(field, "") for field in _WORKLOAD}
         previous = cells
         yield f"{path}:{line}", cells
+
+
+def _with_unit(cell: str, suffix: str) -> str:
+    return cell + suffix if cell[-1:].isdecimal() else cell
+
+
+def _vpa_targets(path: Path) -> list[tuple[str, _Cells]] | None:
+    try:
+        documents = read_documents(path, "policy")
+    except InputError:  # it may have an autoscaler's flags, or else the reader of profiles reports it
+        return None
+    return vpa_rows(documents)
 
 
 def _krr_scans(path: Path) -> list[Any] | None:
@@ -123,10 +139,10 @@ def _amount(resource: str, cell: str, where: str) -> int | None:
     if re.match(r"[1-9]\d{0,2},\d{3}(?!\d)", text):
         raise InputError(f"the comma in {cell!r} may separate decimals or thousands", where=where, hint=hint)
     try:
-        value = amount(resource, Quantity.parse(text.replace(",", ".").removesuffix("B")))
+        value = amount(resource, Quantity.parse(text.replace(",", ".").removesuffix("B").removesuffix(_CORES)))
     except ValueError:
         value = -1
-    if value < 0 or (resource == CPU and not re.search(r"[\dm]$", text)):
+    if value < 0 or (resource == CPU and not re.search(rf"([\dmn]|{_CORES})$", text)):
         raise InputError(f"expected a request of {resource}, not {cell!r}", where=where, hint=hint)
     if resource == CPU and text.isdecimal() and int(text) > _MOST_PLAIN_CORES:
         raise InputError(f"{cell!r} may be cores or millicores", where=where, hint=f"write {text}m or {value}m")

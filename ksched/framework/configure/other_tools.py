@@ -19,7 +19,8 @@ class Foreign(NamedTuple):
 
 POLICY_FILES = (
     "pass the file or ConfigMap with the scheduler's configuration, a NodePool of karpenter.sh, "
-    "or the cluster-autoscaler's Deployment, Helm values or flags"
+    "the cluster-autoscaler's Deployment, Helm values or flags, VerticalPodAutoscalers with their status, "
+    "or a CSV file with the columns namespace, name, container, cpu_request and memory_request"
 )
 _CHART_KEYS = {"extraArgs", "fullnameOverride", "image", "nameOverride", "replicaCount", "serviceAccount", "settings"}
 _OWN_PLUGIN = "remove it, or write it as a Python plugin and name it as path/to/file.py:Class"

@@ -112,6 +112,18 @@ def is_alias(column: str, meaning: Meaning) -> bool:
     return bare_name(column, meaning) in map(_letters, _names(meaning))
 
 
+def match_header(headers: Iterable[str], meaning: Meaning) -> Taken | None:
+    """Return the header that best names a meaning, with its unit, whatever the cells hold."""
+    names = {column_key(header): header for header in headers}
+    for spelling in _SPELLINGS:
+        if found := _find(names, meaning, names, spelling):
+            key, unit = found
+            if meaning.name == "cpu" and unit is None and _MILLICORES.search(key):
+                unit = "millicores"
+            return Taken(meaning, names[key], unit)
+    return None
+
+
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:
     """Return all names and aliases of these meanings, without unit suffixes."""
     return {name for meaning in meanings for name in _names(meaning)}
@@ -140,10 +152,12 @@ def assign(
     for spelling, (name, meaning) in product(_SPELLINGS, known.items()):
         if meaning in FOUND_BY_CONTEXT:
             continue
-        found = None if name in columns or name in taken else _find(rows, meaning, free, spelling)
+        found = None if name in columns or name in taken else _find(rows.names, meaning, free, spelling)
         if name == "disk" and found:  # a flag such as `ssd` must not hide the column with the size
-            named = [key for key in free if _find(rows, meaning, [key], spelling)]
-            found = _find(rows, meaning, [key for key in named if _is_disk(rows, key, taken.get("cpu"))], spelling)
+            named = [key for key in free if _find(rows.names, meaning, [key], spelling)]
+            found = _find(
+                rows.names, meaning, [key for key in named if _is_disk(rows, key, taken.get("cpu"))], spelling
+            )
         if found and _is_plausible(rows, meaning, found[0]):
             free.pop(found[0])
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
@@ -218,7 +232,7 @@ def _is_disk(rows: Rows, column: str, cpu: Taken | None) -> bool:
 
 def rival_columns(rows: Rows, meaning: Meaning, ignored: Iterable[str]) -> list[str]:
     """List the ignored columns, given by key, whose headers name this meaning."""
-    named = [key for key in ignored if _find(rows, meaning, [key], _SPELLINGS[-1])]
+    named = [key for key in ignored if _find(rows.names, meaning, [key], _SPELLINGS[-1])]
     return [rows.names[key] for key in named if meaning.name != "disk" or _is_disk(rows, key, None)]
 
 
@@ -236,10 +250,12 @@ _SPELLINGS: tuple[_Spelling, ...] = ((column_key, column_key), (column_key, _let
 """The ways to divide a header into words and to compare it with a name, from the strictest on."""
 
 
-def _find(rows: Rows, meaning: Meaning, free: Iterable[str], spelling: _Spelling) -> tuple[str, str | None] | None:
+def _find(
+    names: Mapping[str, str], meaning: Meaning, free: Iterable[str], spelling: _Spelling
+) -> tuple[str, str | None] | None:
     """Return the unassigned column that best matches a meaning, and its unit."""
     words, plain = spelling
-    split = {key: _unit_behind(words(rows.names[key]), meaning.kind) for key in free}
+    split = {key: _unit_behind(words(names[key]), meaning.kind) for key in free}
     for name in _names(meaning):
         for key, (base, unit) in split.items():
             if plain(name) == plain(key):
