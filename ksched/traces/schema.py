@@ -485,6 +485,8 @@ REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
 _MOST_IGNORED = 10
 
+JOINED_ROWS = "further rows of a pod, which were joined"
+"""The key under which ``drops`` counts samples and containers, although they were used."""
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
 
 AUDIT_LOG_SOURCE = "audit log of a Kubernetes api-server"
@@ -577,9 +579,10 @@ class Manifest(Options):
         A long list of ignored columns is only counted, or cut short with ``first_ignored``.
         """
         noted = note_records(self.notes, (*self.warnings, *self.records))
+        unused = {reason: count for reason, count in self.drops.items() if reason != JOINED_ROWS}
         counted = (
             *(f"{reason} ({count:,} rows)" if count > 1 else reason for reason, count in self.changes.items() if count),
-            *(f"left out: {nouns.count(n, 'row', ',')} of the source, {reason}" for reason, n in self.drops.items()),
+            *(f"left out: {nouns.count(n, 'row', ',')} of the source, {reason}" for reason, n in unused.items()),
             *(f"not understood: {text} in {nouns.count(n, 'row', ',')}" for text, n in self.unknown_by_column()),
         )
         return (*(_shortened(record, first_ignored) for record in noted), *(inference(text) for text in counted))

@@ -15,7 +15,7 @@ from ksched.objects.resources import shown
 from ksched.traces.check.finding import Finding, Severity, pod_row
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.load import lifetimes, missing_requests, requests
-from ksched.traces.schema import EndState, Quality
+from ksched.traces.schema import JOINED_ROWS, EndState, Quality
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
@@ -77,6 +77,8 @@ def quality(trace: Trace) -> Iterator[Finding]:
             text = f"{count} pods carry quality bit {quality.name} from their importer"
             yield Finding("quality", "info", text, {"bit": quality.value, "pods": count})
     for reason, count in trace.manifest.drops.items():
+        if reason == JOINED_ROWS:
+            continue
         yield Finding("dropped", "info", f"the importer dropped {nouns.count(count, 'row')}: {reason}", {"rows": count})
     for value, count in trace.manifest.unknown_by_column():
         text = f"the importer does not recognize {value}, found in {nouns.count(count, 'row')} of the source"

@@ -43,11 +43,27 @@ def suggestions(
             yield WarningRecord("missing-column", f"{subject}: no column is read as {name}; {offer}", name)
 
 
-def missing_submission(rows: Rows, ignored: Collection[str]) -> InputError:
+def offer_submission(rows: Rows, ignored: Collection[str]) -> str | None:
+    """Name the option that reads a submission time or a start; None if no column suits either."""
+    return _offer("submit", rows, ignored) or _offer("start", rows, ignored)
+
+
+def missing_submission(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str]) -> InputError:
     """Build the error for a table that has neither a submission time nor a start."""
-    found = ", ".join(rows.names.values())
-    hint = _offer("submit", rows, ignored) or _offer("start", rows, ignored)
-    hint = hint or f"give --column submit=COLUMN, or add a header if there is none; found: {found}"
+    hint = offer_submission(rows, ignored)
+    if hint is None:
+        remedies = []
+        if "sampled" in taken:
+            remedies.append(f'if {taken["sampled"].column} is, give --column "submit={taken["sampled"].column}"')
+        elif ignored:
+            remedies.append("if one has it, give --column submit=COLUMN")
+        if not taken:
+            remedies.append("add a header if there is none")
+        elif "run" in taken or "end" in taken:
+            remedies.append("to submit all jobs at once, add a column submit that is 0 in each row")
+        else:
+            remedies.append("a list of pods takes its times from --usage FILE, and a log of usage needs a column time")
+        hint = f"{'; '.join(remedies)}; found: {', '.join(rows.names.values())}"
     return InputError("no column is read as the submission time", where=rows.where, hint=hint)
 
 
@@ -157,7 +173,7 @@ def _scaled_unit(name: str, values: Array) -> str:
     return "?" if median > _MOST_PER_JOB[name] else ""
 
 
-def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[WarningRecord]:
+def doubts(jobs: JobRows, units: Mapping[str, str], *, has_samples: bool) -> Iterator[WarningRecord]:
     """Warn of columns that measure usage, and of units that give implausible values. ``units`` are those given."""
     for name in ("cpu", "memory", "gpu"):
         if (taken := jobs.taken.get(name)) is None:
@@ -178,7 +194,8 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[WarningRecord]:
                 text = f"the median request is {usual} ({taken.column}); if it has another unit"
                 yield WarningRecord("unit", f"{text}, {taken.unit_hint(*others)}", taken.column)
     is_dated = jobs.clock.dates and "submit" in jobs.taken and "submit" not in jobs.chosen
-    if is_dated and len(jobs.submit) >= _FEWEST_ALIKE and not np.ptp(jobs.submit):
+    # Pods that already run when a measurement begins all have its first time.
+    if is_dated and not has_samples and len(jobs.submit) >= _FEWEST_ALIKE and not np.ptp(jobs.submit):
         text = f"all jobs are submitted at one time ({jobs.taken['submit'].column}), as in a snapshot of a queue"
         text += ", which has no run times; export finished jobs, or give --column submit=COLUMN"
         yield WarningRecord("one-submission-time", text)

@@ -26,17 +26,19 @@ from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
 from ksched.traces.jobs.placement import has_preferences
+from ksched.traces.jobs.pod_lists import lacks_times, take_times_from_usage
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, settle_columns, settle_rows
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
-from ksched.traces.jobs.usage_files import NAMING, read_usage, usage_tables
+from ksched.traces.jobs.usage_files import read_usage, usage_tables
 from ksched.traces.jobs.usage_headers import usage_offers
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
 from ksched.traces.jobs.usual_columns import Taken, assign, rival_columns, usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, USED
+from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NAMING, USED
+from ksched.traces.jobs.wide_usage import panel_warnings
 from ksched.traces.rows import Rows
 from ksched.traces.schema import Manifest, SourceFile
 from ksched.traces.trace import Array, Trace, column
@@ -127,6 +129,12 @@ def from_jobs(
     # Joining rows renames some pods, but a usage table has their names as they were written.
     table.rows = replace(table.rows, positions=None)
     names = {name: table.rows.text(taken[name].column) for name in NAMING if name in taken and usage is not None}
+    further: Iterable[InputTable] = ()
+    if usage is not None:
+        further = usage_tables(usage, usage_columns or {}, usage_units or {}, decimal)
+        if is_generic and lacks_times(table, taken):
+            further = list(further)
+            take_times_from_usage(table, taken, further, names, clock)
     if is_generic:
         settle_rows(table, taken, clock)
     else:
@@ -143,7 +151,7 @@ def from_jobs(
     if not len(rows):
         raise InputError("has no jobs", where=rows.where)
     if taken.keys().isdisjoint(("submit", "start")):
-        raise missing_submission(rows, ignored_columns(table, taken))
+        raise missing_submission(rows, taken, ignored_columns(table, taken))
     listed, node_taken = (
         (None, {}) if nodes is None else read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
     )
@@ -166,7 +174,6 @@ def from_jobs(
         settle_queue(work, ignored_columns(table, taken))
     if work.one_per_node.any() and not slurm:
         rows.note(taken["pods"].column, "a job on several nodes is a gang of one pod per node")
-    further = () if usage is None else usage_tables(usage, usage_columns or {}, usage_units or {}, decimal)
     measured = _samples(work, table, further, names)
     if listed is None:
         machines = _propose_nodes(work, measured.samples, at_least=work.fewest_nodes())
@@ -193,13 +200,14 @@ def from_jobs(
     elif infer and not any(note.kind == "missing-column" and note.subject in ("run", "end") for note in notes):
         notes += filter(None, [endless_warning(work, ignored_columns(table, taken))])
     if infer:
-        notes += doubts(work, table.units)
+        notes += doubts(work, table.units, has_samples=measured.samples is not None)
         given_units = {*table.units, *(f"nodes.{name}" for name in node_units or ())}
         notes += millicore_doubts(
             work, node_taken.get("cpu"), column(machines, "cpu_milli").max(initial=0), given_units
         )
     notes += contradictions(work, fit)
     if is_generic and usage is None:
+        notes += panel_warnings(rows, taken, ignored_columns(table, taken))
         notes += usage_offers(rows, {*taken, *table.columns}, ignored_columns(table, taken))
     tables["workloads"] = with_identities(tables["workloads"], work)
     containers = named_containers(work, table) if scale == 1 else None
@@ -229,7 +237,7 @@ def from_jobs(
     for key, own in (("drops", work.rows.left_out), ("changes", work.changes)):
         facts[key] = {reason: count for reason, count in {**own, **facts.get(key, {})}.items() if count}
     where = rows.where
-    del rows, table, work, fit, measured  # free them before the tables are validated
+    del rows, table, work, fit, measured, further  # free them before the tables are validated
     if "notes" in facts:  # the caller's replace ours
         notes = []
     return Trace.from_tables(Manifest.model_validate(facts).with_notes(notes), tables, where)

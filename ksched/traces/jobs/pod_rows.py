@@ -28,7 +28,7 @@ from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, warn_of_repeats
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.jobs.vocabulary import MEANINGS, STATES, SUBJECT_HEADER, USED, has_word_for
 from ksched.traces.rows import Array, matches
-from ksched.traces.schema import EndState
+from ksched.traces.schema import JOINED_ROWS, EndState
 
 _OPEN = 2**62
 """The end of a row that has none."""
@@ -169,7 +169,7 @@ class _PodRows:
         if kinds:
             pods = nouns.count(len(joined.first), "pod", ",")
             rows.note(self._subject, f"rows are the {' and '.join(kinds)} of {pods}; {self._each_a_job}")
-        joined.finish(left_out | {"further rows of a pod, which were joined": np.ones(len(rows), dtype=bool)})
+        joined.finish(left_out | {JOINED_ROWS: np.ones(len(rows), dtype=bool)})
         return True
 
     def _accepts_as_duplicates(self, repeats: Array, begin: Array) -> bool:

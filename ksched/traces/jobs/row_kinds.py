@@ -54,7 +54,7 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
         InputError: Rows recur, and the table does not show what they are.
     """
     pod = _pod_meaning(table, taken)
-    _submit_at_once(table, taken)
+    submit_at_once(table, taken)
     may_be_samples = pod or "sampled" in table.columns or not taken.keys().isdisjoint(USED)
     if "sampled" in taken and may_be_samples and taken.keys().isdisjoint(("submit", "start")):
         unit = table.units.get("submit", "").casefold() or taken["sampled"].unit
@@ -79,18 +79,17 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
         _name_after_pods(table, taken)
 
 
-def _submit_at_once(table: InputTable, taken: dict[str, Taken]) -> None:
+def submit_at_once(table: InputTable, taken: dict[str, Taken], *, has_usage_table: bool = False) -> None:
     """Give a list of pods with requests and usage, but without any time, a submission at 0."""
     rows = table.rows
-    if (
-        "pod" not in taken
-        or taken.keys().isdisjoint(USED)
-        or not taken.keys().isdisjoint(("submit", "start", "sampled", "end"))
-    ):
+    if not has_usage_table and ("pod" not in taken or taken.keys().isdisjoint(USED)):
+        return
+    subject = next((name for name in ("pod", "job", "service") if name in taken), None)
+    if subject is None or not taken.keys().isdisjoint(("submit", "start", "sampled", "end")):
         return
     if any(suggests(name, header) for header in rows.names.values() for name in ("submit", "start")):
         return
-    naming = [taken[name].column for name in ("namespace", "pod", "container") if name in taken]
+    naming = [taken[name].column for name in ("namespace", subject, "container") if name in taken]
     is_sum = np.logical_or.reduce([matches(rows.text(column), r"^\*$") for column in naming])
     pods = identity(rows, naming)[~is_sum]
     if not len(pods) or len(np.unique(pods)) < len(pods):  # then some column has the times of samples
@@ -101,7 +100,7 @@ def _submit_at_once(table: InputTable, taken: dict[str, Taken]) -> None:
         table.rows = table.rows.with_columns({_NO_RUN: pa.array(np.ones(len(pods)))})
         taken["run"] = Taken(MEANINGS["run"], _NO_RUN, "h")
     text = "the table has no times, so all pods are submitted at once and, without a run time, run for an hour"
-    table.rows.warn(taken["pod"].column, "invented-times", text)
+    table.rows.warn(taken[subject].column, "invented-times", text)
 
 
 def _pod_meaning(table: InputTable, taken: dict[str, Taken]) -> str:

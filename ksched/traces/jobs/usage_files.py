@@ -28,11 +28,10 @@ from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_headers import find_usage, parse_header
 from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, container_parts, first_pods, for_each_pod, warn_of_repeats
 from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
-from ksched.traces.jobs.vocabulary import LIMITS, SCRAPE_LABELS, USAGE_COLUMNS, USED
+from ksched.traces.jobs.vocabulary import LIMITS, NAMING, SCRAPE_LABELS, USAGE_COLUMNS, USED
+from ksched.traces.jobs.wide_usage import stack_series
 from ksched.traces.rows import Array, Rows, matches, translated
 
-NAMING = ("namespace", "service", "job", "task", "pod")
-"""The meanings by which a series finds its pod."""
 _PAIRS = (
     ("pod", "pod"), ("job", "job"), ("pod", "job"), ("job", "pod"), ("task", "pod"), ("task", "job"),
     ("service", "service"), ("service", "job"), ("job", "service"), ("pod", "service"),
@@ -77,14 +76,14 @@ def read_usage(table: InputTable, jobs: JobRows, names: Mapping[str, pa.Array]) 
     Raises:
         InputError: It has no usage, no series matches a pod, or a value is invalid or ambiguous.
     """
-    taken = _columns(table, names)
+    taken = usage_columns(table, names)
     table.rows = _without_sums(table.rows, taken)
     times = _times(table.rows, taken, jobs)
     series = identity(table.rows, [taken[name].column for name in NAMING if name in taken])
     row, replica = _match(table.rows, taken, series, None if "offset" in taken else times, jobs, names)
     is_matched = row >= 0
     if not is_matched.all():
-        _report_unmatched(table.rows, taken, series, ~is_matched, names)
+        report_unmatched(table.rows, taken, series, ~is_matched, names)
         table.rows = table.rows.without(~is_matched, "samples that match no pod")
         row = row[is_matched]
         replica = replica[is_matched]
@@ -112,9 +111,9 @@ def read_usage(table: InputTable, jobs: JobRows, names: Mapping[str, pa.Array]) 
 # ----------------------------------------------------------------------------------------------------- columns
 
 
-def _columns(table: InputTable, names: Mapping[str, pa.Array]) -> dict[str, Taken]:
+def usage_columns(table: InputTable, names: Mapping[str, pa.Array]) -> dict[str, Taken]:
     """Find the columns, after giving the table a row for each pod and time, and a column for each metric."""
-    _stack_pods(table, names)
+    stack_series(table, names)
     _name_values(table)
     rows = table.rows
     taken = assign(rows, USAGE_COLUMNS, table.columns, table.units)
@@ -124,31 +123,15 @@ def _columns(table: InputTable, names: Mapping[str, pa.Array]) -> dict[str, Take
     find_usage(rows, taken, ignored_columns(table, taken), table.columns, table.units, is_measured=True)
     found = f"found: {nouns.first_of(list(rows.names.values()), 12)}"
     if taken.keys().isdisjoint(NAMING[1:]):
-        hint = f"give --column usage.pod=COLUMN; {found}"
+        hint = f"give --column usage.pod=COLUMN or, if each pod has a column, put its name in the header; {found}"
         raise InputError("no column names the pod or job of a sample", where=rows.where, hint=hint)
     if taken.keys().isdisjoint(USED):
-        hint = f"give --column usage.cpu_used=COLUMN or usage.memory_used=COLUMN; {found}"
+        value = table.first(*_VALUE_HEADERS) or "COLUMN"
+        hint = f"give --column usage.cpu_used={value} or --column usage.memory_used={value}; {found}"
         raise InputError("no column is read as usage", where=rows.where, hint=hint)
     if "offset" in taken and "sampled" in taken:
         del taken["sampled" if "offset" in table.columns else "offset"]
     return {name: replace(column, is_in_usage_table=True, is_guess=False) for name, column in taken.items()}
-
-
-def _stack_pods(table: InputTable, names: Mapping[str, pa.Array]) -> None:
-    """Turn a column for each pod, as Grafana exports a panel, into the columns ``pod`` and ``value``."""
-    rows = table.rows
-    taken = assign(rows, USAGE_COLUMNS, {}, {})
-    if not {*taken, *table.columns}.isdisjoint(NAMING):
-        return
-    time, *others = rows.columns
-    headers = pa.array([rows.names[key] for key in others], pa.utf8())
-    if not any(pc.any(pc.is_in(headers, value_set=cells)).as_py() for cells in names.values()):
-        return
-    values = pa.concat_arrays([rows.text(key) for key in others])
-    pod, row = np.divmod(np.flatnonzero(values.is_valid()), len(rows))
-    stacked = {rows.names[time]: rows.columns[time].take(row), "pod": headers.take(pod), "value": values.drop_null()}
-    lines = None if rows.lines is None else rows.lines[row]
-    table.rows = replace(rows, columns={}, names={}, lines=lines, positions=None).with_columns(stacked)
 
 
 def _name_values(table: InputTable) -> None:
@@ -236,11 +219,18 @@ def _ends(rows: Rows, taken: Mapping[str, Taken], jobs: JobRows, begin: Array, s
         if jobs.clock.strict:
             rows.refuse(end < begin, taken["end"].column, "is before the start")
         return end
+    if step := usual_step(begin, series):
+        return begin + step
+    return np.asarray(np.maximum(begin, (jobs.begin() + jobs.known_run())[row]))
+
+
+def usual_step(begin: Array, series: Array) -> int:
+    """Return the median time between the samples of a series; 0 if none has two."""
     order = np.lexsort((begin, series))
     steps = np.diff(begin[order])[np.diff(series[order]) == 0]
     if not steps.any():
-        return np.asarray(np.maximum(begin, (jobs.begin() + jobs.known_run())[row]))
-    return begin + int(np.quantile(steps[steps > 0], 0.5, method="lower"))
+        return 0
+    return int(np.quantile(steps[steps > 0], 0.5, method="lower"))
 
 
 def _refuse_repeats(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame, series: Array) -> None:
@@ -266,6 +256,27 @@ def _refuse_repeats(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFram
 # ---------------------------------------------------------------------------------------------------- matching
 
 
+class Keys(NamedTuple):
+    """Numbers that are equal for the samples and the jobs' rows of one name, or -1, and the columns with the names."""
+
+    of_samples: Array
+    of_jobs: Array
+    pairs: dict[str, str]
+
+
+def matching_keys(rows: Rows, taken: Mapping[str, Taken], series: Array, names: Mapping[str, pa.Array]) -> Keys:
+    """Number the names that a usage table shares with the job table."""
+    first = np.unique(series, return_index=True)[1]
+    own = {name: rows.text(taken[name].column).take(first) for name in NAMING if name in taken}
+    pairs = _shared_names(own, names)
+    if not pairs:
+        return Keys(np.full(len(rows), -1), np.empty(0, np.int64), pairs)
+    parts = [np.concatenate(_codes(own[ours], names[theirs])) for ours, theirs in pairs.items()]
+    keys = pd.DataFrame(dict(enumerate(parts))).groupby(list(range(len(parts)))).ngroup().to_numpy()
+    keys = np.where(parts[0] < 0, -1, keys)
+    return Keys(keys[: len(first)][series], keys[len(first) :], pairs)
+
+
 def _match(
     rows: Rows,
     taken: Mapping[str, Taken],
@@ -275,18 +286,13 @@ def _match(
     names: Mapping[str, pa.Array],
 ) -> tuple[Array, Array]:
     """Find each sample's row of ``jobs``, or -1, and its replica within that row, or -1 if it is for all."""
-    first = np.unique(series, return_index=True)[1]
-    own = {name: rows.text(taken[name].column).take(first) for name in NAMING if name in taken}
-    pairs = _shared_names(own, names)
-    if not pairs:
+    keys = matching_keys(rows, taken, series, names)
+    if not keys.pairs:
         return np.full(len(rows), -1), np.full(len(rows), -1)
-    parts = [np.concatenate(_codes(own[ours], names[theirs])) for ours, theirs in pairs.items()]
-    keys = pd.DataFrame(dict(enumerate(parts))).groupby(list(range(len(parts)))).ngroup().to_numpy()
-    keys = np.where(parts[0] < 0, -1, keys)
-    row = _row_at(keys[: len(first)][series], times, keys[len(first) :], jobs)
+    row = _row_at(keys.of_samples, times, keys.of_jobs, jobs)
 
     # Names that the job table lacks tell apart the replicas of a row, but only if it has enough of them.
-    finer = [name for name in _own_name(taken) if name not in pairs and name not in ("service", "job")]
+    finer = [name for name in _own_name(taken) if name not in keys.pairs and name not in ("service", "job")]
     if not finer:
         return row, np.full(len(rows), -1)
     by_row = pd.Series(identity(rows, [taken[name].column for name in finer])).groupby(row)
@@ -343,7 +349,7 @@ def _row_at(key: Array, times: Array | None, row_keys: Array, jobs: JobRows) -> 
     return np.asarray(row)
 
 
-def _report_unmatched(
+def report_unmatched(
     rows: Rows, taken: Mapping[str, Taken], series: Array, is_unmatched: Array, names: Mapping[str, pa.Array]
 ) -> None:
     """Warn of the series that match no pod, or raise InputError if all do."""

@@ -251,6 +251,9 @@ MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
 FOUND_BY_CONTEXT = tuple(MEANINGS[name] for name in ("service", "memory_peak", *LIMITS))
 """The meanings for which a header is not enough: see ``usage_headers.py`` and ``services.py``."""
 
+NAMING = ("namespace", "service", "job", "task", "pod")
+"""The meanings by which a series finds its pod."""
+
 USAGE_COLUMNS = (
     _meaning("pod", "text", "name of the pod", " ".join(MEANINGS["pod"].aliases) + " pod_id vm vm_id vm_name"),
     Meaning("job", "text", "name of its job", MEANINGS["job"].aliases),

@@ -3,6 +3,7 @@
 import zipfile
 
 import numpy as np
+import pandas as pd
 import pytest
 
 from ksched.errors import InputError
@@ -324,3 +325,41 @@ def test_finished_jobs_stay_jobs_beside_a_column_of_services(times):
 def test_a_start_does_not_hide_the_arrivals(header, cells, second, warnings):
     trace = read(f"{header},start_time,run,cpu {cells[0]},{UNIX},300,1 {cells[1]},{UNIX + 300},300,1")
     assert (column(trace.pods, "t_submit"), warned(trace)) == ([0, second * S], warnings)
+
+
+PODS = "pod,namespace,deployment,cpu,memory web-1,shop,web,2,1Gi web-10,shop,web,2,1Gi db-0,shop,db,2,1Gi"
+
+
+@pytest.mark.parametrize("zero", [0, 7, UNIX])
+def test_a_list_of_pods_takes_its_times_from_all_tables_of_usage(zero):
+    days = [f"pod,time,cpu web-1,{zero + t},1 web-1,{zero + t + 60},2" for t in (0, 120)]
+    trace = read(PODS, days[0], f"{days[1]} web-10,{zero + 120},0.5")
+    assert column(trace.pods, "t_submit") == [0, 0, 120 * S]
+    assert column(trace.pods, "t_end") == [240 * S, 240 * S, 180 * S]
+    assert sorted(map(len, series(trace).values())) == [1, 4]
+    assert warned(trace) == []
+
+
+def test_a_list_of_pods_beside_offsets_means_or_other_pods():
+    assert read(PODS, "pod,offset,cpu db-0,0,1 db-0,60,2").manifest.t_end_us == 120 * S
+    assert warned(read(PODS, "pod,cpu db-0,1")) == ["invented-times"]
+    with pytest.raises(InputError, match="no series matches"):
+        read(PODS, "pod,time,cpu x,0,1")
+
+
+@pytest.mark.parametrize(
+    "legend", ["POD", "shop/POD", "CPU usage: POD", "POD_cpu", '{namespace="shop", pod="POD"}', "pod_name:POD"]
+)
+def test_a_legend_names_its_pod(tmp_path, legend):
+    panel = {"Time": [0, 60], legend.replace("POD", "web-10"): [2, 1], legend.replace("POD", "web-1"): [0.5, 1]}
+    pd.DataFrame(panel).to_csv(tmp_path / "cpu.csv", index=False)
+    assert "usage-as-jobs" in warned(from_jobs(tmp_path / "cpu.csv"))
+    trace = from_jobs(table(PODS), usage=tmp_path / "cpu.csv")
+    assert (series(trace), warned(trace)) == ({0: [(0, 500), (60, 1000)], 1: [(0, 2000), (60, 1000)]}, [])
+
+
+def test_valid_samples_get_no_warning_and_are_not_left_out():
+    rows = (f"{UNIX + t},p{n},web,1,1Gi,0.5" for t in (0, 60, 120) for n in range(12))
+    trace = read(f"time,pod,service,cpu_request,memory_request,cpu_usage {' '.join(rows)}")
+    assert warned(trace) == []
+    assert "left out" not in str(trace.manifest.import_notes())
