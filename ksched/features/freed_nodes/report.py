@@ -23,8 +23,16 @@ _NEED = feature_need("freed_nodes", "a snapshot of a Kubernetes cluster", "compa
 _SERVICES = trace_need("services", "compare on a snapshot or a history of a Kubernetes cluster", "services")
 
 
-def _freed(run: RunTables, column: str) -> float:
+def _placement(run: RunTables, column: str) -> pd.DataFrame | None:
+    """Return the table ``node_replicas``, unless the column is the record of manifests that no cluster has placed."""
     nodes = run.optional("node_replicas")
+    if nodes is not None and column == "recorded_replicas" and not nodes[column].any():
+        return None
+    return nodes
+
+
+def _freed(run: RunTables, column: str) -> float:
+    nodes = _placement(run, column)
     return math.nan if nodes is None else float((nodes["removable"] & (nodes[column] == 0)).sum())
 
 
@@ -45,7 +53,7 @@ def nodes_freed(run: RunTables) -> float:
 
 
 def _cost_kept(run: RunTables, column: str) -> float:
-    nodes = run.optional("node_replicas")
+    nodes = _placement(run, column)
     if nodes is None or not has_prices(run.replay):
         return math.nan
     kept = nodes.loc[~nodes["removable"] | (nodes[column] > 0), "node"]
@@ -139,7 +147,7 @@ def services_in_one_zone(run: RunTables) -> float:
 
 def _shares(run: RunTables, domain: str, prefix: str = "") -> pd.Series[float] | None:
     """Return the largest share in one ``domain`` by service; with the prefix ``recorded_``, that in the snapshot."""
-    spread, nodes = run.optional("service_spread"), run.optional("node_replicas")
+    spread, nodes = run.optional("service_spread"), _placement(run, f"{prefix}replicas")
     if spread is None or nodes is None or (domain == "zone" and nodes["zone"].nunique() < 2):
         return None
     several = spread[spread[f"{prefix}placed"] > 1].set_index("service")
@@ -201,8 +209,9 @@ def section(comparison: Comparison, workload: str) -> Section | None:
 
     pools: dict[str, Any] = {
         "nodes": nodes.groupby("pool", sort=False, observed=True).size(),
-        "snapshot": freed(nodes, "recorded_replicas"),
     }
+    if _placement(first, "recorded_replicas") is not None:
+        pools["snapshot"] = freed(nodes, "recorded_replicas")
     pools |= {
         p: sum(freed(run.optional("node_replicas"), "replicas") for run in own) / len(own) for p, own in runs.items()
     }

@@ -29,6 +29,12 @@ from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of
 
 _OURS = ("ksched", "ksched_plugins")
 _FOLDERS = tuple(f"{name}/" for name in _OURS)
+_BEFORE_RUNS = (
+    "ksched/inspection/__init__.py",
+    "ksched/inspection/manifests/__init__.py",
+    "ksched/inspection/manifests/first_pods.py",
+)
+"""Only the import of manifests needs these. A run's identity has the hash of the trace that it produces."""
 Read = Callable[[Path], bytes | None]
 Name = tuple[str, ...]
 """A dotted name: ("ksched", "tables")."""
@@ -58,7 +64,7 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
     entries = [file for pattern in patterns for file in (root / "ksched").glob(pattern)]
 
     def discover() -> str:
-        return "\n".join(imported_sources(entries, root, {"ksched": root}.get, read))
+        return "\n".join(imported_sources(entries, root, {"ksched": root}.get, read, without=_BEFORE_RUNS))
 
     # Following the imports is slow, so the list of files is cached per installation.
     name = f"run-sources-{crc32(os.fsencode(root)):08x}.txt"

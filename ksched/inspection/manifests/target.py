@@ -174,6 +174,11 @@ def _of_stateful_set(given: Manifests, workload: StatefulSet) -> PodToExplain:
         number += 1
     if pod is not None:
         return _of_pod(pod)
+    return stateful_pod(given, workload, number)
+
+
+def stateful_pod(given: Manifests, workload: StatefulSet, number: int) -> PodToExplain:
+    """Return a StatefulSet's new pod with this ordinal, and its claims."""
     template = workload.spec.template
     digest = template_hash(template, workload.status.collision_count)
     revision = workload.status.update_revision or f"{workload.name}-{digest}"

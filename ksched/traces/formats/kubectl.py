@@ -1,6 +1,7 @@
 """Read a snapshot from ``ksched snapshot`` or ``kubectl get nodes,pods,... -A -o json``, without finished pods.
 
 It over-represents long-lived pods and has no arrival rate, so a replay places all pods at once, oldest first.
+Manifests of workloads without pods are read as the moment after they are applied.
 """
 
 from __future__ import annotations
@@ -47,6 +48,7 @@ from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
 
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
+_APPLIED = "workloads without pods: their replicas are created at once, in the order of their names, and never end"
 VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
@@ -111,6 +113,10 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     record, drops = ClusterRecord(), Counter[str]()
     # In the api-server's order, so that no answer depends on that of the files.
     objects = sorted(read_dump(dump, record), key=lambda obj: obj.key)
+    origin = SURVIVORS
+    if not _has_run(objects, dump) and (applied := _apply(objects, record, dump.where)) is not None:
+        objects = applied
+        origin = _APPLIED
     pods = [found for found in objects if isinstance(found, Pod)]
     nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
@@ -174,13 +180,38 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     facts = {
         "source": "a Kubernetes cluster at one moment",
         "drops": dict(drops),
-        "changes": {SURVIVORS: 1},
+        "changes": {origin: 1},
         "replay_mode": "snapshot",
         "importer": __name__,
         "importer_version": CONTROLLERS_VERSION,
         "source_files": tuple(dump.sources),
     }
     return record.trace([(node, {}) for node in nodes], name=name or dump_name(paths), manifest=facts)
+
+
+def _has_run(objects: Sequence[KubeObject], dump: DumpFiles) -> bool:
+    """Return whether a cluster has created or placed any of the pods."""
+    if dump.bound_pods:
+        return True
+    return any(isinstance(obj, Pod) and (obj.metadata.uid or obj.metadata.controller) for obj in objects)
+
+
+def _apply(objects: Sequence[KubeObject], record: ClusterRecord, where: str) -> list[KubeObject] | None:
+    """Add the pods of workloads, and warn of those that are not created; None if no workload lacks pods."""
+    from ksched.inspection.manifests.first_pods import with_first_pods
+
+    try:
+        applied = with_first_pods(objects, where)
+    except InputError as error:
+        raise InputError(error.message, where=error.where or where, hint=error.hint) from None
+    if applied is None:
+        return None
+    has_pods = any(isinstance(obj, Pod) for obj in applied.objects)
+    for workload, reason in applied.refusals.items():
+        if not has_pods:
+            raise InputError(f"holds no Pods, and {workload} gets none: {reason}", where=where)
+        record.warn("refused-pods", f"{workload} lacks pods: {reason}", names=[workload])
+    return sorted(applied.objects, key=lambda obj: obj.key)
 
 
 def _on_machines(record: ClusterRecord, nodes: list[Node], pods: list[Pod], where: str) -> tuple[list[Node], list[Pod]]:
