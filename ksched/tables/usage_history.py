@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, get_args
 
 import numpy as np
@@ -36,7 +36,16 @@ class OomKill(NamedTuple):
     request: int
 
 
-class UsageSamples(NamedTuple):
+class _SampleFields(NamedTuple):
+    """Plugins may unpack these four, so whatever else a sample has is no field."""
+
+    pod: Int64Array
+    time: Int64Array
+    value: FloatArray
+    oom_kills: tuple[OomKill, ...] = ()
+
+
+class UsageSamples(_SampleFields):
     """The known samples of one container in all pods of a workload, sorted by pod and time.
 
     Attributes:
@@ -46,10 +55,36 @@ class UsageSamples(NamedTuple):
         oom_kills: For memory, the kills within the same time: tuples of ``pod``, ``time`` and ``request``.
     """
 
-    pod: Int64Array
-    time: Int64Array
-    value: FloatArray
-    oom_kills: tuple[OomKill, ...] = ()
+    _bursts: BurstSource | None = None
+
+    @cached_property
+    def peak(self) -> FloatArray:
+        """The highest CPU of the recorded windows that each sample overlaps; ``value`` if unknown, and for memory."""
+        return self.value if self._bursts is None else self._bursts.peaks(self)
+
+    @cached_property
+    def cpu_rates(self) -> dict[int, FloatArray]:
+        """The CPU over each 75 s of those windows, by ``pod``. Only a history from Prometheus has any."""
+        return {} if self._bursts is None else self._bursts.rates(self)
+
+    def __getstate__(self) -> dict[str, object]:
+        # A copy must not take the run along.
+        return {"peak": self.peak, "cpu_rates": self.cpu_rates}
+
+
+class BurstSource(Protocol):
+    """Knows the CPU within some samples."""
+
+    def peaks(self, samples: UsageSamples) -> FloatArray:
+        """Implement ``UsageSamples.peak``."""
+
+    def rates(self, samples: UsageSamples) -> dict[int, FloatArray]:
+        """Implement ``UsageSamples.cpu_rates``."""
+
+
+def add_bursts(samples: UsageSamples, bursts: BurstSource) -> None:
+    """Tell samples of CPU where to find their peaks and rates."""
+    samples._bursts = bursts
 
 
 class Query(NamedTuple):

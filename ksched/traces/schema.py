@@ -421,6 +421,7 @@ USAGE = TableSchema(
         Column("unit", U8, "0 absolute, 1 of the request, 2 of the node.", nullable=False, minimum=0, maximum=2),
         Column("container", DICTIONARY, "The pod's container, which has a series of its own; null: the whole pod."),
         Column("node", DICTIONARY, "For a DaemonSet, the name of the node whose pod was measured; null: every node."),
+        Column("cpu_rates", pa.list_(F32), "The known CPU rates over each 75 s of the window.", "millicores"),
     ),
     sorted_by="t0",
 )

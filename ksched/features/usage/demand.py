@@ -15,7 +15,7 @@ from ksched.cluster.kubelet.execution.usage import Demand, Replica, memory_limit
 from ksched.common.randomness import keyed_uniform
 from ksched.features.usage.daemons import DaemonUsage
 from ksched.features.usage.options import Drawn, UsageOptions
-from ksched.features.usage.recorded import measured_pods, recorded_series
+from ksched.features.usage.recorded import Bursts, measured_pods, recorded_series
 from ksched.objects import CPU, MEMORY, Container, PodSpec
 from ksched.objects.resources import amount, lasting_containers
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
@@ -99,6 +99,10 @@ class Demands:
             return False
         row = self._latest_rows.get(self.service(pod.job), self._row(pod.workload, pod.index, pod.job))
         return row is not None and self._recorded[resource].has_only_totals(row)
+
+    def bursts(self, resource: str) -> Bursts | None:
+        """Return what happened within the recorded windows, which are the first of a resource's table."""
+        return self._recorded[resource].bursts if resource in self._recorded else None
 
     def daemon_series(self, resource: str) -> Iterator[tuple[str, str, Series, int, int]]:
         """Yield what was recorded of DaemonSets on each node: job, container, series, and its begin and end (ns)."""

@@ -15,6 +15,7 @@ from weakref import WeakKeyDictionary
 import numpy as np
 
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, Usage
+from ksched.features.usage.bursts import SubjectBursts
 from ksched.features.usage.demand import POD_TOTAL, Demands
 from ksched.features.usage.sampling import Sampler, Subject
 from ksched.objects import MEMORY
@@ -22,7 +23,7 @@ from ksched.objects.resources import container_requests
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, grown, readonly
 from ksched.tables.node_table import PlacedPod
-from ksched.tables.usage_history import STEP, OomKill, Query, UsageSamples
+from ksched.tables.usage_history import STEP, OomKill, Query, UsageSamples, add_bursts
 
 _SPARE_SLOTS = 256
 """A window is begun again once it has this many slots more than twice those in use, which bounds its memory."""
@@ -305,11 +306,15 @@ class UsageHistory:
         if after is not None:
             first = max(first, after // STEP + 1)
         steps = range(first, sampler.present)
-        pods, numbers, values = sampler.by_pod(sampler.number((pod.job, container)), steps)
+        subject = sampler.number((pod.job, container))
+        pods, numbers, values = sampler.by_pod(subject, steps)
         kills: tuple[OomKill, ...] = ()
         if asked.resource == MEMORY:
             kills = tuple(kill for kill in self._oom_kills(pod.job, container) if kill.time // STEP in steps)
-        return UsageSamples(pods, numbers * STEP, values, kills)
+        samples = UsageSamples(pods, numbers * STEP, values, kills)
+        if bursts := self._demands.bursts(asked.resource):
+            add_bursts(samples, SubjectBursts(bursts, sampler, subject, steps))
+        return samples
 
     def _oom_kills(self, job: str, container: str) -> list[OomKill]:
         for kill in self._usage.kills[self._read_kills :]:

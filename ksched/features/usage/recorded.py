@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.objects import CPU, MEMORY
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched.traces.trace import Trace, column, per_trace, valid, workload_rows
 from ksched.traces.usage_windows import MEANS, OF_REQUEST, PEAKS, is_pod_usage, name_codes, pod_rows
 
@@ -27,6 +27,13 @@ class Span(NamedTuple):
     end_us: int
 
 
+class Bursts(NamedTuple):
+    """The CPU within each window of some series: its ``peaks``, or 0, and its lists of ``rates``, or null."""
+
+    peaks: Int64Array
+    rates: pa.ListArray
+
+
 class Recorded(NamedTuple):
     """The series of one resource, in millicores or bytes.
 
@@ -36,6 +43,7 @@ class Recorded(NamedTuple):
         parts: The pairs of a container and a node that have series. The first, ("", ""), is a replica as a whole.
         offsets: What to add to a first number for the series of each part.
         numbers: The series that exist, ascending. ``spans`` has a :class:`Span` for each.
+        bursts: Only for CPU, and only if the trace has peaks.
     """
 
     keys: Int64Array
@@ -45,6 +53,7 @@ class Recorded(NamedTuple):
     offsets: dict[tuple[str, str], int]
     numbers: Int64Array
     spans: Int64Array
+    bursts: Bursts | None
 
     def find(self, row: int, container: str = "", node: str = "") -> Span | None:
         """Return the series of a pod as a whole, or of one of its containers. A DaemonSet's has a node."""
@@ -101,15 +110,23 @@ def recorded_series(trace: Trace, memory_peaks: bool = False) -> dict[str, Recor
         if layout is None or sorted_for is None or not np.array_equal(is_known, sorted_for):
             layout = _lay_out(is_known.nonzero()[0], numbers, column(usage, "t0"))
             sorted_for = is_known
-        values = column(amounts, mean)
+        factors: Int64Array | int = 1
         if unit.any():
-            values = values * np.where(unit == OF_REQUEST, column(trace.pods, MEANS[mean])[owners], 1)
-        values = np.rint(values[layout.rows]).clip(0).astype(np.int64)
+            factors = np.where(unit == OF_REQUEST, column(trace.pods, MEANS[mean])[owners], 1)[layout.rows]
+        values = _whole(column(amounts, mean)[layout.rows] * factors)
+        bursts = None
+        if resource == CPU and usage["cpu_max"].null_count < usage.num_rows:
+            highest = np.nan_to_num(column(usage, "cpu_max")[layout.rows], posinf=0)
+            bursts = Bursts(_whole(highest * factors), usage["cpu_rates"].take(layout.rows).combine_chunks())
         peaks = np.maximum.reduceat(values, layout.first)
         ends = column(usage, "t1")[layout.rows[layout.last]]
         spans = np.column_stack([layout.first, layout.last, peaks, layout.starts, ends])
-        series[resource] = Recorded(layout.keys, values, first_numbers, parts, offsets, layout.numbers, spans)
+        series[resource] = Recorded(layout.keys, values, first_numbers, parts, offsets, layout.numbers, spans, bursts)
     return series
+
+
+def _whole(amounts: FloatArray) -> Int64Array:
+    return np.asarray(np.rint(amounts).clip(0), np.int64)
 
 
 def measured_pods(trace: Trace, series: Mapping[str, Recorded]) -> BoolArray:

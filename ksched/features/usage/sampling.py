@@ -23,16 +23,16 @@ _POD_NUMBERS = 1 << 32
 
 
 class Cells(NamedTuple):
-    """Stretches of one ``value`` within one ``step``, each with its duration (ns) and the ``label`` of its stay."""
+    """Stretches of one ``window`` within one ``step``, each with its duration (ns) and the ``label`` of its stay."""
 
     label: Int64Array
     step: Int64Array
-    value: Int64Array
+    window: Int64Array
     duration: Int64Array
 
 
 def _cells(stays: Stays, rows: Int64Array, labels: Int64Array, steps: range) -> Cells:
-    stay, begins, ends, values = stays.pieces(rows, steps.start * STEP, steps.stop * STEP)
+    stay, begins, ends, windows = stays.pieces(rows, steps.start * STEP, steps.stop * STEP)
     step = begins // STEP
     counts = (ends - 1) // STEP - step + 1
     if counts.sum() > len(counts):
@@ -41,8 +41,8 @@ def _cells(stays: Stays, rows: Int64Array, labels: Int64Array, steps: range) -> 
         begins = np.maximum(begins[piece], step * STEP)
         ends = np.minimum(ends[piece], (step + 1) * STEP)
         stay = stay[piece]
-        values = values[piece]
-    return Cells(labels[stay], step, values, ends - begins)
+        windows = windows[piece]
+    return Cells(labels[stay], step, windows, ends - begins)
 
 
 class _Round(NamedTuple):
@@ -110,7 +110,7 @@ class Sampler:
             self._rows[subject].append(row)
         self._read = count
 
-    def _of_subject(self, subject: int, steps: range) -> Cells:
+    def cells(self, subject: int, steps: range) -> Cells:
         """Return a subject's cells, labelled by pod. The recorded pods have negative numbers."""
         self._read_log()
         rows = np.array(self._rows[subject], np.int64)
@@ -123,17 +123,18 @@ class Sampler:
 
     def _reduced(self, cells: Cells, places: Int64Array, size: int) -> FloatArray:
         """Combine the cells of each place. Whole numbers make later sums exact in any order."""
+        values = self._load.stays.table.values[cells.window]
         if self._takes_peaks:
             peaks = np.full(size, -1)
-            np.maximum.at(peaks, places, cells.value)
+            np.maximum.at(peaks, places, values)
             return np.where(peaks < 0, np.nan, peaks)
         durations = np.bincount(places, cells.duration, size)
-        totals = np.bincount(places, cells.duration * cells.value.astype(np.float64), size)
+        totals = np.bincount(places, cells.duration * values.astype(np.float64), size)
         return np.asarray(np.rint(totals / np.where(durations, durations, np.nan)))
 
     def of_subject(self, subject: int, steps: range) -> FloatArray:
         """Return a subject's samples over all its pods, float64[steps]; NaN where none ran."""
-        cells = self._of_subject(subject, steps)
+        cells = self.cells(subject, steps)
         return self._reduced(cells, cells.step - steps.start, len(steps))
 
     def by_pod(self, subject: int, steps: range) -> tuple[Int64Array, Int64Array, FloatArray]:
@@ -146,11 +147,11 @@ class Sampler:
             if latest.revisions == len(self.revised) and subject + 1 < len(latest.starts):
                 own = slice(latest.starts[subject], latest.starts[subject + 1])
                 return latest.pods[own].copy(), latest.steps[own], latest.values[own].copy()
-        cells = self._of_subject(subject, steps)
+        cells = self.cells(subject, steps)
         width = max(len(steps), 1)
         keys = cells.label * width + cells.step - steps.start
         if (keys[1:] > keys[:-1]).all():
-            return cells.label, cells.step, cells.value.astype(np.float64)
+            return cells.label, cells.step, self._load.stays.table.values[cells.window].astype(np.float64)
         keys, places = np.unique(keys, return_inverse=True)
         return keys // width, keys % width + steps.start, self._reduced(cells, places, len(keys))
 

@@ -40,6 +40,8 @@ class Windows(NamedTuple):
     mem_mean: Array
     mem_max: Array
     cpu_max: Array | None = None
+    cpu_rates: Array | None = None
+    """A row for each window."""
     node: str = ""
     """Only for the pod of a DaemonSet."""
 
@@ -131,7 +133,17 @@ def usage_table(by_pod_id: Mapping[int, Sequence[Windows]], epoch_us: int) -> pa
         columns[name] = names.dictionary_encode().take(part)
     for name in ("cpu_mean", "cpu_max", "mem_mean", "mem_max"):
         columns[name] = pa.array(_joined(parts, name)[order], from_pandas=True)
+    columns["cpu_rates"] = pa.concat_arrays(list(map(_rate_lists, parts))).take(order)
     return pod_windows(pod_ids[part], *times, **columns)
+
+
+def _rate_lists(windows: Windows) -> pa.Array:
+    if windows.cpu_rates is None:
+        return pa.nulls(len(windows.begins), pa.list_(pa.float32()))
+    is_known = ~np.isnan(windows.cpu_rates)
+    counts = is_known.sum(axis=1)
+    offsets = np.append(0, counts.cumsum())
+    return pa.ListArray.from_arrays(offsets, windows.cpu_rates[is_known], mask=pa.array(counts == 0))
 
 
 def _joined(parts: Sequence[Windows], field: str) -> Array:

@@ -14,11 +14,12 @@ import numpy as np
 from ksched.traces.kubernetes.measurements import WHOLE_POD, WINDOW_S, Windows
 from ksched.traces.prometheus.evictions import Life
 from ksched.traces.prometheus.pod_series import SeenPod
-from ksched.traces.prometheus.usage_series import Samples, UsageSeries
+from ksched.traces.prometheus.usage_series import RATE_COLUMNS, Samples, UsageSeries
 from ksched.traces.trace import Array
 from ksched.traces.usage_windows import rounded_down
 
-_COLUMNS = ("cpu_mean", "mem_mean", "mem_max")
+_COLUMNS = ("cpu_mean", "mem_mean", "mem_max", *RATE_COLUMNS)
+_FIRST_RATE = _COLUMNS.index(RATE_COLUMNS[0])
 _PEAK = _COLUMNS.index("mem_max")
 
 
@@ -53,7 +54,7 @@ def container_windows(samples: Sequence[Samples], containers: Sequence[str], beg
     # The pod's times are estimates, so the window before and the window after may have its samples too.
     numbers = np.arange(int(begin // WINDOW_S) - 1, math.ceil(end / WINDOW_S) + 1)
     grids = {name: _merged(own, numbers) for name, own in by_container.items()}
-    sampled = {name: ~np.isnan(grid).all(axis=0) for name, grid in grids.items()}
+    sampled = {name: ~np.isnan(grid[:_FIRST_RATE]).all(axis=0) for name, grid in grids.items()}
     is_sampled = np.logical_or.reduce(list(sampled.values()))
     is_kept = _with_neighbours(is_sampled)
     is_kept[[0, -1]] = False
@@ -65,12 +66,15 @@ def container_windows(samples: Sequence[Samples], containers: Sequence[str], beg
         if not sampled[name].any():
             continue
         is_stopped = is_sampled & ~_with_neighbours(np.asarray(sampled[name]))
-        for values in grid:
+        for values in grid[:_FIRST_RATE]:
             _fill(values, is_stopped)
         peaks = grid[_PEAK]
         peaks[1] = np.fmax(peaks[0], peaks[1])
         peaks[-2] = np.fmax(peaks[-2], peaks[-1])
-        series.append(Windows(name, begins, ends, *grid[:, is_kept]))
+        windows = Windows(name, begins, ends, *grid[:_FIRST_RATE, is_kept])
+        rates = grid[_FIRST_RATE:, is_kept]
+        cpu_max = np.maximum(np.fmax.reduce(rates), windows.cpu_mean)
+        series.append(windows._replace(cpu_max=cpu_max, cpu_rates=rates.T))
     return series
 
 

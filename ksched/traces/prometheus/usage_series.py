@@ -1,4 +1,4 @@
-"""Read what containers used from cAdvisor's series. The server reduces them to three values for every five minutes.
+"""Read what containers used from cAdvisor's series. The server reduces them to a few values for every five minutes.
 
 Nothing is added up but the CPUs of one container. All other series of a container are copies, from a second scrape,
 replica or endpoint, or its earlier runs.
@@ -10,6 +10,7 @@ import math
 import re
 import sys
 from collections import defaultdict
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -29,6 +30,9 @@ _OLD_CONTAINERS = 'container="",container_name!="",container_name!="POD"'
 _POD_TOTALS = 'namespace!="",container="",container_name="",image="",id=~"|.*pod[^/]*"'
 _UID = re.compile(r".*pod([0-9a-f]{8}(?:[-_][0-9a-f]{4}){3}[-_][0-9a-f]{12})")
 """In the path of a cgroup. That of a static pod has a hash instead, which is not the uid of its mirror pod."""
+_SHORT_RATE_S = 75
+"""The interval and the step of KRR's query (core/integrations/prometheus/metrics/cpu.py)."""
+RATE_COLUMNS = tuple(f"cpu_rates[{place}]" for place in range(WINDOW_S // _SHORT_RATE_S))
 _RATE_STEPS_S = (60, 30, 20, 15, 10)
 _TWO_SCRAPES = "11m"
 """Has two samples even if they are a whole window apart."""
@@ -75,8 +79,8 @@ class UsageSeries:
 
     def _read_shape(self, matchers: str, span: Span, exclusion: str = "") -> None:
         memory = f"{WORKING_SET}{{{matchers},$selected}}[$window]"
-        if self._add("mem_max", f"max by ({_CGROUP}) (max_over_time({memory})){exclusion}", span):
-            self._add("mem_mean", f"avg by ({_CGROUP}) (avg_over_time({memory})){exclusion}", span)
+        if self._add(["mem_max"], f"max by ({_CGROUP}) (max_over_time({memory})){exclusion}", span):
+            self._add(["mem_mean"], f"avg by ({_CGROUP}) (avg_over_time({memory})){exclusion}", span)
 
         counter = f"{CPU_SECONDS}{{{matchers},$selected}}"
         scrapes = f"count_over_time({counter}[$window])"
@@ -87,10 +91,14 @@ class UsageSeries:
         # A rate over the window would miss the time between two windows, and be too low where a series begins or ends.
         step_s = next((step for step in _RATE_STEPS_S if 2 * most * step <= WINDOW_S), _RATE_STEPS_S[-1])
         cores = f"avg_over_time(irate({counter}[{_TWO_SCRAPES}])[$window:{step_s}s]) and {scrapes}"
-        self._add("cpu_mean", f"1000 * avg by ({_CGROUP}) (sum without (cpu) ({cores})){exclusion}", span)
+        self._add(["cpu_mean"], f"1000 * avg by ({_CGROUP}) (sum without (cpu) ({cores})){exclusion}", span)
+        if most > len(RATE_COLUMNS):  # or no interval has the two scrapes that a rate needs
+            cores = f"rate({counter}[{_SHORT_RATE_S}s])"
+            with self._queries.stepping(_SHORT_RATE_S):
+                self._add(RATE_COLUMNS, f"1000 * max by ({_CGROUP}) (sum without (cpu) ({cores})){exclusion}", span)
 
-    def _add(self, column: str, query: str, span: Span) -> bool:
-        """Keep the result of a query, and return whether it has a series."""
+    def _add(self, columns: Sequence[str], query: str, span: Span) -> bool:
+        """Keep the result of a query, with a column for each step of a window. Return whether it has a series."""
         has_series = False
         for labels, points in self._queries.stepwise(query, span):
             has_series = True
@@ -98,9 +106,13 @@ class UsageSeries:
             pod = own_label(labels, "pod") or labels.get("pod_name", "")
             ends, values = np.array(points).reshape(-1, 2).T
             is_valid = np.isfinite(values) & (values >= 0)
-            windows = np.rint(ends[is_valid] / WINDOW_S).astype(np.int32) - 1
-            samples = Samples(sys.intern(container), _uid(labels), column, windows, rounded_down(values[is_valid]))
-            self.samples[own_label(labels, "namespace"), pod].append(samples)
+            steps = np.rint(ends / self._queries.step_s).astype(np.int32) - 1
+            windows, places = np.divmod(steps, len(columns))
+            uid = _uid(labels)
+            for place, column in enumerate(columns):
+                is_own = is_valid & (places == place)
+                samples = Samples(sys.intern(container), uid, column, windows[is_own], rounded_down(values[is_own]))
+                self.samples[own_label(labels, "namespace"), pod].append(samples)
         return has_series
 
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
+from itertools import pairwise
 
 import numpy as np
 from pydantic import Field
 
 from ksched.objects import CPU, MEMORY
 from ksched.tables import PodView, UsageSamples
+from ksched.tables.arrays import FloatArray
 from ksched.tables.usage_history import MOST_DAYS, STEP
 from ksched.units import SECOND
 from ksched_plugins.plugin_args import PluginArgs
@@ -31,7 +34,8 @@ class KRRArgs(PluginArgs):
 class KRR:
     """Request the highest 95th percentile of CPU among a workload's pods, and their peak of memory plus 15%.
 
-    KRR also advises limits, which stay as they are here. Its points of 75 s are samples of five minutes.
+    KRR also advises limits, which stay as they are here. A history from Prometheus has its points of 75 s.
+    Elsewhere, they are estimated from the mean and the peak of every five minutes.
 
     Source: Robusta KRR, `krr simple`
     Measured: experiments/usage
@@ -56,7 +60,7 @@ class KRR:
         if samples is None:
             return math.nan
         highest = float(self._args.cpu_min)
-        for values in np.split(samples.value, np.flatnonzero(np.diff(samples.pod)) + 1):
+        for values in _points_by_pod(samples):
             # Prometheus interpolates between ranks, as np.percentile does at ten times the cost.
             values.sort()
             rank, fraction = divmod(self._args.cpu_percentile / 100 * (len(values) - 1), 1)
@@ -71,3 +75,26 @@ class KRR:
             return math.nan
         wanted = float(samples.value.max()) * (1 + self._args.memory_buffer_percentage / 100)
         return max(math.ceil(wanted / _MIB), self._args.mem_min) * _MIB
+
+
+def _points_by_pod(samples: UsageSamples) -> Iterator[FloatArray]:
+    rates = samples.cpu_rates
+    changes = np.flatnonzero(np.diff(samples.pod)) + 1
+    for first, end in pairwise([0, *changes.tolist(), len(samples.pod)]):
+        pod = samples.pod.item(first)
+        if pod in rates:
+            yield rates[pod]
+        else:
+            yield _estimated_points(samples.value[first:end], samples.peak[first:end])
+
+
+def _estimated_points(means: FloatArray, peaks: FloatArray) -> FloatArray:
+    """Let each sample stay at its peak for as long as its mean allows, and at a quiet level otherwise."""
+    if (peaks == means).all():
+        return means
+    # What a peak of one point leaves to the others. A shorter peak would seem to leave less than there was.
+    rests = (_POINTS_PER_SAMPLE * means - peaks) / (_POINTS_PER_SAMPLE - 1)
+    quiet = np.clip(np.median(rests), 0, means.min())
+    heights = peaks - quiet
+    remaining = _POINTS_PER_SAMPLE * (means - quiet) - np.outer(np.arange(_POINTS_PER_SAMPLE), heights)
+    return np.ravel(quiet + remaining.clip(0, heights))

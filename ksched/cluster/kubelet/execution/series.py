@@ -159,7 +159,7 @@ class Stays:
         return self.table.values[self.windows_at(rows, times)]
 
     def pieces(self, rows: Int64Array, begin: int, end: int) -> tuple[Int64Array, Int64Array, Int64Array, Int64Array]:
-        """Cut some stays into their windows between two times: each one's place in ``rows``, begin, end and value."""
+        """Cut stays into their windows between two times: each one's place in ``rows``, begin, end and window."""
         begins = np.maximum(self.begin[rows], begin)
         ends = np.minimum(self.end[rows], end)
         places = (begins < ends).nonzero()[0]
@@ -169,7 +169,7 @@ class Stays:
         first = self.windows_at(rows, begins)
         counts = self.windows_at(rows, ends - 1) - first + 1
         if counts.sum() == len(rows):
-            return places, begins, ends, self.table.values[first]
+            return places, begins, ends, first
 
         closing = counts.cumsum() - 1
         opening = closing - counts + 1
@@ -179,7 +179,7 @@ class Stays:
         stops = np.append(starts[1:], 0)
         stops[closing] = ends
         kept = starts < stops
-        return places.repeat(counts)[kept], starts[kept], stops[kept], self.table.values[windows[kept]]
+        return places.repeat(counts)[kept], starts[kept], stops[kept], windows[kept]
 
     def sums(self, rows: Int64Array, begin: int, end: int, groups: Int64Array | None = None) -> Steps:
         """Add up some stays from ``begin`` to ``end``, together or by group. Each sum is 0 outside that interval."""
