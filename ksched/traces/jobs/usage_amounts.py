@@ -17,13 +17,14 @@ from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.traces.jobs.cells import amounts, has_units
 from ksched.traces.jobs.consistency import without_placeholders
-from ksched.traces.jobs.usage_headers import SOME_PERCENT, share_base
+from ksched.traces.jobs.usage_headers import SOME_PERCENT, header_unit, share_base
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.jobs.vocabulary import LIMITS, SHARES, UNITS, USED
 from ksched.traces.rows import Array, Rows, matches
 
 _OF_A_CORE = ("%", "percent")
 _PLAUSIBLE = {"cpu_used": (1 / 500, 3), "cpu_limit": (0.5, 200), "memory_limit": (0.5, 200)}
+_PLAUSIBLE["cpu_peak"] = (1 / 500, 10)
 _PLAUSIBLE |= dict.fromkeys(("memory_used", "memory_peak"), (1 / 200, 3))
 """The range of a column's typical ratio to the requests."""
 _LARGEST_FRACTION = 2
@@ -51,6 +52,12 @@ def read_measures(
         if name not in taken:
             continue
         column = taken[name]
+        if name == "cpu_peak" and column.is_guess:
+            if "cpu_used" not in taken:  # the peak would be replayed in its place
+                del taken[name]
+                continue
+            if header_unit(column) == header_unit(taken["cpu_used"]):
+                column = replace(column, unit=taken["cpu_used"].unit)
         measure = _Measure(rows, column, taken.get(resource), {**known, **values}, is_checked)
         try:
             values[name], taken[name] = measure.read()

@@ -131,7 +131,10 @@ def usage_columns(table: InputTable, names: Mapping[str, pa.Array]) -> dict[str,
         raise InputError("no column is read as usage", where=rows.where, hint=hint)
     if "offset" in taken and "sampled" in taken:
         del taken["sampled" if "offset" in table.columns else "offset"]
-    return {name: replace(column, is_in_usage_table=True, is_guess=False) for name, column in taken.items()}
+    for name, column in taken.items():
+        # A replay needs no peak of CPU, so one that cannot be read gets only a warning.
+        taken[name] = replace(column, is_in_usage_table=True, is_guess=column.is_guess and name == "cpu_peak")
+    return taken
 
 
 def _name_values(table: InputTable) -> None:
@@ -176,6 +179,8 @@ def _values(rows: Rows, taken: dict[str, Taken], jobs: JobRows, row: Array) -> d
     known |= {name: jobs.measures[name][row] for name in LIMITS if name in jobs.measures}
     columns = taken | {name: jobs.taken[name] for name in ("cpu", "memory") if name in jobs.taken}
     values = read_measures(rows, columns, known, is_checked=jobs.clock.strict)
+    for name in taken.keys() - columns.keys():
+        del taken[name]
     for name, amount in values.items():
         taken[name] = columns[name]
         rows.refuse(amount < 0, taken[name].column, "is negative")

@@ -71,6 +71,11 @@ def _unit(tokens: Collection[str], resource: str) -> str | None:
     return next((token for token in tokens if token in UNITS[resource] and token not in _WORDS), None)
 
 
+def header_unit(column: Taken) -> str | None:
+    """Return the unit that a column's header states."""
+    return _unit(_tokens(column.column), column.meaning.kind)
+
+
 def parse_header(header: str, *, is_measured: bool = False) -> Header | None:
     """Read the header of usage or of a limit; None for others. If the table ``is_measured``, ``cpu`` alone is usage."""
     tokens = _tokens(header)
@@ -94,9 +99,7 @@ def parse_header(header: str, *, is_measured: bool = False) -> Header | None:
 
     meaning = f"{resource}_used"
     if not words.isdisjoint(("peak", "max")):
-        if resource == "cpu":  # a replay shares out the mean
-            return None
-        meaning = "memory_peak"
+        meaning = f"{resource}_peak"
     # The kubelet evicts by the working set.
     rank = (is_share, "workingset" not in words, "rss" in words)
     return Header(meaning, _unit(tokens, resource), rank, is_understood)
@@ -130,11 +133,13 @@ def find_usage(
         }
         # In a table without requests, a limit is offered as the request.
         is_wanted = name in USED or LIMITS[name] in taken
+        if name == "cpu_peak":  # a replay shares out the mean
+            is_wanted = "cpu_used" in taken
         if ranks and is_wanted and name not in taken and name not in chosen:
             unit = units[name].casefold() if name in units else None
             taken[name] = Taken(MEANINGS[name], min(ranks, key=ranks.__getitem__), unit, is_guess=unit is None)
         if name in taken and name not in units:
-            unit = _unit(_tokens(taken[name].column), MEANINGS[name].kind)
+            unit = header_unit(taken[name])
             if name in USED or unit in UNITS[MEANINGS[name].kind]:
                 taken[name] = replace(taken[name], unit=unit or taken[name].unit)
 

@@ -1,7 +1,7 @@
 """Build the table ``usage`` from the pods' samples, and from the means of those that have none.
 
 *Samples* are a data frame with the columns ``pod`` (its ID), ``part`` (equal for one container of a pod), ``t0`` and
-``t1`` (microseconds on the trace's clock), and some of ``cpu_used``, ``memory_used`` and ``memory_peak``.
+``t1`` (microseconds on the trace's clock), and some of the columns in ``USED``.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ksched.traces.jobs.vocabulary import USED
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import USAGE
 
-_STORED = {"cpu_used": "cpu_mean", "memory_used": "mem_mean", "memory_peak": "mem_max"}
+_STORED = {"cpu_used": "cpu_mean", "cpu_peak": "cpu_max", "memory_used": "mem_mean", "memory_peak": "mem_max"}
 _MOST_OUTSIDE = 0.25
 """If a larger share of the samples lies outside the lives of their pods, the clocks may differ."""
 MOST_CONFLICTS = 0.01
@@ -72,6 +72,8 @@ def peak_usage(jobs: JobRows, samples: pd.DataFrame | None, resource: str) -> Ar
     """Return the sum of the peaks of each pod's containers; NaN if the resource is not measured."""
     peaks = np.full(len(jobs.row), np.nan)
     for name in (name for name in USED if USED[name] == resource):
+        if name == "cpu_peak":  # a replay shares out the mean
+            continue
         if name in jobs.measures:
             peaks = np.fmax(peaks, jobs.measures[name][jobs.row])
         if samples is not None and name in samples:
@@ -110,8 +112,8 @@ def usage_table(
 
     windows = pd.concat([part for part in parts if len(part)], ignore_index=True)
     del parts
-    if "cpu_used" in windows:
-        windows["cpu_used"] *= cpu_scale
+    for name in filter(windows.__contains__, ("cpu_used", "cpu_peak")):
+        windows[name] *= cpu_scale
     # Sorting here is cheaper than sorting the full table, with its empty columns.
     order = np.argsort(windows["t0"].to_numpy(), kind="stable")
     columns = {name: windows[name].to_numpy()[order] for name in ("t0", "t1")}
@@ -168,8 +170,9 @@ def _summed(samples: pd.DataFrame) -> pd.DataFrame:
     samples = samples.iloc[order[samples[names].notna().any(axis="columns").to_numpy()[order]]]
     if samples.empty:
         return samples
-    if "memory_peak" in names and "memory_used" in names:
-        samples = samples.assign(memory_peak=samples["memory_peak"].fillna(samples["memory_used"]))
+    for peak, mean in (("cpu_peak", "cpu_used"), ("memory_peak", "memory_used")):
+        if peak in names and mean in names:
+            samples = samples.assign(**{peak: samples[peak].fillna(samples[mean])})
     pod, begin = samples["pod"].to_numpy(), samples["t0"].to_numpy()
     is_new = _begins_run(pod, begin)
     end = np.maximum.reduceat(samples["t1"].to_numpy(), np.flatnonzero(is_new))

@@ -33,7 +33,7 @@ UNITS: dict[str, dict[str, float]] = {
 UNITS["duration"] = dict(UNITS["time"])
 UNITS["time"]["excel"] = 86400
 
-USED = {"cpu_used": "cpu", "memory_used": "memory", "memory_peak": "memory"}
+USED = {"cpu_used": "cpu", "cpu_peak": "cpu", "memory_used": "memory", "memory_peak": "memory"}
 LIMITS = {"cpu_limit": "cpu", "memory_limit": "memory"}
 """The meanings of usage and of limits, with their resources."""
 SHARES = {"%request": 0.01, "%limit": 0.01, "%core": 0.01, "request": 1, "limit": 1}
@@ -148,6 +148,7 @@ JOB_COLUMNS = (
     _meaning("memory", "memory", "memory request per pod", MEMORY + " resource_list.mem requests.memory "
              "resources.requests.memory ram_request ram_byte_request_average memory_request_container_avg"),
     _meaning("cpu_used", "cpu", "CPU that a pod used, in the row's sample or on average", "used_cpu"),
+    _meaning("cpu_peak", "cpu", "the most CPU that it used in that time; recommenders read it"),
     _meaning("memory_used", "memory", "memory that a pod used, likewise", "used_memory mem_used used_mem"),
     _meaning("memory_peak", "memory", "the most memory that it used in that time"),
     _meaning("cpu_limit", "cpu", "CPU limit per pod; empty or 0: none"),
@@ -248,7 +249,7 @@ EXPORTED_COLUMNS = (
 
 NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
-FOUND_BY_CONTEXT = tuple(MEANINGS[name] for name in ("service", "memory_peak", *LIMITS))
+FOUND_BY_CONTEXT = tuple(MEANINGS[name] for name in ("service", "cpu_peak", "memory_peak", *LIMITS))
 """The meanings for which a header is not enough: see ``usage_headers.py`` and ``services.py``."""
 
 NAMING = ("namespace", "service", "job", "task", "pod")

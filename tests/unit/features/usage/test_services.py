@@ -4,6 +4,7 @@ import pickle
 from random import Random
 
 import numpy as np
+import pandas as pd
 import pytest
 
 import ksched
@@ -58,6 +59,7 @@ class Reader:
 
     def filter(self, cycle, pod, nodes):
         seen = {name: pod.usage_by_pod("cpu", name).value for name in pod.container_requests}
+        seen["samples"] = pod.usage_by_pod("cpu", "main")
         seen["pod"] = pod.usage_history("cpu")[-1]
         seen["first"] = pod.usage_history("cpu", container="main")[-1]
         seen["nodes"] = nodes.usage_history("cpu")[:, -1].sum()
@@ -157,3 +159,13 @@ def test_a_total_counts_for_its_pod_and_node_but_for_no_container(replay):
     assert seen["pod"] == seen["nodes"] == 700
     assert len(seen["main"]) == len(seen["server"]) == 0
     assert np.isnan(seen["first"])
+
+
+def test_samples_have_the_cpu_peaks_of_a_table_and_still_unpack_into_four(replay):
+    pods = pd.DataFrame({"name": ["a", "b"], "service": "web", "submit": [0, 900], "end": 1200, "cpu": 2})
+    usage = pd.DataFrame({"name": "a", "time": [0, 300, 600], "cpu_usage": 400, "cpu_usage_max": [1500, None, 700]})
+    trace = ksched.traces.from_jobs(pods, usage=usage, usage_units={"cpu_used": "millicores"})
+    samples = replay(trace)[1]["samples"]
+    _, _, values, _ = samples
+    assert list(values) == [400] * 3
+    assert list(samples.peak) == [1500, 400, 700]
