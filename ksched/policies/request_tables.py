@@ -6,6 +6,7 @@ import json
 import os
 import re
 from collections.abc import Iterable, Iterator
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
@@ -62,6 +63,8 @@ def _csv_rows(path: Path) -> Iterator[tuple[str, _Cells]]:
             if suffix is None:
                 hint = f"write amounts such as {_EXAMPLES[field]} under {field}_request"
                 raise InputError(f"expected requests, but {taken.column} has shares", where=str(path), hint=hint)
+            if suffix in ("m", "Ki", "Mi"):
+                _refuse_thousands(path, columns[field], table.lines.tolist())
             columns[field] = [_with_unit(cell or "", suffix) for cell in columns[field]]
     previous: _Cells = {}
     for row, line in enumerate(table.lines.tolist()):
@@ -73,7 +76,16 @@ def _csv_rows(path: Path) -> Iterator[tuple[str, _Cells]]:
         yield f"{path}:{line}", cells
 
 
+def _refuse_thousands(path: Path, cells: list[str | None], lines: list[int]) -> None:
+    for cell, line in zip(cells, lines, strict=True):
+        if re.fullmatch(r"[1-9]\d{0,2}\.\d{3}", cell or ""):
+            problem = f"the point in {cell!r} may separate decimals or thousands"
+            raise InputError(problem, where=f"{path}:{line}", hint="write a whole number without separators")
+
+
 def _with_unit(cell: str, suffix: str) -> str:
+    if re.fullmatch(r"\d(\.\d+)?[eE][-+]?\d\d?", cell):  # a quantity has either an exponent or a suffix
+        cell = f"{Decimal(cell).normalize():f}"
     return cell + suffix if cell[-1:].isdecimal() else cell
 
 

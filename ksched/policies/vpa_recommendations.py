@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 from ksched.common.nouns import first_of
@@ -35,7 +36,7 @@ def vpa_rows(documents: Sequence[Document]) -> list[tuple[str, dict[str, str]]] 
         hint = f"{_EXPORT}; or simulate it with --policy {KIND}"
         raise InputError(f"no {KIND} has a recommendation", where=lacking[0], hint=hint)
     if lacking:
-        text = f"{KIND}s without a recommendation change no request: {first_of(lacking, _MAX_NAMED)}"
+        text = f"{KIND}s without a recommendation change no request: {first_of([Path(where).name for where in lacking], _MAX_NAMED)}"
         warnings.warn(text, PluginWarning, stacklevel=1)
     return rows
 
@@ -47,7 +48,7 @@ def _objects(document: Document) -> Iterator[tuple[str, dict[str, Any]]]:
                 if isinstance(item, dict):
                     yield document.where(("items", number)), item
         case dict(single):
-            yield document.place(), single
+            yield document.where(("kind",)), single
 
 
 def _containers(autoscaler: dict[str, Any], where: str) -> Iterator[dict[str, str]]:

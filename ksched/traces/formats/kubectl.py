@@ -49,6 +49,7 @@ from ksched.traces.trace import Trace
 
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
 _APPLIED = "workloads without pods: their replicas are created at once, in the order of their names, and never end"
+_READ_KINDS = {*KINDS, "Node", "Pod", Deployment.KIND, Job.KIND, HorizontalPodAutoscaler.KIND}
 VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
@@ -69,7 +70,7 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
         if skipped := getattr(warning.message, "skipped", None):
             if skipped.reason != "irrelevant-kind":
                 record.warn(skipped.reason, text, count=skipped.number, names=skipped.names)
-            elif kinds := sorted({*KINDS, "Node", "Pod", HorizontalPodAutoscaler.KIND}.intersection(skipped.names)):
+            elif kinds := sorted(_READ_KINDS.intersection(skipped.names)):
                 text = f"objects with an unknown apiVersion are left out: {', '.join(kinds)}"
                 record.warn("unknown-version", text, names=kinds)
         elif not issubclass(warning.category, UnknownFieldWarning):
@@ -203,6 +204,9 @@ def _apply(objects: Sequence[KubeObject], record: ClusterRecord, where: str) -> 
     try:
         applied = with_first_pods(objects, where)
     except InputError as error:
+        if any(isinstance(obj, Pod) for obj in objects):  # these can be compared without the workloads
+            record.warn("refused-pods", f"no workload gets pods, since {error.message}")
+            return None
         raise InputError(error.message, where=error.where or where, hint=error.hint) from None
     if applied is None:
         return None

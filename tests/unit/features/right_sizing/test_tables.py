@@ -103,3 +103,10 @@ def test_autoscalers_without_a_recommendation_are_named(tmp_path):
         read(path, yaml.safe_dump(vpa()))
     path.write_text(yaml.safe_dump_all([vpa(), {"kind": "Deployment"}]))
     assert read_request_table(path) is None
+
+
+def test_numbers_under_a_unit_as_spreadsheets_write_them(tmp_path):
+    start = "name;container;cpu (m)\nweb;app;"
+    assert read(tmp_path / "r.csv", f"{start}1.1E+03") == [(1100, None)]
+    with pytest.raises(InputError, match=r"r\.csv:2: .*decimals or thousands"):
+        read(tmp_path / "r.csv", f"{start}1.100")
