@@ -45,7 +45,7 @@ def request_columns(headers: Sequence[str], where: str) -> dict[str, Taken]:
     if unread := _unread(headers, columns, rivals):
         read = " and ".join(columns[resource].column for resource in (CPU, MEMORY) if resource in columns)
         # A study reads the file under several paths, and equal warnings are shown once.
-        text = f"{Path(where).name}: the new requests are read from {read}, and these columns are ignored: {', '.join(unread)}"
+        text = f"{Path(where).name}: the new requests are {read}; these columns are ignored: {', '.join(unread)}"
         for resource in {CPU, MEMORY} - columns.keys():
             text += f"; if one has the requests of {resource}, name it {resource}_request"
         warnings.warn(text, PluginWarning, stacklevel=1)

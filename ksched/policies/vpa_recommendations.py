@@ -36,7 +36,8 @@ def vpa_rows(documents: Sequence[Document]) -> list[tuple[str, dict[str, str]]] 
         hint = f"{_EXPORT}; or simulate it with --policy {KIND}"
         raise InputError(f"no {KIND} has a recommendation", where=lacking[0], hint=hint)
     if lacking:
-        text = f"{KIND}s without a recommendation change no request: {first_of([Path(where).name for where in lacking], _MAX_NAMED)}"
+        places = [Path(where).name for where in lacking]
+        text = f"{KIND}s without a recommendation change no request: {first_of(places, _MAX_NAMED)}"
         warnings.warn(text, PluginWarning, stacklevel=1)
     return rows
 
