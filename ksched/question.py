@@ -24,7 +24,16 @@ SUGGESTED_CELLS = 8
 
 TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "outages", "other"]
 RiskName = Literal[
-    "unserved_cpu", "unserved_cpu_worst", "memory_evictions", "oom_kills", "service_outage", "service_degraded"
+    "unserved_cpu",
+    "unserved_cpu_worst",
+    "memory_evictions",
+    "oom_kills",
+    "kills_worst",
+    "service_outage",
+    "service_outage_worst",
+    "service_degraded",
+    "service_degraded_worst",
+    "restarts_worst",
 ]
 """The metrics that declare an allowance."""
 Replicates = Literal["periods", "separate_periods", "draws"]

@@ -377,13 +377,14 @@ def _run(
     run_one: Callable[..., Sweep] = partial(run_plan, output=output, outlook=outlook, **options)
     started = time.monotonic()
     with exiting_on_interrupt():
+        run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
         if not only:
-            run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
             planner.settle(run_first)
+            planner.try_requests(run_first)
             planner.preview(run_first)
         plan = planner.plan(only or ())
         sweep = run_one(plan) if target is None else _until(target, run_one, plan)
-    sweep = planner.finish(sweep)
+        sweep = planner.finish(sweep, run_first)
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
         from ksched.report.export.load_curves import write_exports

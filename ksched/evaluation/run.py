@@ -109,11 +109,13 @@ def evaluate(
             progress=progress,
             outlook=planner.outlook,
         )
-        planner.settle(partial(run, find_divergences=False))
+        run_first = partial(run, find_divergences=False)
+        planner.settle(run_first)
+        planner.try_requests(run_first)
         primary = experiment_metrics(planner.experiment, functions)
         if progress and (obstacle := why_no_verdict(planner.plan(), primary)):
             to_stderr(warning_line(obstacle))
-        sweep = planner.finish(run(planner.plan(), find_divergences=is_isolating()))
+        sweep = planner.finish(run(planner.plan(), find_divergences=is_isolating()), run_first)
     warn_of_private_changes(sweep)
     sweep.raise_failures()
     if progress:

@@ -38,7 +38,7 @@ from ksched.policies.named_profiles import Route
 from ksched.policies.names import DECIDING_WEIGHT
 from ksched.question import TraceTraits, shared_traits
 from ksched.result_directory.axes import axis_filter
-from ksched.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION
+from ksched.result_directory.layout import FOLLOW_UPS, PLACED_AGAIN, ROUND, SCHEMA_VERSION, FollowUp
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.estimates import Estimates
@@ -112,13 +112,17 @@ class Plan:
     """Whether a trace has measured usage, and no key says what to do with it."""
     places_again: bool = True
     """False to leave the replays from an empty cluster to a later sweep."""
+    follow_ups: tuple[PlannedRun, ...] = ()
+    """The runs that test what the others have advised. They can be planned only once those have finished."""
 
     @cached_property
     def due(self) -> tuple[RunSpec, ...]:
-        """The runs that a sweep makes: the selected ones, and their replays from an empty cluster."""
-        if not (self.places_again and self.placed_again):
-            return self.selected
+        """The runs that a sweep makes: the selected ones, their replays from an empty cluster, and follow-ups."""
         specs = {spec.run_id: spec for spec in self.selected}
+        for run in self.follow_ups:
+            specs.setdefault(run.spec.run_id, run.spec)
+        if not (self.places_again and self.placed_again):
+            return tuple(specs.values())
         cells = {tuple(cell.values()) for run in self.runs if run.spec.run_id in specs for cell in run.cells}
         for run in self.placed_again:
             if any(tuple(cell.values()) in cells for cell in run.cells):
@@ -143,6 +147,7 @@ class Plan:
             **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),
             **({"tuned_runs": list(self.tuned_runs)} if self.tuned_runs else {}),
             **({PLACED_AGAIN: [run.to_json() for run in self.placed_again]} if self.placed_again else {}),
+            **({FOLLOW_UPS: [run.to_json() for run in self.follow_ups]} if self.follow_ups else {}),
             **({"asks": list(experiment.asks)} if experiment.asks else {}),
             **({"choices": choices} if choices else {}),
             "traits": self.traits._asdict(),
@@ -208,6 +213,22 @@ def make_plan(
         choices=tuple(resolver.choices),
         ignores_usage=resolver.ignores_usage,
     )
+
+
+@own_copy(is_one_policy=False)
+def with_follow_ups(plan: Plan, wanted: Iterable[FollowUp], workloads: Workloads) -> Plan:
+    """Add runs to a plan. The axes of each follow-up are those of one cell."""
+    experiment = plan.experiment
+    resolver = _Resolver(experiment, plan.selected[0].data, workloads)
+    cells = {frozenset(cell.axes.items()): cell for cell in expand(experiment)}
+    runs = list(plan.follow_ups)
+    for follow_up in wanted:
+        own = cells[frozenset(follow_up.axes.items())]
+        baseline = cells[frozenset((own.axes | experiment.baseline).items())]
+        spec = resolver.resolve(replace(own, policy=baseline.policy.with_keys(follow_up.keys)))
+        axes = own.axes | {ROUND: str(follow_up.round)}
+        runs.append(PlannedRun(replace(spec, axes=axes), (axes,)))
+    return replace(plan, follow_ups=tuple(runs))
 
 
 def check_size(experiment: Experiment, many: bool) -> None:

@@ -3,7 +3,9 @@
 A feature's package has:
 
 - ``__init__.py`` with ``TABLES``, the names of the result tables it records. If an experiment that uses the feature
-  is about it, ``question(workload)`` returns the metrics to ask for (see :mod:`ksched.question`);
+  is about it, ``question(workload)`` returns the metrics to ask for (see :mod:`ksched.question`). With
+  ``GIVES_ADVICE``, ``follow_ups(results)`` in ``report.py`` asks for the runs that test that advice, and
+  ``patches(comparison, result)`` adds their outcome to the answer;
 - ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
 - ``tables.yaml``, which describes those tables under ``recorded`` and the section's data under ``report``, in the
   format of ``ksched/report/data/tables.yaml``;
@@ -11,12 +13,13 @@ A feature's package has:
   and ``section(comparison, workload)`` (see
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``SUMMARY_METRICS`` (those that the full terminal summary shows) and ``explanation(comparison)`` (sentences
-  below the answer; those of ``advice(comparison)`` stay on a full screen).
+  below the answer).
   ``figures(comparison, workload)`` draws what may explain an answer. Each metric declares its own needs and wording.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from importlib import import_module
 from types import ModuleType
 
@@ -42,3 +45,9 @@ NAMES = (
 def modules(part: str = "") -> list[ModuleType]:
     """Import the module ``part`` of every feature; by default the package itself."""
     return [import_module(f"{__name__}.{name}.{part}".rstrip(".")) for name in NAMES]
+
+
+def advisers(names: Iterable[str] = NAMES) -> list[ModuleType]:
+    """Import the reports of those among some features whose runs give advice."""
+    packages = [import_module(f"{__name__}.{name}") for name in sorted(names)]
+    return [import_module(f"{package.__name__}.report") for package in packages if hasattr(package, "GIVES_ADVICE")]

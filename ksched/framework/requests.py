@@ -71,7 +71,7 @@ def _replacements_in(plugin: PluginRecord, workload: RunningWorkload) -> list[Po
 
 
 def ask_requests(plugin: PluginRecord, pod: PodView) -> Sizes:
-    """Return the requests that a plugin sets, within the pod's limits. Raise PluginError if its answer is invalid."""
+    """Return the requests that a plugin wants changed. Raise PluginError if its answer is invalid."""
     with _allowing_nan(plugin):
         answer = plugin.call(_HOOK, pod)
     if answer is None:
@@ -89,7 +89,7 @@ def ask_requests(plugin: PluginRecord, pod: PodView) -> Sizes:
                     sizes[key, resource] = own
         else:
             raise _mistake(plugin, f"the container {key!r}", f"{pod.key} has {', '.join(pod.container_requests)}")
-    return within_limits(pod.info.spec, sizes)
+    return sizes
 
 
 def _mistake(plugin: PluginRecord, returned: str, hint: str = _EXAMPLE) -> PluginError:

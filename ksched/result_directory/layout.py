@@ -18,7 +18,7 @@ import json
 import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from ksched import features
 
@@ -68,11 +68,22 @@ WARMED_UP = "seed"
 """The kind of ``config["replicate"]`` that varies no workload, and only leaves a warm-up unmeasured."""
 PLACED_AGAIN = "runs_placed_again"
 """The key of plan.json that lists, like ``runs``, the replays of some cells from an empty cluster."""
+FOLLOW_UPS = "follow_ups"
+"""Likewise for the runs that test what other runs have advised. Their cells have the further axis ``ROUND``."""
+ROUND = "follow-up"
 CELL = "cell"
 SEPARATE_PERIOD = "separate period"
 """The ``kind`` of a run's ``replicate`` under ``separate_periods``. The whole trace has the ``index`` 0."""
 FAILED = ".failed"
 State = Literal["done", "failed", "missing"]
+
+
+class FollowUp(NamedTuple):
+    """Asks for the baseline's runs again, with further ``keys`` of its policy, on behalf of the cells with ``axes``."""
+
+    axes: Mapping[str, str]
+    round: int
+    keys: dict[str, Any]
 
 
 class ResultDirectory:
@@ -180,4 +191,4 @@ def _size(path: Path) -> int:
 
 def planned_ids(plan: Mapping[str, Any]) -> set[str]:
     """Return the IDs of all runs that a plan needs. Any other run of its directory is stale."""
-    return {str(run["run_id"]) for key in ("runs", PLACED_AGAIN) for run in plan.get(key, ())}
+    return {str(run["run_id"]) for key in ("runs", PLACED_AGAIN, FOLLOW_UPS) for run in plan.get(key, ())}

@@ -19,6 +19,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.jobs.critical_path import critical_path_us
 from ksched.traces.named_workloads import has_synthetic_requests
 from ksched.traces.recorded_placement import start_nodes
+from ksched.traces.recorded_sizing import service_names_by_job
 from ksched.traces.times import observed_span
 
 
@@ -31,6 +32,8 @@ def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scor
 
     if setup.is_timed and (running_pods := len(start_nodes(setup.trace()))):
         disclosures["running_pods"] = running_pods
+    if setup.is_timed and (names := service_names_by_job(setup.trace())):
+        disclosures["service_names"] = names
     if setup.is_timed and (observed_us := observed_span(setup.trace())) is not None:
         disclosures["observed_us"] = observed_us
     if setup.is_timed and (path_us := critical_path_us(setup.trace())) is not None:

@@ -15,7 +15,7 @@ from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.common.garbage import rare_collections
-from ksched.common.plugin_warnings import PLUGIN_MISTAKE
+from ksched.common.plugin_warnings import PLUGIN_MISTAKE, is_about_plugin
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.framework import Framework
@@ -179,12 +179,13 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     changes = simulation.copy.changes()
     records = (*watch.warnings(output.tables["nodes"].num_rows), *warnings, *output.records)
     records += tuple(of_kind("private-change", changes, Rank.NOTE))
+    warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "lacked_usage": lacks_usage,
         "sets_requests": simulation.sets_requests,
         "own_plugins": watch.deciding_points(),
-        "warned_plugins": sorted(watch.warned | simulation.unknown_names.warned),
+        "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),
     }
     disclosures = {**output.disclosures, **{key: value for key, value in facts.items() if value}}
     return replace(output, notes=(*output.notes, *changes), records=records, disclosures=disclosures)

@@ -29,6 +29,7 @@ class Fact(Enum):
     WAITS = "whether jobs wait under the baseline"
     BATCH = "whether most jobs run after the last arrival"
     STOPS = "whether the policy suspends or moves jobs"
+    OVERLOAD = "whether packing overloads the nodes"
     RECORD = "which scheduler matches the record"
     MOVES = "how many pods the policy and its rival move"
     MATCHED_MOVES = "how much of an equal budget of moves the rival spends"
@@ -74,7 +75,8 @@ class Facts:
     """The facts that have been measured, and those that a choice had to assume.
 
     Attributes:
-        measured: For each fact one of the records above, a bool, or for PERIODS the obstacle or "".
+        measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", and for
+            OVERLOAD the metric or "".
         open: The assumed ones, in the order in which they were needed.
     """
 

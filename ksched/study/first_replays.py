@@ -16,7 +16,8 @@ from ksched.experiments.plan import Plan
 from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
-from ksched.report.analysis.risks import overload_of
+from ksched.report.analysis.risks import RiskLimits, mean_harms, overload_of
+from ksched.report.answer.service_sentences import harm_text
 from ksched.report.data.batches import batch_end_us
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
@@ -46,6 +47,7 @@ class FirstReplays:
         """Make the replays that reveal a fact, and return it."""
         measures: dict[Fact, Callable[[], Any]] = {
             Fact.WAITS: self._waits,
+            Fact.OVERLOAD: self._overload,
             Fact.BATCH: self._is_batch,
             Fact.STOPS: self._stops,
             Fact.RECORD: self._record,
@@ -58,12 +60,15 @@ class FirstReplays:
 
     def _waits(self) -> Waits:
         replays = self._of_baseline()
-        overload = next(filter(None, map(overload_of, replays)), "")
+        overload = _overload_in(replays)
         if share := max(map(waiting_share, replays)):
             return Waits(share, 0.0, overload)
         profiles = map(workload_profile, replays)
         loads = [load for profile in profiles if profile.span_s for load in profile.load.values()]
         return Waits(0.0, max(loads, default=0.0), overload)
+
+    def _overload(self) -> str:
+        return _overload_in(self._of_baseline())
 
     def _is_batch(self) -> bool:
         return all(batch_end_us(replay) is not None for replay in self._of_baseline())
@@ -113,6 +118,10 @@ class FirstReplays:
         return first_replays(self._plan(self._study.experiment), self._run, wanted)
 
 
+def _overload_in(replays: list[RunTables]) -> str:
+    return next(filter(None, map(overload_of, replays)), "")
+
+
 def first_replays(plan: Plan, run: Runner, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
     """Make the runs of the first seed whose axes have the ``wanted`` values."""
     wanted = {**wanted, SEED: plan.experiment.axis_values[SEED][:1]}
@@ -139,6 +148,14 @@ def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
     scale = shared_scale(metric.unit_of(part), values.values())
     figures = ", ".join(f"{policy} {scale.value(value)}" for policy, value in values.items())
     return f"{metric.noun(part)}: {figures}"
+
+
+def describe_first_saving(replays: list[RunTables], metric: Metric, part: str) -> str:
+    """Give each policy's value, and the service that loses most. The first replay is the baseline's."""
+    limits = RiskLimits(replays[0])
+    harms = [harm for replay in replays[1:] for harm in mean_harms([limits.harms(replay)]) if harm.is_notable]
+    risk = harm_text(max(harms, key=lambda harm: harm.severity)) if harms else "no service loses CPU or uptime"
+    return f"first replay, {describe_values(replays, metric, part)}; {risk}"
 
 
 def mean_by_policy(replays: list[RunTables], metric: Metric, part: str) -> dict[str, float]:

@@ -142,8 +142,9 @@ def run_experiment(
     if not only:
         options["outlook"] = planner.outlook
     run: Callable[..., Sweep] = partial(run_plan, output=output, jobs=jobs, **options)
-    planner.settle(partial(run, find_divergences=False))
-    sweep = planner.finish(run(planner.plan(only)))
+    run_first = partial(run, find_divergences=False)
+    planner.settle(run_first)
+    sweep = planner.finish(run(planner.plan(only)), run_first)
     warn_of_private_changes(sweep)
     return sweep
 

@@ -11,12 +11,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched import features
 from ksched.common.files import scratch_folder
 from ksched.common.nouns import count
+from ksched.common.plugin_warnings import is_about_plugin
+from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
-from ksched.experiments.plan import Plan, check_size, make_plan
+from ksched.experiments.plan import Plan, check_size, make_plan, with_follow_ups
 from ksched.experiments.reuse import current_state, is_outdated
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, with_earlier_runs
@@ -116,6 +119,30 @@ class Planner:
             self._facts[fact] = replays.measure(fact)
             self._resolve()
 
+    def try_requests(self, run: Callable[[Plan], Sweep]) -> None:
+        """Replay the baseline and the policies that set requests once, and send what they saved and risked.
+
+        A policy that could not act is thus reported before the other runs.
+        """
+        study = self.study
+        if study is None or not (study.sizers and study.question.metrics) or self._notify is None:
+            return
+        from ksched.study.first_replays import describe_first_saving, first_replays
+
+        plan = self.plan()
+        if len(plan.experiment.axis_values[SEED]) == 1:
+            return
+        made_before = len(self.run_ids)
+        policies = (study.baseline.label, *study.sizers)
+        self.outlook.shows_values = False
+        replays = first_replays(plan, self._counting(run), {"policy": policies})
+        for replay in replays:
+            self._send(filter(is_about_plugin, run_warnings(replay.run.facts, ())))
+        if len(self.run_ids) > made_before and len(replays) == len(policies):
+            name, _, part = study.question.metrics[0].partition(".")
+            replays.sort(key=lambda replay: policies.index(replay.run.axes["policy"]))
+            self._send([describe_first_saving(replays, self._request.metrics.known[name], part)])
+
     def recall(self, directory: Path) -> None:
         """Settle as far as the finished runs of a result directory allow. Nothing is simulated, or written there."""
         stored = ResultDirectory(directory)
@@ -131,6 +158,8 @@ class Planner:
     def preview(self, run: Callable[[Plan], Sweep]) -> None:
         """Replay the trace itself under every policy, and send its values before the runs that only test them."""
         if self.study is None or not self.study.question.metrics or self.study.question.topic is WAITS:
+            return
+        if self.study.sizers:
             return
         from ksched.study.first_replays import describe_values, first_replays
 
@@ -149,12 +178,30 @@ class Planner:
             kind = plan.selected[0].config.get("replicate", {}).get("kind", "seed")
             self._send([f"{values}; testing that over {count(len(other_seeds), kind)}"])
 
-    def finish(self, sweep: Sweep) -> Sweep:
-        """Count the first replays among the runs of the last sweep, and warn if fixed defaults changed its answer."""
+    def finish(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
+        """Make the follow-ups of the last sweep with ``run``, and count them and the first replays among its runs.
+
+        Also warn if fixed defaults changed its answer.
+        """
+        sweep = self._follow_up(sweep, run)
         if self._notify is not None and not sweep.result.failed:
             warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, self._named_metrics)
             self._send([WarningRecord("fixed-defaults", warning)] if warning else [])
         return with_earlier_runs(sweep, self.run_ids)
+
+    def _follow_up(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
+        """Test what the runs have advised, until no feature asks for more."""
+        advisers = features.advisers(sweep.plan.features)
+        while advisers and not sweep.result.failed:
+            results = sweep.results
+            wanted = [follow_up for module in advisers for follow_up in module.follow_ups(results)]
+            if not wanted:
+                break
+            plan = with_follow_ups(sweep.plan, wanted, self._workloads)
+            self._workloads.release()
+            self.run_ids += sweep.result.done
+            sweep = run(plan)
+        return sweep
 
     def _named_metrics(self) -> NamedMetrics:
         from ksched.study.metrics import experiment_metrics

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -15,6 +15,7 @@ from ksched.traces.kubernetes.recorded import KUBERNETES_KIND, daemons, is_clust
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of
 from ksched.traces.service_identity import ServiceId, table_identities, valid_namespace
 from ksched.traces.specs import object_name
+from ksched.traces.times import services
 from ksched.traces.trace import Trace, per_trace, workload_rows
 
 _NOT_SCALABLE = ("DaemonSet", "Job", "CronJob", "Pod")
@@ -47,12 +48,13 @@ class RecordedOwner(NamedTuple):
 
 @per_trace
 def recorded_owners(trace: Trace) -> dict[str, RecordedOwner]:
-    """Return the owners in a cluster or a table of services, by ``PodView.job`` in the trace's own mode of replay.
+    """Return the owners of services and of a cluster's pods, by ``PodView.job`` in the trace's own mode of replay.
 
     Each Job of a CronJob, and each template of a DaemonSet, has its own entry with the same kind and name.
     """
     identities = table_identities(trace)
-    if not (identities or is_cluster(trace)):
+    is_service = services(trace)
+    if not (is_service.any() or is_cluster(trace)):
         return {}
     rows_of: defaultdict[int, list[int]] = defaultdict(list)
     for row, position in enumerate(workload_rows(trace).tolist()):
@@ -71,7 +73,9 @@ def recorded_owners(trace: Trace) -> dict[str, RecordedOwner]:
         job = daemon_jobs.get(rows[0]) or object_name(workload["name"], workload["workload_id"])
         if position in identities:
             owners[job] = _owner_in_table(identities[position], rows)
-        if KUBERNETES_KIND not in facts:  # joined from another kind of trace
+        elif is_service[position]:
+            owners[job] = RecordedOwner(DEFAULT_NAMESPACE, "", job, frozenset(), {}, (), tuple(rows))
+        if KUBERNETES_KIND not in facts:
             continue
         metadata = origins_of(trace).metadata(rows[0])
         namespace = metadata.get("namespace", DEFAULT_NAMESPACE)
@@ -82,6 +86,28 @@ def recorded_owners(trace: Trace) -> dict[str, RecordedOwner]:
         resized = tuple(facts.get(RESIZED_PODS, ()))
         owners[job] = RecordedOwner(namespace, kind, name, autoscaled, facts.get(OOM_KILLS, {}), resized, tuple(rows))
     return owners
+
+
+@per_trace
+def service_names(trace: Trace) -> dict[ServiceId, str]:
+    """Name each owner for a reader: ``shop/web``, with its kind only if another has that name too."""
+    names = {}
+    for owner in recorded_owners(trace).values():
+        is_plain = owner.namespace == DEFAULT_NAMESPACE and not owner.kind
+        names[owner.identity] = owner.name if is_plain else f"{owner.namespace}/{owner.name}"
+    uses = Counter(names.values())
+    return {service: name if uses[name] == 1 else f"{name} ({service.kind})" for service, name in names.items()}
+
+
+def service_names_by_job(trace: Trace) -> dict[str, str]:
+    """Return the :func:`service_names` of services and CronJobs, where they differ from those of their jobs."""
+    names = service_names(trace)
+    is_lasting = services(trace)[workload_rows(trace)]
+    by_job = {}
+    for job, owner in recorded_owners(trace).items():
+        if (owner.kind == "CronJob" or is_lasting[owner.pod_rows[0]]) and names[owner.identity] != job:
+            by_job[job] = names[owner.identity]
+    return by_job
 
 
 def _owner_in_table(service: ServiceId, rows: list[int]) -> RecordedOwner:

@@ -385,7 +385,7 @@ OBJECTS = TableSchema(
 
 CONTROLLERS = TableSchema(
     "controllers",
-    "What decides how the evicted pods of a Kubernetes dump are replaced: their controllers with pod templates, "
+    "What decides the new pods of a Kubernetes dump, or of a history's snapshot: controllers with pod templates, "
     "LimitRanges, ResourceQuotas, RuntimeClasses and PriorityClasses. A replay does not create these objects.",
     (
         Column("kind", DICTIONARY, "The object's kind.", nullable=False),

@@ -274,8 +274,9 @@ class _Tuning:
         seen = _runs_on_training_trace(plan, self._training_plan(chosen))
         tuned_runs = [run.spec.run_id for run in seen if all(cell["policy"] in names for cell in run.cells)]
         plan = replace(plan, tuned_runs=tuple(tuned_runs))
-        sweep = run_plan(plan, self.output, jobs=self.jobs, executor=self.executor, progress=False)
-        self._planner.finish(sweep)
+        run = partial(run_plan, output=self.output, jobs=self.jobs, executor=self.executor, progress=False)
+        sweep = run(plan)
+        sweep = replace(sweep, plan=self._planner.finish(sweep, run).plan)
         self.remarks += tuple(message if isinstance(message, str) else message.text for message in self._messages)
         policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)

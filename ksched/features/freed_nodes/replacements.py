@@ -7,10 +7,10 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from ksched.cluster.apiserver.admission.recorded import RecordedAdmission
 from ksched.cluster.controllers.apps import stateful_pods
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
-from ksched.features.freed_nodes.admission import RecordedAdmission
 from ksched.features.freed_nodes.job_failures import fatal_evictions
 from ksched.features.freed_nodes.merged_specs import merged_spec
 from ksched.features.freed_nodes.reasons import JOB_FAILURE, NO_REPLACEMENT, UNMODELLED, Reason

@@ -9,6 +9,7 @@ from functools import partial
 import numpy as np
 import pandas as pd
 
+from ksched.accounting import states
 from ksched.accounting.arrays import Bools
 from ksched.features.faults.report import marks_of
 from ksched.report.analysis.comparison import Comparison
@@ -17,6 +18,7 @@ from ksched.report.charts.figure import Figure
 from ksched.report.data.nodes_in_use import sum_steps
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import Run, RunTables, once_a_run
+from ksched.report.data.services import measured_days, nonzero, sum_by_service
 from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, means_table, metric_table
@@ -24,6 +26,8 @@ from ksched.report.views.series import Floats, bin_means, binned
 
 _NEED = feature_need("outages", "services", "replay a cluster's history, or a table with a column that names services")
 _LEAST_ALLOWANCE_S = 60
+_OUTAGE_SHARE = 0.001
+_DAY_S = 86_400
 _MOST_SERVICES = 10
 _PANELS = ("Services without a replica", "Services short of replicas")
 
@@ -57,7 +61,7 @@ def _share_of_time(run: RunTables, share: float) -> float:
 _outage = partial(metric, unit="s", better="lower", covers="total", topic="outages", needs=(_NEED, TIMED))
 
 
-@_outage("service_outage", title="Outage time", allowance=partial(_share_of_time, share=0.001))
+@_outage("service_outage", title="Outage time", allowance=partial(_share_of_time, share=_OUTAGE_SHARE))
 def service_outage(run: RunTables) -> float:
     """Time in which a service had no ready replica, summed over services. The wait for its first one does not count."""
     return _total(run, "outage_s")
@@ -74,14 +78,75 @@ def service_degraded(run: RunTables) -> float:
     return _total(run, "degraded_s")
 
 
-@_outage("service_outage_worst", title="Outage time of the worst service")
+def _time_by_service(run: RunTables, column: str) -> dict[str, float]:
+    times = seconds_by_service(run)
+    return {} if times is None else nonzero(sum_by_service(run, times[column]))
+
+
+def _own_allowance(run: RunTables) -> float:
+    """Return the allowance of ``service_outage`` in a cluster that has only one service."""
+    return max(_OUTAGE_SHARE * measured_days(run) * _DAY_S, _LEAST_ALLOWANCE_S)
+
+
+@_outage(
+    "service_outage_worst",
+    title="Outage time of the worst service",
+    allowance=_own_allowance,
+    by_service=partial(_time_by_service, column="outage_s"),
+)
 def service_outage_worst(run: RunTables) -> float:
     """The most time that any one service was without a ready replica."""
     times = seconds_by_service(run)
     return math.nan if times is None else round(float(times["outage_s"].to_numpy().max(initial=0)), 6)
 
 
-METRICS = (service_outage, service_degraded, service_outage_worst)
+@_outage(
+    "service_degraded_worst",
+    title="Missing replicas of the worst service",
+    allowance=lambda run: math.inf,
+    by_service=partial(_time_by_service, column="degraded_s"),
+)
+def service_degraded_worst(run: RunTables) -> float:
+    """The most time that any one service had fewer ready replicas than it wanted."""
+    if seconds_by_service(run) is None:
+        return math.nan
+    return round(max(_time_by_service(run, "degraded_s").values(), default=0.0), 6)
+
+
+@once_a_run
+def _restarts_by_service(run: RunTables) -> dict[str, float]:
+    rows = run.optional("availability")
+    if rows is None:
+        return {}
+    pods = run.replay.pods
+    stopped = pods[run.replay.held_node & pods["reason"].isin([*states.MOVES, states.PREEMPTED])]
+    if stopped.empty:
+        return {}
+    times_us = stopped["t_end_us"].to_numpy(np.int64, na_value=run.run.t_end_us)
+    restarts = stopped["job"][measured_us(run, times_us, times_us + 1) > 0].astype(str).value_counts()
+
+    jobs = rows["job"].to_numpy(str)
+    days = measured_us(run, rows["t_from_us"].to_numpy(np.int64), rows["t_to_us"].to_numpy(np.int64)) / 1e6 / _DAY_S
+    replica_days = (rows["wanted"] * days).groupby(jobs).sum()
+    # One rollout in a short life is no high rate.
+    replica_days = replica_days.clip(lower=rows["wanted"].groupby(jobs).max())
+    return nonzero(sum_by_service(run, (restarts / replica_days).dropna()))
+
+
+@_outage(
+    "restarts_worst",
+    title="Daily restarts per replica of the worst service",
+    unit="",
+    allowance=lambda run: 10,
+    by_service=_restarts_by_service,
+)
+def restarts_worst(run: RunTables) -> float:
+    """The most restarts for each replica and day that any one service had through new requests, an autoscaler, the
+    descheduler or preemption. A shorter time counts as a day."""
+    return math.nan if run.optional("availability") is None else max(_restarts_by_service(run).values(), default=0.0)
+
+
+METRICS = (service_outage, service_degraded, service_outage_worst, service_degraded_worst, restarts_worst)
 COSTS = ((service_outage.name, service_degraded.name),)
 
 
@@ -125,11 +190,12 @@ def section(comparison: Comparison, workload: str) -> Section | None:
         if times:
             means[policy] = pd.concat(times).groupby(level=0).sum() / len(times)
     services = pd.concat(means, names=["policy", "job"]).reset_index()
+    names = next(iter(comparison.runs[workload].values()))[0].facts.get("service_names", {})
     tables = list(metric_table(comparison, workload, [one.name for one in METRICS]))
     for column, shown in (("outage_s", service_outage), ("degraded_s", service_degraded)):
         by_policy = pd.DataFrame({policy: own[column] for policy, own in means.items()})
         longest = by_policy.max(axis=1).nlargest(_MOST_SERVICES)
         if longest.any():
-            worst = by_policy.loc[longest[longest > 0].index]
+            worst = by_policy.loc[longest[longest > 0].index].rename(index=names)
             tables.append(means_table(f"{shown.title}: the most affected services", worst, "service", "s"))
     return Section("Outages", tables=tables, data={"service_outages": services})

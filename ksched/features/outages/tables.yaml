@@ -18,3 +18,13 @@ report:
       wanted_s: [number, "The time in which it wanted replicas, from its first ready one on.", s]
       outage_s: [number, "The part of it without a ready replica.", s]
       degraded_s: [number, "The part with fewer than it wanted.", s]
+  harms:
+    row: "One row per policy, service and risk in which the service is worse off than under the baseline."
+    columns:
+      workload: [text, "The workload."]
+      policy: [text, "The policy."]
+      service: [text, "The service."]
+      metric: [text, "The risk, which gives the unit."]
+      value: [number, "The service's mean over the replicates."]
+      baseline: [number, "Likewise under the baseline."]
+      allowance: [number, "By how much the value may exceed that."]

@@ -1,8 +1,16 @@
-"""The requests that a policy sets.
+"""The requests that a policy sets, and the patches that give them to a real cluster.
 
-``admission.py`` calls ``set_requests`` for each new pod, and ``ksched/framework/requests.py`` turns its answer into a
-spec. Running pods get new requests when a plugin has them evicted (``replacements.py``), or in the one rollout of a
-history (``rollout.py``). ``advice.py`` records what that has set, and ``report.py`` writes it for an operator.
+In a run:
+
+- ``admission.py`` calls ``set_requests`` for each new pod. **``safeguards.py`` decides whether a request may change**,
+  from what ``templates.py`` knows of each service today. Its reasons are the records of ``objections.py``.
+- Running pods get new requests when a plugin has them evicted (``replacements.py``), or in one rollout
+  (``rollout.py``), which tests the rule on days that it has not seen.
+- ``advice.py`` then applies the rule to all days, and records the table ``requests``.
+
+After the runs, ``review.py`` has the patches replayed and holds back the harmful ones. ``patches.py`` writes them,
+and ``report.py`` shows them.
 """
 
 TABLES = ("requests",)
+GIVES_ADVICE = True

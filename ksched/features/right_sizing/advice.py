@@ -1,23 +1,23 @@
-"""The table ``requests``: what a rollout has set for each container, and what an operator has to know about it."""
+"""The table ``requests``: what a rollout has tested, and what the same rule advises from the whole history."""
 
 from __future__ import annotations
 
+import json
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-import numpy as np
 import pyarrow as pa
 
-from ksched.cluster.apiserver.pod_resources import qos_class
 from ksched.features.right_sizing.admission import Sizer
-from ksched.framework.requests import RESOURCES, with_requests, within_limits
-from ksched.objects import CPU, MEMORY, Container
-from ksched.objects.resources import amounts, is_sidecar, lasting_containers
+from ksched.features.right_sizing.objections import Effect, Objection
+from ksched.features.right_sizing.safeguards import Safeguards
+from ksched.features.right_sizing.templates import Template, resources_by_container
+from ksched.objects import CPU, MEMORY
+from ksched.objects.resources import is_sidecar, lasting_containers
 from ksched.tables import PodView
-from ksched.tables.usage_history import STEP, History, Query
+from ksched.traces.service_identity import ServiceId
 
-_NEAR_LIMIT = 0.95
-"""A sample covers five minutes, and a scrape misses peaks, so a capped container stays a little below its limit."""
 _UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _SCHEMA = pa.schema(
     dict.fromkeys(("job", "namespace", "kind", "name", "container"), pa.string())
@@ -26,54 +26,88 @@ _SCHEMA = pa.schema(
     | dict.fromkeys(("kept_for", "autoscaled", "capped"), pa.string())
     | dict.fromkeys(("recorded_oom_kills", "resized_in_place"), pa.int64())
     | dict.fromkeys(("is_sidecar", "loses_guaranteed"), pa.bool_())
+    | dict.fromkeys(("current_replicas", "advised_cpu_milli", "advised_memory_b"), pa.int64())
+    | dict.fromkeys(("written_requests", "objections"), pa.string())
+    | {"has_bursts": pa.bool_()}
 )
+_KEPT_FOR = {"pod-level": "pod-level resources", "unmeasured": "no measured usage"}
+"""The values that the column ``kept_for`` has for these objections."""
 
 
-def requests_table(sizer: Sizer, replicas: Mapping[str, int], history: History, end_ns: int) -> pa.Table:
-    """Tabulate the containers of the jobs that had ``replicas`` at the rollout, or were sized later."""
+def requests_table(sizer: Sizer, safeguards: Safeguards, replicas: Mapping[str, int]) -> pa.Table:
+    """Tabulate the services whose jobs had ``replicas`` at the rollout, or were sized later.
+
+    The plugins are asked once more, so the caller has to show them the whole history.
+    """
+    examples: dict[ServiceId, PodView] = {}
+    at_rollout: Counter[ServiceId] = Counter()
+    for job, pod in sizer.examples.items():
+        service = sizer.owner(pod).identity
+        if job in replicas or service in (sizer.templates or ()):
+            examples[service] = pod
+            at_rollout[service] += replicas.get(job, 0)
     rows = []
-    for job in sorted({*replicas, *(sizer.templates or ())}):
-        pod = sizer.examples[job]
-        for container, row in _requests(sizer, pod):
-            rows.append(row | {"replicas": replicas.get(job, 0)} | _usage(history, pod, container, end_ns))
+    for service, pod in sorted(examples.items()):
+        rows += [row | {"replicas": at_rollout[service]} for row in _rows(sizer, safeguards, pod)]
     return pa.Table.from_pylist(rows, _SCHEMA)
 
 
-def _requests(sizer: Sizer, pod: PodView) -> Iterator[tuple[Container, dict[str, Any]]]:
+def _rows(sizer: Sizer, safeguards: Safeguards, pod: PodView) -> Iterator[dict[str, Any]]:
     owner = sizer.owner(pod)
-    sizes = within_limits(pod.spec, (sizer.templates or {}).get(pod.job, {}))
-    loses_guaranteed = qos_class(pod.spec) == "Guaranteed" != qos_class(with_requests(pod.spec, sizes))
+    template = safeguards.templates.get(owner.identity)
+    if template is not None:
+        owner = template.owner
+        spec = pod.spec.replaced(containers=template.spec.containers, init_containers=template.spec.init_containers)
+        pod = PodView(pod.pod.replaced(spec=spec))
+    by_resources = (sizer.templates or {}).get(owner.identity, {})
+    tested = by_resources.get(frozenset(resources_by_container(pod.spec).items()), {})
+    advised, objections = sizer.ask(pod, safeguards, Counter())
+    if template is None:
+        objections.append(Objection("job", Effect.NO_PATCH, "no patch for a job"))
+    observed = safeguards.observed(owner.pod_rows)
+
     for container in lasting_containers(pod.spec):
         name = container.name or ""
+        own = [objection for objection in objections if objection.container in ("", name)]
         row: dict[str, Any] = {
             "job": pod.job,
-            "namespace": owner.namespace,
-            "kind": owner.kind,
-            "name": owner.name,
+            **owner.identity._asdict(),
             "container": name,
-            "kept_for": sizer.obstacle(pod),
             "autoscaled": None if owner.autoscaled is None else " and ".join(sorted(owner.autoscaled)),
             "recorded_oom_kills": owner.oom_kills.get(name, 0),
             "resized_in_place": len(owner.resized_pods),
             "is_sidecar": is_sidecar(container),
-            "loses_guaranteed": loses_guaranteed,
+            "current_replicas": 0 if template is None or template.is_gone else template.replicas,
+            "written_requests": _written_requests(template, name),
+            "has_bursts": safeguards.has_bursts,
         }
         for resource, unit in _UNITS.items():
-            row[f"given_{unit}"] = pod.container_requests[name].get(resource, 0)
-            row[unit] = sizes.get((name, resource), row[f"given_{unit}"])
-        yield container, row
+            given = pod.container_requests[name].get(resource, 0)
+            row[f"given_{unit}"] = given
+            row[unit] = tested.get((name, resource), given)
+            row[f"advised_{unit}"] = advised.get((name, resource), given)
+            if usage := observed.get((name, resource)):
+                row[f"mean_{unit}"] = usage.mean
+                row[f"peak_{unit}"] = usage.peak
+        yield row | _objection_columns(own)
 
 
-def _usage(history: History, pod: PodView, container: Container, end_ns: int) -> dict[str, Any]:
-    limits = amounts(container.resources.limits)
-    columns: dict[str, Any] = {}
-    capped = []
-    for resource in RESOURCES:
-        values = history.samples(Query(resource, end_ns // STEP), pod, container.name or "", None).value
-        if not len(values):
-            continue
-        columns[f"mean_{_UNITS[resource]}"] = values.mean()
-        columns[f"peak_{_UNITS[resource]}"] = values.max()
-        if values.max() >= _NEAR_LIMIT * (limits.get(resource) or np.inf):
-            capped.append(resource)
-    return columns | {"capped": " and ".join(capped)}
+def _objection_columns(objections: list[Objection]) -> dict[str, Any]:
+    kept_for = [one for one in objections if one.effect == Effect.KEEP and not one.resource]
+    return {
+        "objections": json.dumps([objection._asdict() for objection in objections]),
+        "kept_for": _KEPT_FOR.get(kept_for[0].kind, kept_for[0].kind) if kept_for else "",
+        "capped": " and ".join(sorted(one.resource for one in objections if one.kind == "capped")),
+        "loses_guaranteed": any(one.kind == "loses-guaranteed" for one in objections),
+    }
+
+
+def _written_requests(template: Template | None, name: str) -> str | None:
+    """Return a container's requests as its template has them, before any default; None if that is unknown."""
+    if template is None or template.written is None:
+        return None
+    requests = {}
+    for container in lasting_containers(template.written):
+        if container.name == name:
+            requests = {resource: amount.canonical() for resource, amount in container.resources.requests.items()}
+    return json.dumps(requests)

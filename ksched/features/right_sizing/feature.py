@@ -14,20 +14,29 @@ from ksched.accounting.effect_names import REQUEST_EFFECTS
 from ksched.cluster.cluster import Cluster
 from ksched.common.nouns import first_of
 from ksched.common.options import Options
+from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import Rank, WarningRecord
-from ksched.errors import InputError
+from ksched.errors import InputError, nearest
 from ksched.features.right_sizing.admission import Sizer
 from ksched.features.right_sizing.advice import requests_table
+from ksched.features.right_sizing.objections import Effect
 from ksched.features.right_sizing.replacements import Replacements, replaces_pods
 from ksched.features.right_sizing.rollout import Rollout
+from ksched.features.right_sizing.safeguards import Safeguards
+from ksched.features.usage.history import UsageHistory
 from ksched.framework.protocols import REQUESTS
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.delays import Duration
-from ksched.tables.usage_history import NoHistory
+from ksched.tables.usage_history import showing
 from ksched.traces.recorded_sizing import recorded_owners
 
 _MOST_NAMED = 5
+_KEEPING = {
+    "pod-level": "pod-level resources",
+    "autoscaled": "a HorizontalPodAutoscaler",
+    "refused": "pods that admission would refuse",
+}
 
 
 class RightSizingOptions(Options):
@@ -73,9 +82,17 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
         by_profile = {name: framework.at[REQUESTS] for name, framework in cluster.scheduler.frameworks.items()}
         self._plugins = {plugin.name: plugin for plugins in by_profile.values() for plugin in plugins}
         self._usage = cluster.processes.usage
-        self._sizer = Sizer(by_profile, self._usage, recorded_owners(self.setup.trace()))
+        history = None if self._usage is None else self._usage.history
+        self._history = history if isinstance(history, UsageHistory) else None
+        self._sizer = Sizer(
+            by_profile, self._usage, recorded_owners(self.setup.trace()), self._safeguards(self._history)
+        )
         self._sizer.is_active = self.options is None
         cluster.api.admission.set_requests = self._sizer.admit
+
+    def _safeguards(self, history: UsageHistory | None) -> Safeguards:
+        series = {} if history is None else history.recorded
+        return Safeguards(self.setup.trace(), series, changes_templates=self.options is not None)
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
@@ -85,7 +102,7 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             Replacements(cluster, recorder.ledger, self._sizer)
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
-        warnings = list(self._unmatched_rows())
+        warnings = list(self._unmatched_rows()) or list(self._idle_plugins())
         if self._rollout is None:  # otherwise the table of requests has them
             warnings += self._kept_requests()
         elif self._rollout.outdated:
@@ -97,14 +114,40 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
     def _kept_requests(self) -> Iterator[WarningRecord]:
         by_reason: defaultdict[str, list[str]] = defaultdict(list)
         for job, pod in self._sizer.examples.items():
-            if reason := self._sizer.obstacle(pod):
-                by_reason[reason].append(job)
-            elif self._sizer.owner(pod).autoscaled:
-                by_reason["a HorizontalPodAutoscaler"].append(job)
+            if self._sizer.is_unmeasured(pod):
+                by_reason["no measured usage"].append(job)
+            for kind in dict.fromkeys(objection.kind for objection in self._sizer.objections.get(job, ())):
+                if kind in _KEEPING:
+                    by_reason[_KEEPING[kind]].append(job)
         for reason, jobs in by_reason.items():
-            yield WarningRecord(
-                "kept-requests", f"workloads with {reason} kept requests: {first_of(jobs, _MOST_NAMED)}", reason
-            )
+            text = f"workloads with {reason} kept requests: {first_of(jobs, _MOST_NAMED)}"
+            yield WarningRecord("kept-requests", text, reason)
+        objections = self._sizer.objections.items()
+        if capped := [job for job, own in objections if any(objection.kind == "above-limit" for objection in own)]:
+            text = f"limits cap the new requests of {first_of(capped, _MOST_NAMED)}"
+            yield WarningRecord("capped-requests", text, rank=Rank.MINOR)
+
+    def _idle_plugins(self) -> Iterator[WarningRecord]:
+        """Give the cause and the remedy, if no request changed because no plugin could act."""
+        counts = self._sizer.counts
+        if self._history is None or any(counts[name, effect] for name in self._plugins for effect in REQUEST_EFFECTS):
+            return
+        if cause := self._why_idle():
+            for name in self._plugins:
+                yield about_plugin(name, f"it changed no request, since {cause}")
+
+    def _why_idle(self) -> str:
+        sizer = self._sizer
+        if sizer.examples and not any(map(sizer.is_free, sizer.examples.values())):
+            kept = [one.text for own in sizer.objections.values() for one in own if one.effect == Effect.KEEP]
+            example = kept[0] if kept else "no measured usage"
+            return f"no workload may be resized ({example}); import each container's usage, or other workloads"
+        assert self._history is not None
+        is_unasked = not any(sizer.counts.values())
+        if self.options is None and (is_unasked or self._history.was_always_empty):
+            remedy = "import a day of usage and leave out `replicates` or --draws, or set `right_sizing: {after: 1h}`"
+            return f"no pod was created once its service had a past; to roll out new requests, {remedy}"
+        return ""
 
     def _unmatched_rows(self) -> Iterator[WarningRecord]:
         for plugin in self._plugins.values():
@@ -117,6 +160,9 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             absent = [str(row) for row in plugin.named_containers if not any(starmap(row.matches, present[row.name]))]
             if absent:
                 text = f"these rows of the table of requests match no container: {', '.join(absent)}"
+                known = ["/".join(filter(None, (*own[:2], name, own[2]))) for name in present for own in present[name]]
+                if known:
+                    text += f"; the trace has, for example, {nearest(absent[0], known) or known[0]}"
                 yield WarningRecord("unmatched-requests", text, rank=Rank.DECISIVE)
 
     def plugin_effects(self) -> list[dict[str, Any]]:
@@ -129,8 +175,10 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         if self._rollout is None:
             return {}
-        history = None if self._usage is None else self._usage.history
-        return {"requests": requests_table(self._sizer, self._rollout.replicas, history or NoHistory(), end_ns)}
+        # The replay's own past lacks what a pod would have used while it was evicted or pending.
+        history = None if self._history is None else self._history.as_recorded()
+        with showing(history):
+            return {"requests": requests_table(self._sizer, self._safeguards(history), self._rollout.replicas)}
 
 
 FEATURE = RightSizingFeature

@@ -118,7 +118,7 @@ class Replacements:
         for pod in pods:
             if self._may_evict(pod):
                 self._asked[pod.uid] = plugin.name
-                self._sizer.renew(pod.job)
+                self._sizer.renew(pod)
                 # One after the other, as in a rollout.
                 answered = partial(self._answered, pod.uid)
                 self._kernel.call_later(0, self._port.evict, pod.pod, answered, priority=PERIODIC)
@@ -128,7 +128,7 @@ class Replacements:
         if pod.uid in self._asked or protections(pod.pod, _HONOURED):
             return False
         # Its successor would not get what the plugin wants, and would be evicted in turn.
-        return not (self._sizer.obstacle(pod) or self._sizer.owner(pod).autoscaled)
+        return self._sizer.is_free(pod)
 
     def _answered(self, uid: str, result: object, error: Exception | None) -> None:
         plugin = self._asked.pop(uid)

@@ -3,86 +3,107 @@
 from __future__ import annotations
 
 import math
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from statistics import fmean
 from typing import Any
 
+import numpy as np
 import pandas as pd
-import yaml
 
 from ksched.accounting import states
 from ksched.common.nouns import first_of
-from ksched.features.usage.report import risks_by_job
+from ksched.features.right_sizing.objections import Effect
+from ksched.features.right_sizing.patches import patch_name, patch_text, undo_text
+from ksched.features.right_sizing.review import UNITS, Advice, Review, changes, review
+from ksched.features.right_sizing.review import follow_ups as follow_ups
+from ksched.features.usage.report import risks_by_service
 from ksched.objects.resources import CPU, MEMORY, shown
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.occupancy import mean_capacity
+from ksched.report.answer.record import Difference, Patches
+from ksched.report.data.occupancy import mean_capacity, measured_us
 from ksched.report.data.results import RunTables
+from ksched.report.data.services import measured_days
 from ksched.report.export.load_curves import to_csv
+from ksched.report.metrics.interruptions import is_interrupted
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Cell, Matrix, Section, file_name
 
-_UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _IDENTITY = ["namespace", "kind", "name", "container"]
-_PATCHED_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
-_VALID_NAME = re.compile(r"[a-z0-9][a-z0-9.-]*")
-_MOST_ROWS = 30
-_MOST_NAMED = 5
+_MAX_ROWS = 30
+_MAX_NAMED = 5
 _MIB = 1 << 20
+_SCALES = {CPU: 1000, MEMORY: 1 << 30}
+_US_PER_DAY = 86_400e6
+_NAMED_KINDS = ("downtime", "slow-start", "above-limit", "only-replica")
+"""The objections that the answer names although the patch is offered, the most important first."""
 
-Row = Mapping[Any, Any]
+
+def _is_about_requests(run: RunTables) -> bool:
+    return bool(run.run.facts.get("sets_requests") or "right_sizing" in (run.run.config.get("cluster") or {}))
 
 
-@metric("resized_pods", title="Pods replaced for new requests", unit="pods", better="lower", needs=(TIMED,))
+@metric("resized_pods", title="Planned restarts", unit="pods", better="lower", needs=(TIMED,))
 def resized_pods(run: RunTables) -> float:
     """Running pods that a rollout or a plugin replaced, in order to change their requests."""
-    if not (run.run.facts.get("sets_requests") or "right_sizing" in (run.run.config.get("cluster") or {})):
+    if not _is_about_requests(run):
         return math.nan
     return float((run.held_node & run.pods["reason"].isin([states.RESIZED])).sum())
 
 
-METRICS = (resized_pods,)
+@metric("other_evictions", title="Other evictions", unit="pods", better="lower", needs=(TIMED,))
+def other_evictions(run: RunTables) -> float:
+    """Evicted pods other than those that were replaced for new requests."""
+    if not _is_about_requests(run):
+        return math.nan
+    return float((is_interrupted(run) & run.pods["reason"].isin([states.DESCHEDULED, states.NODE_SCALE_DOWN])).sum())
+
+
+def _requested(run: RunTables, resource: str) -> float:
+    if "usage" not in run.run.counts or not (run.run.pending_time_meaningful and measured_days(run)):
+        return math.nan
+    pods = run.replay.pods[run.replay.held_node]
+    stays = (pods[name].to_numpy(np.int64, na_value=run.run.t_end_us) for name in ("t_scheduled_us", "t_end_us"))
+    total = measured_us(run, *stays) @ pods[UNITS[resource]].to_numpy(np.float64)
+    return float(total / _US_PER_DAY / measured_days(run) / _SCALES[resource])
+
+
+@metric("requested_cores", title="Requested cores", unit="", better="none", needs=(TIMED,))
+def requested_cores(run: RunTables) -> float:
+    """The CPU that the pods on nodes request, averaged over the measured time. Requires `usage`."""
+    return _requested(run, CPU)
+
+
+@metric("requested_gib", title="Requested GiB", unit="", better="none", needs=(TIMED,))
+def requested_gib(run: RunTables) -> float:
+    """Likewise for memory."""
+    return _requested(run, MEMORY)
+
+
+METRICS = (resized_pods, other_evictions, requested_cores, requested_gib)
 COSTS = ()  # the resized pods are among the evicted ones
 
 
-def _containers(comparison: Comparison, workload: str) -> dict[str, list[Row]]:
-    """Return the containers under each policy of the answer, from its first run. The largest savings come first."""
-    by_policy: dict[str, list[Row]] = {}
-    for policy in comparison.answer.policies:
-        runs = comparison.runs[workload].get(policy)
-        if not runs or not runs[0].counts.get("requests"):
-            continue
-        run = comparison.tables(runs[0])
-        rows = run.run.table("requests").join(risks_by_job(run), on="job")
-        capacity = mean_capacity(run)
-        rows["saving"] = 0.0
-        for resource, unit in _UNITS.items():
-            rows["saving"] += rows["replicas"] * (rows[f"given_{unit}"] - rows[unit]) / capacity.get(resource, math.inf)
-        # The Jobs of a CronJob share a template, and so do the versions of a DaemonSet.
-        rows = rows.sort_values("replicas", kind="stable").drop_duplicates(_IDENTITY, keep="last")
-        rows = rows.sort_values(["saving", "job", "container"], ascending=[False, True, True])
-        by_policy[policy] = list(rows.fillna(dict.fromkeys(risks_by_job(run).columns, 0)).to_dict("records"))
-    return by_policy
+def _review(comparison: Comparison, policy: str, workload: str) -> Review | None:
+    """Review a policy's advice, if it has any. The largest savings come first."""
+    runs = comparison.runs[workload].get(policy)
+    if not runs or not runs[0].counts.get("requests"):
+        return None
+    capacity = mean_capacity(comparison.tables(runs[0]))
+    reviewed = review(comparison.results, runs)
+    reviewed.advice.sort(key=lambda advice: (_growth(advice, capacity), advice.service))
+    return reviewed
 
 
-def _changes(row: Row) -> dict[str, str]:
-    return {name: shown(name, row[unit]) for name, unit in _UNITS.items() if row[unit] != row[f"given_{unit}"]}
-
-
-def _warnings(row: Row) -> Iterator[str]:
-    if row["kept_for"]:
-        yield f"left alone for {row['kept_for']}"
-    if pd.notna(row["autoscaled"]) and row["autoscaled"]:
-        yield f"{row['autoscaled']} left alone for a HorizontalPodAutoscaler"
-    if row["loses_guaranteed"]:
-        yield "no longer Guaranteed"
-    if row["capped"]:
-        yield f"usage capped by the limit of {row['capped']}"
-    if row["recorded_oom_kills"]:
-        yield "usage capped by an OOM kill"
-    if row["resized_in_place"]:
-        yield "resized in place, which overstates today's request"
+def _growth(advice: Advice, capacity: Mapping[str, float]) -> float:
+    """Return the share of the cluster that a workload will request in addition."""
+    growth = 0.0
+    for row in advice.containers:
+        for resource, amount in changes(row).items():
+            added = row["current_replicas"] * (amount - row[f"given_{UNITS[resource]}"])
+            growth += added / capacity.get(resource, math.inf)
+    return growth
 
 
 def _used(resource: str, amount: float) -> str:
@@ -91,44 +112,42 @@ def _used(resource: str, amount: float) -> str:
     return f"{math.ceil(amount)}m" if resource == CPU else f"{math.ceil(amount / _MIB)}Mi"
 
 
-def _written(row: Row) -> dict[str, Any]:
-    """Return a row of the CSV file, with amounts as manifests have them."""
-    columns = {name: row[name] for name in (*_IDENTITY, "replicas")}
-    for resource, unit in _UNITS.items():
-        columns[f"{resource}_today"] = shown(resource, row[f"given_{unit}"])
-        columns[f"{resource}_request"] = shown(resource, row[unit])
-    return columns | {
-        "cpu_mean": _used(CPU, row["mean_cpu_milli"]),
-        "cpu_peak": _used(CPU, row["peak_cpu_milli"]),
-        "memory_peak": _used(MEMORY, row["peak_memory_b"]),
-        "unserved_cpu_percent": round(row["unserved_cpu"], 2),
-        "memory_evictions": int(row["memory_evictions"]),
-        "oom_kills": int(row["oom_kills"]),
-        "warnings": "; ".join(_warnings(row)),
-    }
+def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
+    """Yield the rows of the CSV file, with amounts as manifests have them."""
+    risks = risks_by_service(run)
+    for advice in reviewed.advice:
+        for row in advice.containers:
+            own = {name: values.get(advice.service, values.get(row["job"], 0.0)) for name, values in risks.items()}
+            # What holds back one container holds back the patch of all.
+            warnings = [one.text for one in advice.objections if one.container in ("", row["container"])]
+            others = (one for one in advice.objections if one.container not in ("", row["container"]))
+            warnings += [f"{one.container}: {one.text}" for one in others if one.effect == Effect.CHECK]
+            columns = {name: row[name] for name in _IDENTITY} | {"replicas": row["current_replicas"]}
+            for resource, unit in UNITS.items():
+                columns[f"{resource}_today"] = shown(resource, row[f"given_{unit}"])
+                columns[f"{resource}_request"] = shown(resource, row[f"advised_{unit}"])
+            yield columns | {
+                "cpu_mean": _used(CPU, row["mean_cpu_milli"]),
+                "cpu_peak": _used(CPU, row["peak_cpu_milli"]),
+                "memory_peak": _used(MEMORY, row["peak_memory_b"]),
+                "unserved_cpu_percent": round(own["unserved_cpu"], 2),
+                "memory_evictions": int(own["memory_evictions"]),
+                "oom_kills": int(own["oom_kills"]),
+                "warnings": "; ".join(warnings),
+            }
 
 
-def _patches(rows: list[Row]) -> Iterator[tuple[str, str]]:
-    """Yield the name and text of a strategic merge patch for each container.
-
-    One for several containers would also set their order, which a history does not know.
-    """
-    for number, row in enumerate(rows, 1):
-        has_valid_names = all(_VALID_NAME.fullmatch(row[key]) for key in ("namespace", "name", "container"))
-        if row["kind"] not in _PATCHED_KINDS or not has_valid_names or not _changes(row):
-            continue
-        container = {"name": row["container"], "resources": {"requests": _changes(row)}}
-        patch = {
-            "apiVersion": "apps/v1",
-            "kind": row["kind"],
-            "metadata": {"name": row["name"], "namespace": row["namespace"]},
-            "spec": {"template": {"spec": {"initContainers" if row["is_sidecar"] else "containers": [container]}}},
-        }
-        comments = ["kubectl patch -f FILE --patch-file FILE", *(f"Warning: {text}" for text in _warnings(row))]
-        text = "".join(f"# {comment}\n" for comment in comments) + yaml.safe_dump(patch, sort_keys=False)
-        # The history does not show what such a container needs, so a loop over all patches must not apply its own.
-        folder = "check/" if row["capped"] or row["recorded_oom_kills"] else ""
-        yield f"{folder}{number:03}-{row['name'][:63]}-{row['container'][:63]}.yaml", text
+def _patch_files(reviewed: Review) -> Iterator[tuple[str, str]]:
+    """Yield the path and text of each patch. A loop over the folder ``patches`` applies only the offered ones."""
+    if reviewed.refusal and not reviewed.due:  # they have failed a test
+        return
+    offered = {advice.service for advice in reviewed.offered}
+    for number, advice in enumerate(reviewed.advice, 1):
+        if advice.has_patch:
+            name = patch_name(number, advice)
+            folder = "patches" if advice.service in offered else "patches/check"
+            yield f"{folder}/{name}", patch_text(advice, reviewed.refusal)
+            yield f"undo/{name}", undo_text(advice)
 
 
 def _folder(comparison: Comparison, policy: str, workload: str) -> str:
@@ -136,14 +155,10 @@ def _folder(comparison: Comparison, policy: str, workload: str) -> str:
     return f"{folder}-{comparison.workloads.index(workload) + 1}" if len(comparison.workloads) > 1 else folder
 
 
-def _is_safe(comparison: Comparison, policy: str, workload: str) -> bool:
-    return comparison.baseline not in comparison.shortfalls(policy, workload)
-
-
-def _matrix(policy: str, rows: list[Row]) -> Matrix:
+def _matrix(policy: str, rows: list[dict[str, Any]]) -> Matrix:
     headings = ["pods", "CPU request", "mean CPU", "memory request", "peak memory", "unserved CPU", "evictions"]
     lines = []
-    for row in map(_written, rows[:_MOST_ROWS]):
+    for row in rows[:_MAX_ROWS]:
         cells = [
             Cell(str(row["replicas"])),
             Cell(row["cpu_request"], f"today {row['cpu_today']}"),
@@ -159,40 +174,81 @@ def _matrix(policy: str, rows: list[Row]) -> Matrix:
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:
-    """Show the requests, and write their files. A policy that may not win gets no patches."""
-    by_policy = _containers(comparison, workload)
-    if not by_policy:
-        return None
+    """Show the requests, and write their files."""
     files = {}
-    for policy, rows in by_policy.items():
+    tables = []
+    sentences = [
+        "These requests come from the whole history, and the largest savings come first. Risks are those of the whole "
+        "workload on the days that the rule had not seen, in the first replay.",
+        "Limits stay as they are. The real KRR and VerticalPodAutoscaler also change limits by default, so these OOM "
+        "kills do not predict theirs.",
+    ]
+    for policy in comparison.answer.policies:
+        reviewed = _review(comparison, policy, workload)
+        if reviewed is None:
+            continue
         folder = _folder(comparison, policy, workload)
-        files[f"{folder}/requests.csv"] = to_csv(pd.DataFrame(map(_written, rows)))
-        if _is_safe(comparison, policy, workload):
-            files |= {f"{folder}/patches/{name}": text for name, text in _patches(rows)}
-    sentence = "The largest savings come first. Risks are those of the whole workload, in the first replay."
-    if any(len(rows) > _MOST_ROWS for rows in by_policy.values()):
-        sentence += " requests.csv has the other containers."
-    tables = [_matrix(policy, rows) for policy, rows in by_policy.items()]
-    return Section("New requests", [sentence], tables, is_open=True, files=files)
+        rows = list(_csv_rows(reviewed, comparison.tables(comparison.runs[workload][policy][0])))
+        files[f"{folder}/requests.csv"] = to_csv(pd.DataFrame(rows))
+        files |= {f"{folder}/{name}": text for name, text in _patch_files(reviewed)}
+        tables.append(_matrix(policy, rows))
+        sentences += _objections(reviewed)
+        if len(rows) > _MAX_ROWS:
+            sentences.append("requests.csv has the other containers.")
+    if not tables:
+        return None
+    return Section("New requests", list(dict.fromkeys(sentences)), tables, is_open=True, files=files)
 
 
-def advice(comparison: Comparison) -> list[str]:
-    """Say where the requests are, and name the workloads that need a look before they are applied."""
-    sentences = []
-    by_warning: defaultdict[str, dict[str, None]] = defaultdict(dict)
-    may_be_autoscaled = False
-    for workload in comparison.workloads:
-        for policy, rows in _containers(comparison, workload).items():
-            has_patches = _is_safe(comparison, policy, workload) and any(_patches(rows))
-            contents = "Requests and patches" if has_patches else "Requests, without patches"
-            sentences.append(f"{contents}: {_folder(comparison, policy, workload)}, beside the report.")
-            for row in rows:
-                may_be_autoscaled |= pd.isna(row["autoscaled"]) and bool(_changes(row))
-                for warning in _warnings(row):
-                    by_warning[warning][row["name"]] = None
-    if by_warning:
-        named = [f"{first_of(list(names), _MOST_NAMED)} ({warning})" for warning, names in by_warning.items()]
-        sentences.append(f"Check {'; '.join(named)}.")
-    if may_be_autoscaled:
-        sentences.append("The history cannot show HorizontalPodAutoscalers: keep the requests that one targets.")
-    return sentences
+def _objections(reviewed: Review) -> Iterator[str]:
+    """Name the workloads under each kind of objection, with the first one's text."""
+    by_kind: defaultdict[str, dict[str, str]] = defaultdict(dict)
+    for advice in reviewed.advice:
+        for objection in advice.objections:
+            by_kind[objection.kind].setdefault(advice.service, objection.text)
+    for texts in by_kind.values():
+        first, *others = texts
+        likewise = f"; likewise {first_of(others, _MAX_NAMED)}" if others else ""
+        yield f"{first}: {texts[first]}{likewise}."
+
+
+def patches(comparison: Comparison, result: Difference) -> Patches | None:
+    """Return what the patches of a policy give, and what an operator has to know of them."""
+    reviewed = _review(comparison, result.policy, result.workload)
+    if reviewed is None:
+        return None
+    values = [result.metric(RunTables(run)).get(result.part, math.nan) for run in reviewed.replays]
+    held_back: dict[str, str] = {}
+    for advice in reviewed.advice:
+        is_lasting = advice.containers[0]["kind"] != "Job" and advice.containers[0]["current_replicas"]
+        for objection in sorted(advice.objections, key=lambda one: one.effect != Effect.NO_PATCH):
+            stops_patch = objection.effect in (Effect.CHECK, Effect.NO_PATCH) or objection.kind in (
+                "refused",
+                "operator",
+            )
+            if is_lasting and stops_patch:
+                held_back.setdefault(advice.service, objection.text)
+    notes: dict[str, str] = {}
+    for kind in _NAMED_KINDS:
+        for advice in reviewed.offered:
+            for text in (objection.text for objection in advice.objections if objection.kind == kind):
+                notes.setdefault(advice.service, text)
+    return Patches(
+        _folder(comparison, result.policy, result.workload),
+        len(reviewed.offered),
+        fmean(values) if values else math.nan,
+        reviewed.refusal,
+        held_back,
+        notes,
+        tuple(_unchecked(reviewed)),
+    )
+
+
+def _unchecked(reviewed: Review) -> Iterator[str]:
+    rows = [row for advice in reviewed.offered for row in advice.containers]
+    if rows and all(row["written_requests"] is None for row in rows):
+        yield from ("LimitRanges", "quotas", "operators", "injected sidecars")
+    if any(row["autoscaled"] is None and row["written_requests"] is None for row in rows):
+        yield "HorizontalPodAutoscalers"
+    if rows and not rows[0]["has_bursts"]:
+        yield "CPU bursts"

@@ -47,7 +47,7 @@ class Rollout:
             # A job's pods finish as they are, and nothing would replace a bare pod.
             if pod.spec.restart_policy != "Always" or sizer.owner(pod).kind == "Pod":
                 continue
-            if not sizer.obstacle(pod) and sizer.sizes(pod):
+            if not sizer.is_unmeasured(pod) and sizer.sizes(pod):
                 self.outdated[pod.job].append(attempt)
         self._step()
 

@@ -15,9 +15,9 @@ from ksched.cluster.kubelet.execution.usage import Demand, Replica, memory_limit
 from ksched.common.randomness import keyed_uniform
 from ksched.features.usage.daemons import DaemonUsage
 from ksched.features.usage.options import Drawn, UsageOptions
-from ksched.features.usage.recorded import Bursts, measured_pods, recorded_series
+from ksched.features.usage.recorded import Bursts, Recorded, Span, measured_pods, recorded_series
 from ksched.objects import CPU, MEMORY, Container, PodSpec
-from ksched.objects.resources import amount, lasting_containers
+from ksched.objects.resources import amount, container_requests, lasting_containers
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
@@ -25,6 +25,7 @@ from ksched.tables import PodView
 from ksched.traces.kubernetes.recorded import daemons
 from ksched.traces.recorded_sizing import recorded_owners
 from ksched.traces.replay import Arrival
+from ksched.traces.specs import shapes_of
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace
 from ksched.units import HOUR
@@ -57,6 +58,7 @@ class Demands:
 
     def __init__(self, setup: Setup, options: UsageOptions, submitted_specs: Mapping[str, PodSpec]) -> None:
         self.ledger: JobLedger | None = None
+        self._setup = setup
         self._seed = setup.seed
         self._options = options
         self._submitted_specs = submitted_specs
@@ -111,9 +113,39 @@ class Demands:
         for job, daemon in self._daemons.items():
             for container, node, span in self._recorded[resource].of_row(daemon.row):
                 if node:
-                    begin = 1000 * (span.start_us - self._origin_us)
-                    end = 1000 * (span.end_us - self._origin_us)
-                    yield job, container or POD_TOTAL, Series(span.first, span.last, span.peak), begin, end
+                    yield job, container or POD_TOTAL, *self._on_clock(span)
+
+    def pod_series(self, resource: str) -> Iterator[tuple[str, str, Series, int, int]]:
+        """Yield the series of all other recorded pods of services and CronJobs, like :meth:`daemon_series`."""
+        if resource not in self._recorded or self._origin_us is None:
+            return
+        recorded = self._recorded[resource]
+        shapes = shapes_of(self._setup.trace())
+        for job, owner in recorded_owners(self._setup.trace()).items():
+            # The attempts of a replica share one series.
+            for row in {recorded.first_numbers.item(row): row for row in owner.pod_rows}.values():
+                names = list(container_requests(shapes.spec(shapes.code.item(row))))
+                whole = names[0] if len(names) == 1 else POD_TOTAL
+                for container, node, span in recorded.of_row(row):
+                    if not node:
+                        yield job, container or whole, *self._on_clock(span)
+
+    def _on_clock(self, span: Span) -> tuple[Series, int, int]:
+        assert self._origin_us is not None
+        series = Series(span.first, span.last, span.peak)
+        return series, 1000 * (span.start_us - self._origin_us), 1000 * (span.end_us - self._origin_us)
+
+    @property
+    def series(self) -> Mapping[str, Recorded]:
+        """The trace's usage, unless some of the demand is drawn."""
+        return {} if self._options.draws else self._recorded
+
+    def with_memory_peaks(self) -> Demands:
+        """Return the same demands, with the peak of each window of memory if the trace has that."""
+        usage = self._setup.trace().table("usage")
+        if self._options.memory_peaks or usage is None or usage["mem_max"].null_count == usage.num_rows:
+            return self
+        return Demands(self._setup, self._options.model_copy(update={"memory_peaks": True}), {})
 
     def _row(self, workload: str, number: int, job: str) -> int | None:
         if job in self._daemons:

@@ -17,9 +17,11 @@ import numpy as np
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, Usage
 from ksched.features.usage.bursts import SubjectBursts
 from ksched.features.usage.demand import POD_TOTAL, Demands
+from ksched.features.usage.recorded import Recorded
 from ksched.features.usage.sampling import Sampler, Subject
 from ksched.objects import MEMORY
 from ksched.objects.resources import container_requests
+from ksched.sim.kernel import Kernel
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, grown, readonly
 from ksched.tables.node_table import PlacedPod
@@ -273,6 +275,36 @@ class UsageHistory:
         self._windows: dict[str, _Window] = {}
         self._kills: defaultdict[tuple[str, str], list[OomKill]] = defaultdict(list)
         self._read_kills = 0
+        self._answers: set[bool] = set()
+        """For the pods that plugins have asked about, whether they had a past."""
+
+    @property
+    def recorded(self) -> Mapping[str, Recorded]:
+        """The trace's usage, if that is what is replayed."""
+        return self._demands.series
+
+    @property
+    def was_always_empty(self) -> bool:
+        """Whether plugins have asked for the past of pods, and none had any."""
+        return self._answers == {False}
+
+    def as_recorded(self) -> UsageHistory:
+        """Return the past of the trace's own pods at its end, whatever has happened in the replay."""
+        if not self.recorded:
+            return self
+        demands = self._demands.with_memory_peaks()
+        kernel = Kernel()
+        kernel.now = -(-self._usage.kernel.now // STEP) * STEP
+        history = UsageHistory(Usage(kernel, demands), demands)
+        history.add_recorded_pods(kernel.now)
+        return history
+
+    def add_recorded_pods(self, until: int) -> None:
+        """Let the trace's pods give the samples before a time (ns)."""
+        for resource, sampler in self._samplers.items():
+            for job, container, series, begin, end in self._demands.pod_series(resource):
+                if begin < until:
+                    sampler.add_recorded(job, container, series, begin, min(end, until))
 
     def add_earlier(self, resource: str, replica: Replica, demand: Demand) -> None:
         """Note the samples from before a replica's submission, if its present demand has any."""
@@ -291,7 +323,10 @@ class UsageHistory:
 
     def of_pod(self, asked: Query, pod: PodView, container: str | None) -> FloatArray:
         window = self._window(asked)
-        return window.total(window.members(asked, pod, container), asked.length)
+        total = window.total(window.members(asked, pod, container), asked.length)
+        if True not in self._answers:
+            self._answers.add(not np.isnan(total).all())
+        return total
 
     def of_nodes(self, asked: Query, table: NodeTable) -> FloatArray:
         window = self._window(asked)
@@ -308,6 +343,7 @@ class UsageHistory:
         steps = range(first, sampler.present)
         subject = sampler.number((pod.job, container))
         pods, numbers, values = sampler.by_pod(subject, steps)
+        self._answers.add(len(values) > 0)
         kills: tuple[OomKill, ...] = ()
         if asked.resource == MEMORY:
             kills = tuple(kill for kill in self._oom_kills(pod.job, container) if kill.time // STEP in steps)

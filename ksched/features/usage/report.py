@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from functools import partial
-from typing import Any
 
 import numpy as np
 import pandas as pd
@@ -17,6 +16,7 @@ from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.data.services import measured_days, nonzero, sum_by_service
 from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed
@@ -67,6 +67,20 @@ def _few_pods(run: RunTables) -> float:
     return max(len(run.replay.replicas) // 100, 1)
 
 
+def _unserved_by_service(run: RunTables) -> dict[str, float]:
+    unserved = _core_seconds(run, "unserved")
+    demand = _core_seconds(run, "service_demand")
+    if unserved is None or demand is None:
+        return {}
+    shares = sum_by_service(run, unserved) / sum_by_service(run, demand[demand > 0])
+    return nonzero(100 * shares.clip(upper=1))
+
+
+def _kills_by_service(run: RunTables, causes: tuple[str, ...] = ("eviction", "oom_kill")) -> dict[str, float]:
+    jobs = _killed_jobs(run, *causes)
+    return {} if jobs is None else nonzero(sum_by_service(run, jobs.value_counts().astype(float)))
+
+
 _risk = partial(metric, better="lower", topic="overload", needs=(_NEED, TIMED))
 
 
@@ -84,13 +98,18 @@ def unserved_cpu(run: RunTables) -> float:
 
 
 @_risk(
-    "unserved_cpu_worst", title="Unserved CPU of the worst service", unit="%", covers="run", allowance=lambda run: 25
+    "unserved_cpu_worst",
+    title="Unserved CPU of the worst service",
+    unit="%",
+    covers="run",
+    allowance=lambda run: 25,
+    by_service=_unserved_by_service,
 )
 def unserved_cpu_worst(run: RunTables) -> float:
     """The highest share of its own CPU demand that any service did not get. Requires `usage` and services."""
     if _core_seconds(run, "service_demand") is None or run.replay.replicas["nominal_s"].notna().all():
         return math.nan
-    return float(_unserved_by_service(run).to_numpy().max(initial=0))
+    return max(_unserved_by_service(run).values(), default=0.0)
 
 
 @_risk("memory_evictions", title="Memory evictions", unit="pods", covers="total", allowance=_few_pods)
@@ -103,6 +122,21 @@ def memory_evictions(run: RunTables) -> float:
 def oom_kills(run: RunTables) -> float:
     """Times that a container was killed for exceeding its memory limit. Requires `usage`."""
     return _kills(run, "oom_kill")
+
+
+@_risk(
+    "kills_worst",
+    title="Kills of the worst service",
+    unit="pods",
+    covers="total",
+    allowance=lambda run: max(measured_days(run), 1),
+    by_service=_kills_by_service,
+)
+def kills_worst(run: RunTables) -> float:
+    """The most memory evictions and OOM kills that any one service had. Requires `usage` and services."""
+    if _killed_jobs(run) is None or run.replay.replicas["nominal_s"].notna().all():
+        return math.nan
+    return max(_kills_by_service(run).values(), default=0.0)
 
 
 @once_a_run
@@ -124,35 +158,26 @@ def _kills(run: RunTables, cause: str) -> float:
     return math.nan if jobs is None else float(len(jobs))
 
 
-def _killed_jobs(run: RunTables, cause: str) -> pd.Series[str] | None:
+def _killed_jobs(run: RunTables, *causes: str) -> pd.Series[str] | None:
     rows = run.optional("memory_kills")
     if rows is None or not run.run.pending_time_meaningful:
         return None
     # A kill at the very end of a run belongs to it.
     times = rows["t_us"].to_numpy(np.float64).clip(max=max(run.run.t_end_us - 1, 0))
-    return rows["job"][(measured_us(run, times, times + 1) > 0) & (rows["cause"] == cause).to_numpy(np.bool_)]
+    return rows["job"][(measured_us(run, times, times + 1) > 0) & rows["cause"].isin(causes).to_numpy(np.bool_)]
 
 
-def _unserved_by_service(run: RunTables) -> pd.Series[float]:
-    unserved = _core_seconds(run, "unserved")
-    demand = _core_seconds(run, "service_demand")
-    if unserved is None or demand is None:
-        return pd.Series(dtype=np.float64)
-    return 100 * (unserved / demand[demand > 0]).dropna().clip(upper=1)
-
-
-def risks_by_job(run: RunTables) -> pd.DataFrame:
-    """Return ``unserved_cpu`` (of services), ``memory_evictions`` and ``oom_kills`` of the jobs that had any."""
-    columns: dict[str, Any] = {"unserved_cpu": _unserved_by_service(run).to_dict()}
-    for name, cause in (("memory_evictions", "eviction"), ("oom_kills", "oom_kill")):
-        jobs = _killed_jobs(run, cause)
-        columns[name] = {} if jobs is None else jobs.value_counts().to_dict()
-    risks = pd.DataFrame(columns, dtype=np.float64)
-    return risks.set_axis(risks.index.astype(str))
+def risks_by_service(run: RunTables) -> dict[str, dict[str, float]]:
+    """Return ``unserved_cpu``, ``memory_evictions`` and ``oom_kills`` of the services that had any."""
+    return {
+        "unserved_cpu": _unserved_by_service(run),
+        "memory_evictions": _kills_by_service(run, ("eviction",)),
+        "oom_kills": _kills_by_service(run, ("oom_kill",)),
+    }
 
 
 _RISKS = (unserved_cpu, unserved_cpu_worst, memory_evictions, oom_kills)
-METRICS = (used, overloaded_time, *_RISKS)
+METRICS = (used, overloaded_time, *_RISKS, kills_worst)
 COSTS = tuple((risk.name,) for risk in _RISKS)
 
 USED = ("CPU usage (%)", "Memory usage (%)", "CPU overload time (%)")

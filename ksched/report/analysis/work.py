@@ -17,7 +17,14 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.accounting.arrays import floats, ints, is_in
-from ksched.report.analysis.risks import Risk, exceeded_risk, has_limits, limits_of, risks_of
+from ksched.report.analysis.risks import (
+    Harm,
+    Risk,
+    RiskLimits,
+    exceeded_harm,
+    exceeded_risk,
+    mean_harms,
+)
 from ksched.report.analysis.rules import Moves, Quotas, Rules, Violation, broken_rule, combined, quotas_of, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.measurements import kept, was_measured
@@ -62,6 +69,7 @@ class Work(NamedTuple):
         rules: The rules under which it was done.
         uptime: The resource-seconds for which services had nodes.
         risks: What it risked, if that is limited.
+        harms: How its services fared, beside the baseline's.
     """
 
     jobs: float
@@ -74,6 +82,7 @@ class Work(NamedTuple):
     rules: Rules = Rules()
     uptime: float = 1.0
     risks: tuple[Risk, ...] = ()
+    harms: tuple[Harm, ...] = ()
 
     def has_less_uptime(self, other: Work) -> bool:
         """Return whether its services were clearly without nodes for longer."""
@@ -122,9 +131,18 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Gap | None:
 
 
 def _exceeded(work: WorkBySeed) -> Risk | None:
+    runs = _giving_values(work)
+    return exceeded_risk(run.risks for run in runs) or exceeded_harm([run.harms for run in runs])
+
+
+def harmed_services(work: WorkBySeed) -> list[Harm]:
+    """List the services that are worse off than under the baseline, the most harmed first."""
+    return mean_harms([run.harms for run in _giving_values(work)])
+
+
+def _giving_values(work: WorkBySeed) -> list[Work]:
     # The values of an answer are those of the trace itself, if that was replayed.
-    runs = [work[ALL_WINDOWS]] if ALL_WINDOWS in work else work.values()
-    return exceeded_risk(run.risks for run in runs)
+    return [work[ALL_WINDOWS]] if ALL_WINDOWS in work else list(work.values())
 
 
 def _less_work(a: Work, b: Work) -> Shortfall | None:
@@ -233,18 +251,16 @@ class WorkMeter:
         self._rules: dict[str, Rules] = {}
         self._quotas: Quotas | None = None
         self._capacity: dict[str, float] = {}
-        self._limits: dict[str, float] = {}
+        self._harms: dict[str, tuple[Harm, ...]] = {}
         self._risks: dict[str, tuple[Risk, ...]] = {}
 
     def add(self, policy: str, run: RunTables) -> None:
         """Keep a few numbers for each replica of a policy's run."""
         if not self._runs:
             self._quotas = quotas_of(run)
-            self._limits = limits_of(run)
-        risks = risks_of(run) if self._limits and has_limits(run.run) else {}
-        self._risks[policy] = tuple(
-            Risk(name, risks[name], most) for name, most in self._limits.items() if name in risks
-        )
+            self._limits = RiskLimits(run)
+        self._risks[policy] = self._limits.risks(run)
+        self._harms[policy] = self._limits.harms(run)
         self._runs[policy] = _MeteredRun(run)
         baseline = next(iter(self._runs.values())).run
         rules = Rules(*kept(run.run, ("rules", baseline), partial(rules_of, run, self._quotas)))
@@ -274,7 +290,8 @@ class WorkMeter:
             else:
                 work[policy] = _placed(one.replicas, scarce())
         return {
-            policy: one._replace(rules=self._rules[policy], risks=self._risks[policy]) for policy, one in work.items()
+            policy: one._replace(rules=self._rules[policy], risks=self._risks[policy], harms=self._harms[policy])
+            for policy, one in work.items()
         }
 
     def _delivered(self, replicas: pd.DataFrame, durations: pd.DataFrame) -> Work:

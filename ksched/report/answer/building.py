@@ -7,11 +7,22 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ksched import features
 from ksched.question import FILL, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.conflicts import rule_conflict
+from ksched.report.analysis.risks import Harm
+from ksched.report.analysis.work import harmed_services
 from ksched.report.answer.assumptions import assumptions_of
-from ksched.report.answer.columns import answer_column, cells_of, columns_of, cost_groups, key_columns, main_columns
+from ksched.report.answer.columns import (
+    answer_column,
+    cells_of,
+    columns_of,
+    cost_groups,
+    key_columns,
+    main_columns,
+    service_columns,
+)
 from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
 from ksched.report.answer.leaders import (
     focused_policies,
@@ -77,6 +88,7 @@ def build_answer(comparison: Comparison) -> Answer:
         compared=() if POLICY_AXIS in comparison.compared else comparison.compared,
         columns=tuple(main_columns(comparison, column, all_costs)),
         key_columns=tuple(key_columns(comparison, column, own_costs)),
+        service_columns=tuple(service_columns(comparison, findings)),
     )
 
 
@@ -173,7 +185,15 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
         value_placed_again(comparison, result),
         tuple(rival_costs),
         _contrary_bill(comparison, result),
+        harms=_harms(comparison, result),
+        patches=next(filter(None, (module.patches(comparison, result) for module in features.advisers())), None),
     )
+
+
+def _harms(comparison: Comparison, result: Difference) -> tuple[Harm, ...] | None:
+    if not any(comparison.metrics[name].by_service for name, _ in comparison.defined):
+        return None
+    return tuple(harmed_services(comparison.work.get((result.policy, result.workload), {})))
 
 
 def _contrary_bill(comparison: Comparison, result: Difference) -> Difference | None:

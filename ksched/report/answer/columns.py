@@ -7,11 +7,11 @@ from collections.abc import Iterable, Sequence
 import pandas as pd
 
 from ksched import features
-from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, has_node_groups
+from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, WAITS, has_node_groups
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.analysis.risks import risk_metrics
-from ksched.report.answer.record import MetricColumn
+from ksched.report.answer.record import Finding, MetricColumn
 
 PREFERENCES = ("preferences_met", "untolerated_taints")
 COSTS = (
@@ -31,6 +31,14 @@ TIE_BREAKERS = (*_BEFORE_STATE, *_AFTER_STATE)
 HEADLINES = 6
 """The number of metrics that a chart shows at a glance."""
 _MOST_DECLARED = 4
+_RISKS_OF_SERVICES = (
+    "memory_evictions",
+    "oom_kills",
+    "unserved_cpu",
+    "service_outage",
+    "resized_pods",
+    "other_evictions",
+)
 _UNTIMED = ("scheduled_pods", "allocation_final.{resource}", "stranded_final.{resource}")
 
 
@@ -161,6 +169,39 @@ def key_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[Me
     # Policies that serve preferences unequally do not play by the same rules.
     keys += keys_of(PREFERENCES)
     return columns_of(comparison, keys)
+
+
+def service_columns(comparison: Comparison, findings: Sequence[Finding]) -> list[MetricColumn]:
+    """List the rows of a short answer about services; none unless the replays model what these risk."""
+    runs = comparison.results.finished
+    if not findings or findings[0].harms is None or comparison.question.topic is WAITS:
+        return []
+    if not any(table in run.counts for run in runs for table in ("usage", "faults", "traffic")):
+        return []
+    result = findings[0].result
+    costs = [cost.column for finding in findings for cost in finding.named_costs]
+    keys = [*comparison.primary[: _MOST_DECLARED * comparison.declared], *keys_of(result.metric.beside[:1])]
+    omitted = {"evicted_pods", "unserved_cpu_worst"}
+    if any(run.facts.get("sets_requests") for run in runs):
+        keys += keys_of(["requested_cores", "requested_gib"])
+    if ("other_evictions", "") not in comparison.defined:
+        omitted.remove("evicted_pods")
+    if ("job_completion_mean", "") not in comparison.defined:  # the wait of a service is a missing replica
+        omitted |= {"waiting_jobs", MEAN_WAIT, "job_wait_p99", "pending_mean"}
+    further = columns_of(comparison, keys_of(_RISKS_OF_SERVICES)) + key_columns(comparison, result.column, costs)
+    further = [one for one in further if one.metric not in omitted and _is_visible(comparison, one)]
+    return list(dict.fromkeys([result.column, *columns_of(comparison, keys), *further]))
+
+
+def _is_visible(comparison: Comparison, column: MetricColumn) -> bool:
+    """Return whether policies differ in a metric by more than a table would round away."""
+    for workload in comparison.workloads:
+        means = {
+            f"{comparison.mean(policy, workload, column.metric, column.part):.1f}" for policy in comparison.policies
+        }
+        if len(means - {"nan"}) > 1 or (means - {"nan", "0.0"} and column.metric in _RISKS_OF_SERVICES):
+            return True
+    return False
 
 
 def main_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[MetricColumn]) -> list[MetricColumn]:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ksched.report.analysis.diagnosis import Refusals
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
+from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import Change, rounds_away
@@ -138,6 +139,28 @@ class Difference:
         return (self.value > self.other_value) == (self.metric.better == "lower")
 
 
+class Patches(NamedTuple):
+    """The patches that give a real cluster the requests of a policy.
+
+    Attributes:
+        folder: Has them and the table of requests, within the report's.
+        offered: How many may be applied together.
+        value: The answer's metric in their replay under the baseline's scheduler; NaN if none is offered.
+        refusal: Why none is offered, if they failed a test or had none.
+        held_back: The reason for each service that has no offered patch, the largest saving first.
+        notes: What to know before a service's patch is applied, the most important first.
+        unchecked: What the trace could not show.
+    """
+
+    folder: str
+    offered: int
+    value: float
+    refusal: str
+    held_back: Mapping[str, str]
+    notes: Mapping[str, str]
+    unchecked: tuple[str, ...]
+
+
 @dataclass(frozen=True)
 class Finding:
     """How a policy fares on one workload.
@@ -154,6 +177,8 @@ class Finding:
         rival_costs: The costs in which it is worse than a rival that it does not lose to, unless they are noise.
         whole_bill: Its difference in the bill of the whole run, if that of the hourly one has the other sign.
         chosen_from: The number of variants of which it is the best.
+        harms: The services that are worse off than under the baseline, the most harmed first; None without services.
+        patches: What its requests alone give, if it rolled out any.
     """
 
     result: Difference
@@ -167,6 +192,8 @@ class Finding:
     rival_costs: tuple[Difference, ...] = ()
     whole_bill: Difference | None = None
     chosen_from: int = 1
+    harms: tuple[Harm, ...] | None = None
+    patches: Patches | None = None
 
     @property
     def matches_record(self) -> bool:
@@ -317,6 +344,7 @@ class Answer:
         assumptions: What the runs took for granted.
         compared: The axes whose values are compared, if these are not policies.
         columns: The metrics of the main table. The terminal has the ``key_columns`` among them.
+        service_columns: The rows of the terminal's table, the most important first, if services bear the risks.
 
     Examples:
         >>> results = ksched.open_results("results/example")
@@ -341,6 +369,7 @@ class Answer:
     compared: tuple[str, ...] = ()
     columns: tuple[MetricColumn, ...] = ()
     key_columns: tuple[MetricColumn, ...] = ()
+    service_columns: tuple[MetricColumn, ...] = ()
 
     @property
     def policies(self) -> list[str]:

@@ -21,6 +21,7 @@ from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstacle, Rollout, Significance
+from ksched.report.answer.service_sentences import monthly, saving_of_patches, victims
 from ksched.report.metrics.registry import COUNTED
 from ksched.report.page.numbers import (
     Change,
@@ -65,6 +66,12 @@ class Advised(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.fact}; {self.advice}."
+
+
+class Background(str):
+    """A sentence that could not change the verdict, so that a short answer may leave it to the report."""
+
+    __slots__ = ()
 
 
 Sentence = str | Advised
@@ -121,8 +128,12 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
         others.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
         others.append(f"By mean rank, {listed(answer.leading)} lead; their differences are not significant.")
-    limits = [*less_work, *_other_risks(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
-    return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits)))
+    return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits(answer))))
+
+
+def limits(answer: Answer) -> list[Sentence]:
+    """List what qualifies a result."""
+    return [*_less_work(answer), *_other_risks(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
 
 
 def _paragraph(sentences: Iterable[Sentence], with_advice: bool) -> str:
@@ -152,8 +163,11 @@ def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> list[
         sentences = [
             Advised(_disagreement(result, finding.opposite), "to decide, give the pools prices with `--price`")
         ]
-    if finding.named_costs:
-        opening = "It also has" if result.is_worse else "Cost:"
+    sentences += _money(finding)
+    if answer.service_columns:
+        sentences.append(_risk(answer, finding))
+    elif finding.named_costs:
+        opening = "It also has" if result.is_worse else _cost_label(result)
         sentences.append(f"{opening} {costs_text(finding.named_costs, most_words - _words([*sentences, opening]))}.")
     if result.overall:
         change = clause(result.overall)
@@ -161,6 +175,32 @@ def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> list[
             f"Over all jobs, with those that are not measured, it has {change} ({_values(result.overall)})."
         )
     return sentences
+
+
+def _money(finding: Finding) -> list[str]:
+    """Give the saving of the patches, which is what an operator gets, or else the policy's own in a month."""
+    sentences = list(saving_of_patches(finding))
+    money = monthly(finding.result, finding.result.value)
+    if money and finding.result.is_comparable and not sentences:
+        sentences.append(f"The difference is {money}.")
+    return sentences
+
+
+def _cost_label(result: Difference) -> str:
+    """Beside prices, "cost" means only money."""
+    return "Risk:" if "money" in result.unit else "Cost:"
+
+
+def _risk(answer: Answer, finding: Finding) -> str:
+    """Name the service that loses most, and the first of the other costs."""
+    costs = [cost for cost in finding.named_costs if cost.column in answer.service_columns]
+    victim = victims(finding)
+    if victim:  # it stands for the sums over all services
+        costs = [cost for cost in costs if cost.metric.allowance is None]
+    parts = [victim, costs_text(costs[: 1 if victim else 2]) if costs else ""]
+    if not victim:
+        parts.append("no service loses CPU or uptime")
+    return f"Risk: {'; '.join(filter(None, parts))}."
 
 
 def _in_brief(answer: Answer, finding: Finding) -> list[Sentence]:
@@ -172,6 +212,8 @@ def _in_brief(answer: Answer, finding: Finding) -> list[Sentence]:
     text = _result(result)
     if reason := caveat(result):
         text += f": {reason}"
+    if answer.service_columns:
+        return [f"{text}.", *_money(finding), _risk(answer, finding)]
     if finding.named_costs:
         text += f"; it has {costs_text(finding.named_costs, MOST_WORDS // len(answer.policies))}"
     return [f"{text}."]
@@ -383,7 +425,7 @@ def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str
     outcomes = _outcomes(answer, results)
     yield f"{first.policy} against {first.other} in {first.metric.noun(first.part)}: {outcomes}."
     if costs := [cost for finding in findings for cost in finding.named_costs]:
-        yield f"Cost: {_counted_costs(answer, costs)}."
+        yield f"{_cost_label(first)} {_counted_costs(answer, costs)}."
     if undone := [finding.result.workload for finding in findings if finding.result.overall]:
         yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
 
@@ -484,6 +526,10 @@ def _less_work(answer: Answer) -> Iterator[Sentence]:
 
 def _other_risks(answer: Answer) -> Iterator[Sentence]:
     bars = [bar for bar in answer.bars if isinstance(bar.gap, Risk) and not _voids(answer, bar)]
+    if bars and answer.service_columns:
+        yield f"A risk limit rules out {names([bar.policy for bar in bars])}."
+        yield Background(_paragraph([_bar(answer, bars[0])], with_advice=True))
+        return
     if bars:
         yield _bar(answer, bars[0])
     if bars[1:]:
@@ -542,7 +588,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         and not assumptions.rollout
         and all(math.isnan(finding.placed_again) for finding in answer.findings)
     ):
-        yield "Running pods stay on their nodes."
+        yield Background("Running pods stay on their nodes.")
     if assumptions.cell_nodes:
         yield f"Values are per cell of {count(assumptions.cell_nodes, 'node', ',')}."
     if assumptions.counted_sizes:
@@ -579,12 +625,13 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
 
 
 def _rollout(answer: Answer, rollout: Rollout) -> Iterator[Sentence]:
-    yield f"New requests begin after {rollout.taught:.3g} h of history; the next {rollout.measured:.3g} h are measured."
+    taught = f"New requests begin after {rollout.taught:.3g} h of history"
+    yield Background(f"{taught}; the next {rollout.measured:.3g} h are measured.")
     for policy, pods in rollout.replaced.items():
         if pods > 0:
-            yield f"{policy} has to replace {count(round(pods), 'running pod', ',')}."
+            yield Background(f"{policy} has to replace {count(round(pods), 'running pod', ',')}.")
     if any(finding.result.evidence.replicates > 1 for finding in answer.findings):
-        yield "All seeds replay the same days, so other days may give another result."
+        yield Background("All seeds replay the same days, so other days may give another result.")
     if answer.assumptions.counts_removable:
         yield Advised("Nothing removes the empty nodes, although they count as saved", "`--autoscale` simulates that")
 
@@ -594,9 +641,9 @@ def _traces(answer: Answer) -> Iterator[str]:
     for name, invented in assumptions.invented.items():
         yield f"Invented in {name}: {invented}." if len(answer.workloads) > 1 else f"Invented: {invented}."
     if assumptions.redraws_rollouts:
-        yield "All draws replay the same services, and differ in when their pods are replaced."
+        yield Background("All draws replay the same services, and differ in when their pods are replaced.")
     if assumptions.unmeasured_s:
-        yield f"The first {assumptions.unmeasured_s / 3600:.4g} h are not measured."
+        yield Background(f"The first {assumptions.unmeasured_s / 3600:.4g} h are not measured.")
     if assumptions.request_factors:
         factors = " or ".join(_factors(cpu, memory) for cpu, memory in assumptions.request_factors)
         yield f"An edit scales the requests to {factors}, and keeps usage and limits."

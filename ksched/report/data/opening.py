@@ -78,8 +78,13 @@ def runs_placed_again(results: Results) -> list[Run]:
         current = [(run.axes, run.config["policy"], run.facts["plugins"]) for run in results.finished]
         stored = open_results(earlier).finished
         return [run for run in stored if (run.axes, run.config["policy"], run.facts["plugins"]) in current]
+    return further_runs(results, PLACED_AGAIN)
+
+
+def further_runs(results: Results, key: str) -> list[Run]:
+    """Open the finished runs that the plan lists under another key than ``runs``."""
     runs = []
-    for run_id, axes in _cells(results.plan, PLACED_AGAIN):
+    for run_id, axes in _cells(results.plan, key):
         folder = results.directory / "runs" / run_id
         if folder.is_dir():
             runs.append(select_window(_run(folder, _read_facts(folder), axes, results.experiment)))

@@ -22,7 +22,7 @@ def lost_pods(run: RunTables) -> float:
     restarted; not defined where the replay ends no pod. With node groups, the pods of DaemonSets do not count."""
     if not run.run.pending_time_meaningful:
         return math.nan
-    return float(_is_interrupted(run).sum())
+    return float(is_interrupted(run).sum())
 
 
 @metric("evicted_pods", title="Evicted pods", unit="pods", better="lower", needs=(TIMED,))
@@ -31,7 +31,7 @@ def evicted_pods(run: RunTables) -> float:
     if not run.run.pending_time_meaningful:
         return math.nan
     is_evicted = run.pods["reason"].isin(states.MOVES)
-    return float((_is_interrupted(run) & is_evicted).sum())
+    return float((is_interrupted(run) & is_evicted).sum())
 
 
 @metric("moved_pods", title="Moved pods", unit="pods", better="lower", needs=(TIMED,))
@@ -52,11 +52,12 @@ def moved_pods_in_window(run: RunTables) -> float:
     return float(sum(((begin <= times_us) & (times_us < end)).sum() for begin, end in periods))
 
 
-def _is_interrupted(run: RunTables) -> Bools:
-    is_interrupted: Bools = run.held_node & run.pods["outcome"].isin(states.INTERRUPTED).to_numpy()
+def is_interrupted(run: RunTables) -> Bools:
+    """Mark the attempts that had a node, and were stopped before their end."""
+    is_stopped: Bools = run.held_node & run.pods["outcome"].isin(states.INTERRUPTED).to_numpy()
     if "node_costs" in run.run.counts:  # a DaemonSet loses nothing when a node is returned
-        return is_interrupted & ~is_daemon(run)
-    return is_interrupted
+        return is_stopped & ~is_daemon(run)
+    return is_stopped
 
 
 @once_a_run

@@ -98,6 +98,7 @@ class Metric:
     recorded: Function | None = field(default=None, repr=False)
     part_units: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     allowance: Callable[[RunTables], float] | None = field(default=None, repr=False)
+    by_service: Callable[[RunTables], Mapping[str, float]] | None = field(default=None, repr=False)
 
     def __post_init__(self) -> None:
         for name, kind in {"covers": Covers, "better": Better, "topic": TopicName, "tested_by": Replicates}.items():
@@ -179,6 +180,7 @@ def metric(
     bound: Bound | None = None,
     recorded: Function | None = None,
     allowance: Callable[[RunTables], float] | None = None,
+    by_service: Callable[[RunTables], Mapping[str, float]] | None = None,
 ) -> Callable[[Function], Metric]:
     """Declare a function of one run's tables as a :class:`Metric`, without registering it globally.
 
@@ -204,6 +206,7 @@ def metric(
         bound: A value that no policy can beat.
         recorded: The function that measures it in the cluster's own record.
         allowance: For a risk: by how much a policy may exceed the baseline's run and still win.
+        by_service: For a risk whose allowance applies to each service: the values that are not zero.
 
     Returns:
         A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.
@@ -240,6 +243,7 @@ def metric(
             bound=bound,
             recorded=recorded,
             allowance=allowance,
+            by_service=by_service,
         )
 
     return decorate

@@ -25,6 +25,7 @@ from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.data.windows import PERIOD
 from ksched.report.page import import_warnings, validity
+from ksched.report.page.brief import brief, suits_brief
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.record_check import record_sentences
@@ -80,6 +81,8 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
 
     Decisive warnings are shown even if they make it longer.
     """
+    if suits_brief(comparison, width):
+        return brief(comparison, width)
     answer = answer_lines(comparison)
     causes = explanation(comparison)
     blocks = list(_blocks(comparison, _MOST_POLICIES))

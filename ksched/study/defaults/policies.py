@@ -20,6 +20,7 @@ from ksched.study.facts import Fact, Facts, Moves, RecordMatch
 from ksched.study.flags import advice, unused_label
 from ksched.study.policy_traits import Baseline, PolicyTraits, orders_jobs, preference_scores, with_preferences
 from ksched.study.request import Request
+from ksched.traces.usage_windows import has_pod_usage
 
 PACKING = PLACEMENT.baseline
 _PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PACKING}}}}
@@ -52,7 +53,7 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
         baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler, listed.sizing)
     else:
         name, reason = _usual_baseline(request, facts, asked)
-        if name not in (DEFAULT, asked.question.baseline):
+        if name not in (DEFAULT, asked.question.baseline) or facts.measured.get(Fact.OVERLOAD):
             choices.append(f"{reason}, so that is the baseline; {option} sets it")
         label = _listed_as(request, name) or unused_label(name, request.policies)
         choices.append(Setting("baseline", {"policy": label}, reason))
@@ -70,6 +71,9 @@ def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, 
     if _listed_as(request, PACKING) in request.studied:
         return usual
     if asked.question.baseline == PACKING:
+        # A baseline sets the limits on risks, so one that overloads its nodes would win by that alone.
+        if _replays_usage(request) and facts.get(Fact.OVERLOAD, ""):
+            return DEFAULT, f"{PACKING} overloads nodes, and {DEFAULT} spreads the pods"
         return PACKING, "the default profile spreads pods, so anything would beat it"
     # After a switch, the record shows the policy under study, and not the scheduler that it replaced.
     if any(policy.is_deployed for policy in request.studied.values()):
@@ -84,6 +88,11 @@ def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, 
         if match is not None and is_clearly_nearer(match.recorded, match.packing, match.spreading):
             return PACKING, f"the record is nearer to {PACKING} than to {DEFAULT}"
     return usual
+
+
+def _replays_usage(request: Request) -> bool:
+    has_usage = any(has_pod_usage(given.trace) for given in request.traces) or request.cluster_values("usage")
+    return request.is_timed and bool(has_usage)
 
 
 def _listed_as(request: Request, name: str) -> str:

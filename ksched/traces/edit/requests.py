@@ -150,7 +150,8 @@ def _with_scaled_containers(pods: pa.Table, before: pa.Table, factors: Mapping[s
 
 def _scaled_controller(text: str, factors: Mapping[str, float]) -> str:
     manifest = json.loads(text)
-    _scale_spec(at(manifest, "spec.template.spec") or {}, factors)
+    holder = at(manifest, "spec.jobTemplate") or manifest
+    _scale_spec(at(holder, "spec.template.spec") or {}, factors)
     return canonical(manifest)
 
 

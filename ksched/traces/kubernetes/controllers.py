@@ -1,4 +1,4 @@
-"""The table ``controllers`` of a dump: the objects that decide how an evicted pod is replaced."""
+"""The table ``controllers`` of a dump or a history's snapshot: the objects that decide what a new pod is like."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Sequence
 
 from ksched.errors import InputError
-from ksched.objects import KubeObject, Pod
+from ksched.objects import KubeObject, Pod, ReplicaSet
 from ksched.objects.core.limits import LIMIT_RANGE, RESOURCE_QUOTA, RUNTIME_CLASS
 from ksched.objects.kinds import DECLARED, KINDS, default_as
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, TEMPLATE_HASH_LABEL
@@ -18,7 +18,8 @@ from ksched.traces.trace import Trace, per_trace
 CONTROLLERS_VERSION = "2"
 """The ``importer_version`` from which the trace of a dump has this table."""
 _WORKLOADS = (*SERVICE_OWNERS, "Deployment", "Job")
-_KINDS = {name: DECLARED[KINDS[name]] for name in (*_WORKLOADS, "PriorityClass")}
+_ONLY_OF_HISTORIES = ("DaemonSet", "CronJob")
+_KINDS = {name: DECLARED[KINDS[name]] for name in (*_WORKLOADS, *_ONLY_OF_HISTORIES, "PriorityClass")}
 _KINDS |= {"LimitRange": LIMIT_RANGE, "ResourceQuota": RESOURCE_QUOTA, "RuntimeClass": RUNTIME_CLASS}
 _METADATA = ("name", "namespace", "uid", "labels", "annotations", "ownerReferences", "deletionTimestamp")
 
@@ -40,10 +41,28 @@ def controller_manifests(objects: Sequence[KubeObject], pods: Sequence[Pod]) -> 
             namespace = pod.namespace or DEFAULT_NAMESPACE
             owners.add((owner.kind, namespace, owner.name))
             owners.add(("Deployment", namespace, deployment_name(pod)))
-    for obj in sorted((obj for obj in objects if obj.KIND in _KINDS), key=lambda obj: (obj.KIND, obj.key)):
+    for obj in _sorted(objects):
+        if obj.KIND in _ONLY_OF_HISTORIES:
+            continue
         if obj.KIND not in _WORKLOADS or (obj.KIND, obj.namespace or DEFAULT_NAMESPACE, obj.name) in owners:
-            manifest = allowed({**obj.to_dict(), "apiVersion": obj.API_VERSION, "kind": obj.KIND})
-            yield {**manifest, "metadata": picked(manifest.get("metadata"), _METADATA)}
+            yield _manifest(obj)
+
+
+def template_manifests(objects: Sequence[KubeObject]) -> Iterator[Json]:
+    """Yield the current templates of services and CronJobs, and the objects that bound their requests."""
+    for obj in _sorted(objects):
+        is_former_release = isinstance(obj, ReplicaSet) and obj.spec.replicas == 0
+        if not is_former_release and obj.KIND not in ("Job", "PriorityClass", "RuntimeClass"):
+            yield _manifest(obj)
+
+
+def _sorted(objects: Sequence[KubeObject]) -> list[KubeObject]:
+    return sorted((obj for obj in objects if obj.KIND in _KINDS), key=lambda obj: (obj.KIND, obj.key))
+
+
+def _manifest(obj: KubeObject) -> Json:
+    manifest = allowed({**obj.to_dict(), "apiVersion": obj.API_VERSION, "kind": obj.KIND})
+    return {**manifest, "metadata": picked(manifest.get("metadata"), _METADATA)}
 
 
 @per_trace

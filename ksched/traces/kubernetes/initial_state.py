@@ -8,6 +8,7 @@ from ksched.errors import InputError
 from ksched.traces.formats.kubectl import read_dump
 from ksched.traces.known_files import is_pipe
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.controllers import template_manifests
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.queueing_kinds import NODE_POOL, SUBMISSIONS, GroupKind
@@ -20,7 +21,9 @@ def read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
     if path.is_dir() or is_pipe(path):
         raise InputError("the initial state must be one file", where=str(path), hint=EXPORT)
     dump = DumpFiles([path])
-    manifests = [found.to_dict() for found in read_dump(dump, record)]
+    objects = read_dump(dump, record)
+    record.controllers = list(template_manifests(objects))
+    manifests = [found.to_dict() for found in objects]
     for kind in ("Node", "Pod"):
         if not any(found["kind"] == kind for found in manifests):
             raise InputError(f"holds no {kind}s", where=str(path), hint=EXPORT)

@@ -197,7 +197,7 @@ def test_a_job_of_several_pods_is_indexed_and_pairs_run_times_by_index() -> None
 
 
 def test_a_service_is_a_deployment_until_its_end() -> None:
-    pods = [{"workload_id": 0, "index": i, "run_us": None, "t_end": (40 + i) * S} for i in range(2)]
+    pods = [{"workload_id": 0, "index": i, "run_us": None, "t_end": 41 * S} for i in range(2)]
     (arrival,) = timestamp(trace([{}], pods, [{"workload_id": 0, "n_pods": 2, "app": "shop", **SERVICE}]))
     (deployment,) = arrival.objects
     assert isinstance(deployment, Deployment)

@@ -45,6 +45,7 @@ from ksched.report.page.sections import costs, explanation, fairness, placement,
 from ksched.report.page.tables import Section
 
 SECTIONS = (
+    costs.harms_section,
     placement.sparse_nodes_section,
     explanation.cause_section,
     plugins.plugins_section,

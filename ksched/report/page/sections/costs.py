@@ -10,10 +10,15 @@ import pandas as pd
 from ksched.power import EnergyOptions, NodePower
 from ksched.power.draw import DEFAULT_ARCHITECTURE
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.risks import Harm
+from ksched.report.analysis.work import harmed_services
+from ksched.report.answer.service_sentences import harm_text
 from ksched.report.metrics.energy import energy_options
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
-from ksched.report.page.tables import Section, metric_table
+from ksched.report.page.tables import Cell, Matrix, Section, metric_table
+
+_MAX_HARMS = 10
 
 
 def interruptions_section(comparison: Comparison, workload: str) -> Section:
@@ -62,3 +67,23 @@ def assumed(options: EnergyOptions, nodes: Iterable[str], gpu_models: Iterable[s
         idle, *_, busy = power.gpu("").curve
         texts.append(f"No power figure is known for GPU model {listed(models)}: {idle:g} W idle, {busy:g} W busy.")
     return texts
+
+
+def harms_section(comparison: Comparison, workload: str) -> Section | None:
+    """List the services that are worse off than under the baseline."""
+    tables = []
+    records = []
+    for policy in comparison.policies[1:]:
+        harms = [harm for harm in harmed_services(comparison.work.get((policy, workload), {})) if harm.is_notable]
+        records += [{"policy": policy, **harm._asdict()} for harm in harms]
+        if harms and policy in comparison.answer.policies:
+            rows = [(harm.service, [_harm_cell(harm)]) for harm in harms[:_MAX_HARMS]]
+            tables.append(Matrix("service", ["loss"], rows, policy))
+    if not records:
+        return None
+    sentence = f"Each service is compared with itself under {comparison.baseline}. tables/harms.csv lists all."
+    return Section("Harmed services", [sentence], tables, is_open=bool(tables), data={"harms": pd.DataFrame(records)})
+
+
+def _harm_cell(harm: Harm) -> Cell:
+    return Cell(harm_text(harm._replace(service="")).strip(), "above its limit" if harm.exceeds_limit else "")

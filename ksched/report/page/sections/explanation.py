@@ -16,6 +16,7 @@ from ksched.report.answer.differences import between, bound_of, gap_closed
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.selection import best_of, costs_against
 from ksched.report.answer.sentences import costs_text
+from ksched.report.answer.service_sentences import next_steps
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.numbers import NOTHING, capitalised, scale
@@ -232,5 +233,4 @@ def explanation(comparison: Comparison) -> list[str]:
 
 def advice(comparison: Comparison) -> list[str]:
     """Return what a user has to know before acting on the answer. No screen leaves it out."""
-    modules = [module for module in features.modules("report") if hasattr(module, "advice")]
-    return [sentence for module in modules for sentence in module.advice(comparison)]
+    return [step for finding in comparison.answer.findings for step in next_steps(finding)]

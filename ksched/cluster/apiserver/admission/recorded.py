@@ -1,4 +1,4 @@
-"""Run the api-server's admission on replacement pods, with the objects that a dump has."""
+"""Run the api-server's admission on new pods, with the objects that a trace has."""
 
 from __future__ import annotations
 

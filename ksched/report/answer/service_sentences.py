@@ -1,0 +1,90 @@
+"""Word what an answer says about services: who is harmed, what the patches save, and what to do with them."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+
+from ksched.common.nouns import count
+from ksched.report.analysis.risks import Harm, risk_metrics
+from ksched.report.answer.record import Difference, Finding
+from ksched.report.page.numbers import listed, pair_scale
+
+_HOURS_A_MONTH = 730
+_HOURLY_COSTS = ("cost_provisioned", "cost_in_use")
+_HARMS = {
+    "unserved_cpu_worst": "misses {} of its CPU demand",
+    "service_outage_worst": "is down for {}",
+    "service_degraded_worst": "lacks a replica for {}",
+    "kills_worst": "has {} memory kills",
+    "restarts_worst": "restarts each replica {} times a day",
+}
+_MAX_NAMED = 3
+
+
+def monthly(result: Difference, value: float) -> str:
+    """Give the money between an hourly cost and the baseline's: "about 670 a month"; "" for any other metric."""
+    amount = abs(value - result.other_value) * _HOURS_A_MONTH
+    if result.metric.name not in _HOURLY_COSTS or amount < 1:
+        return ""
+    return f"about {float(f'{amount:.2g}'):,.0f} a month"
+
+
+def harm_text(harm: Harm) -> str:
+    """State a harm: "shop/search is down for 43 s"."""
+    shown = pair_scale(risk_metrics()[harm.metric].unit, harm.value, harm.baseline)
+    before = f", up from {shown.value(harm.baseline)}" if harm.baseline else ""
+    return f"{harm.service} {_HARMS[harm.metric].format(shown.value(harm.value))}{before}"
+
+
+def victims(finding: Finding) -> str:
+    """Name the service that loses most, and count the others; "" if none loses."""
+    harms = [harm for harm in finding.harms or () if harm.is_notable]
+    if not harms:
+        return ""
+    others = len({harm.service for harm in harms}) - 1
+    if not others:
+        return harm_text(harms[0])
+    return f"{harm_text(harms[0])}; {count(others, 'other')} {'loses' if others == 1 else 'lose'} less"
+
+
+def saving_of_patches(finding: Finding) -> Iterator[str]:
+    """State what the patches alone give, or why there are none."""
+    patches = finding.patches
+    result = finding.result
+    if patches is None:
+        return
+    if patches.refusal:
+        yield f"No patches: {patches.refusal}."
+    if math.isnan(patches.value):
+        return
+    value = pair_scale(result.unit, result.value, result.other_value).value(patches.value)
+    opening = "Its patch alone gives" if patches.offered == 1 else f"Its {patches.offered:,} patches alone give"
+    if money := monthly(result, patches.value):
+        yield f"{opening} {value}, {'saving' if patches.value < result.other_value else 'adding'} {money}."
+    else:
+        yield f"{opening} {value}."
+
+
+def next_steps(finding: Finding) -> Iterator[str]:
+    """Say where the requests are, and what needs a look."""
+    patches = finding.patches
+    if patches is None:
+        return
+    if patches.offered:
+        yield f"Patches to apply: report/{patches.folder}/patches"
+    else:
+        yield f"New requests: report/{patches.folder}/requests.csv"
+    if patches.held_back:
+        yield f"Held back: {_first_with_reason(patches.held_back)}."
+    if patches.notes:
+        yield f"Check: {_first_with_reason(patches.notes)}."
+    if patches.unchecked:
+        yield f"Not checked: {', '.join(patches.unchecked)}."
+
+
+def _first_with_reason(reasons: Mapping[str, str]) -> str:
+    first, *others = reasons
+    if len(reasons) > _MAX_NAMED:
+        others = [f"{len(others):,} more"]
+    return listed([f"{first} ({reasons[first]})", *others])

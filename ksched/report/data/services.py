@@ -1,0 +1,30 @@
+"""The services of a run, by the names that their owners know."""
+
+from __future__ import annotations
+
+import pandas as pd
+
+from ksched.report.data.results import RunTables
+
+_US_PER_DAY = 86_400e6
+
+
+def sum_by_service(run: RunTables, by_job: pd.Series[float]) -> pd.Series[float]:
+    """Add up the values of each service, such as the runs of a CronJob. Batch jobs are left out."""
+    replicas = run.replay.replicas
+    lasting = replicas["job"][replicas["nominal_s"].isna()].unique()
+    # Releases up to 0.11 stored no names.
+    names = {job: job for job in lasting} | run.run.facts.get("service_names", {})
+    return by_job.groupby(by_job.index.astype(str).map(names.get)).sum().astype(float)
+
+
+def nonzero(by_service: pd.Series[float]) -> dict[str, float]:
+    """Return the values above zero."""
+    return {str(service): float(value) for service, value in by_service.items() if value > 0}
+
+
+def measured_days(run: RunTables) -> float:
+    """Return the length of the measured time."""
+    if not run.run.replicate:
+        return run.run.t_end_us / _US_PER_DAY
+    return sum(end - begin for begin, end in run.periods_us) / _US_PER_DAY

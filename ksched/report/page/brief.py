@@ -1,0 +1,87 @@
+"""The terminal's answer about services: the result, the risk, one table and the next step."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Sequence
+
+from rich.cells import cell_len
+from rich.console import Console, Group
+from rich.text import Text
+
+from ksched.common.nouns import count
+from ksched.common.plugin_warnings import not_printed
+from ksched.common.warning_record import Rank
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.record import MetricColumn
+from ksched.report.answer.sentences import Background, headline, limits
+from ksched.report.answer.service_sentences import next_steps
+from ksched.report.page import validity
+from ksched.report.page.tables import column_scale
+
+MAX_WORDS = 128
+MAX_LINES = 20
+"""With the report's path, that is 130 words and 22 lines of 80 columns."""
+_COLUMNS = 80
+_GAP = "  "
+_MIN_ROWS = 4
+
+
+def suits_brief(comparison: Comparison, width: int) -> bool:
+    """Return whether an answer is about services, and has room for a column for each policy."""
+    columns = comparison.answer.service_columns
+    if not columns or len(comparison.workloads) > 1 or comparison.variants:
+        return False
+    return sum(cell_len(policy + _GAP) for policy in comparison.policies) <= width // 2 + len(_GAP) * 4
+
+
+def brief(comparison: Comparison, width: int) -> Group:
+    """Lay out the answer. Only a warning that could change the verdict makes it longer than the limits."""
+    answer = comparison.answer
+    words = headline(answer)
+    warnings = validity.ranked_warnings(comparison, not_printed)
+    decisive = [Text(f"! {warning.text}", "yellow") for warning in warnings if warning.rank is Rank.DECISIVE]
+    sentences = limits(answer)
+    notes = [str(sentence) for sentence in sentences if not isinstance(sentence, Background)]
+    steps = [Text(step) for finding in answer.findings for step in next_steps(finding)]
+    if omitted := len(warnings) - len(decisive):
+        steps.append(Text(f"! {count(omitted, 'more warning')}: use --verbose", "yellow"))
+
+    def screen(rows: int, notes: Sequence[str]) -> Group:
+        below = [*filter(None, [Text(" ".join(notes))]), *steps]
+        table = _table(comparison, answer.service_columns[:rows], width)
+        return Group(Text(words.lead, "bold"), "", *table, *[""] * bool(below), *below)
+
+    rows = len(answer.service_columns)
+    while rows > _MIN_ROWS and not _fits(screen(rows, notes)):
+        rows -= 1
+    for sentence in (words.others, *(one for one in sentences if isinstance(one, Background))):
+        if sentence and _fits(screen(rows, [*notes, sentence])):
+            notes.append(sentence)
+    return Group(screen(rows, notes), *decisive)
+
+
+def _fits(screen: Group) -> bool:
+    printed = io.StringIO()
+    Console(width=_COLUMNS, file=printed).print(screen)
+    return len(printed.getvalue().split()) <= MAX_WORDS and len(printed.getvalue().splitlines()) <= MAX_LINES
+
+
+def _table(comparison: Comparison, columns: Sequence[MetricColumn], width: int) -> list[Text]:
+    """Lay out a row for each metric, on one scale. A title that is too long gets a line of its own."""
+    (workload,) = comparison.workloads
+    rows = {"": list(comparison.policies)}
+    for column in columns:
+        shown = column_scale(comparison, [column], [workload])
+        means = (comparison.mean(policy, workload, column.metric, column.part) for policy in comparison.policies)
+        rows[column.title] = list(map(shown.value, means))
+    widths = [max(map(cell_len, cells)) + len(_GAP) for cells in zip(*rows.values(), strict=True)]
+    margin = min(max(map(cell_len, rows)), width - sum(widths))
+    lines = []
+    for title, cells in rows.items():
+        values = "".join(" " * (size - cell_len(cell)) + cell for cell, size in zip(cells, widths, strict=True))
+        opening = title + " " * (margin - cell_len(title))
+        if cell_len(title) > margin:
+            opening = f"{title}\n{' ' * margin}"
+        lines.append(Text(opening + values, "" if title else "bold"))
+    return lines
