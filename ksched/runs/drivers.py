@@ -208,7 +208,11 @@ class Timestamp(Driver):
                 self.kernel.call_at(max(begin_ns, self.kernel.now), self.client.create, daemon_set, priority=SUBMIT)
             if end_ns is not None:
                 due = max(end_ns, begin_ns + 1, self.kernel.now)
-                self.kernel.call_at(due, self.client.delete_objects, [daemon_set], priority=END)
+                self.kernel.call_at(due, self._delete_daemon_set, daemon_set, priority=END)
+
+    def _delete_daemon_set(self, daemon_set: KubeObject) -> None:
+        self._ledger.deleted_daemon_sets.add((daemon_set.namespace, daemon_set.name))
+        self.client.delete_objects([daemon_set])
 
     def _change_budget(self, old: PodDisruptionBudget | None, new: PodDisruptionBudget | None) -> None:
         if new is None:

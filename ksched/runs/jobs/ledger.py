@@ -151,6 +151,8 @@ class JobLedger:
         self._cluster = cluster
         self._kernel = cluster.kernel
         self._pods = pods
+        self.deleted_daemon_sets: set[tuple[str | None, str | None]] = set()
+        """The namespaces and names of those that the trace has ended, which interrupts none of their pods."""
         self._workloads: dict[str, _Workload] = {}
         self._gangs: dict[int, Gang] = {}
         self._by_node: defaultdict[str, dict[str, Attempt]] = defaultdict(dict)
@@ -337,6 +339,8 @@ class JobLedger:
             return
         if cause is interruptions.DELETION and WORKER_OF in attempt.pod.metadata.annotations:
             return
+        if cause is interruptions.DELETION and self._is_of_deleted_daemon_set(attempt.pod):
+            return
         attempt.interruption = cause
         self._pods.interrupted(attempt.row, cause)
         if replica is None:
@@ -352,6 +356,12 @@ class JobLedger:
                 self._assign(other)
         for listener in self.on_interrupted:
             listener(replica, attempt, cause)
+
+    def _is_of_deleted_daemon_set(self, pod: Pod) -> bool:
+        owner = pod.metadata.controller
+        if owner is None or owner.kind != "DaemonSet":
+            return False
+        return (pod.namespace, owner.name) in self.deleted_daemon_sets
 
     def _pod_added(self, pod: Pod, t_us: int) -> None:
         uid = pod.metadata.uid or ""

@@ -13,7 +13,7 @@ from zlib import crc32
 
 from ksched.objects import Node, PodSpec
 from ksched.objects.daemons import DaemonNodes
-from ksched.traces.kubernetes.daemon_versions import DaemonPod, Stage, Versions
+from ksched.traces.kubernetes.daemon_versions import DaemonPod, Period, Stage, Versions
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
 
 DAEMON_LABEL = "daemons.ksched.dev/"
@@ -93,7 +93,7 @@ def daemon_templates(
                 others[node.name] = stages
         elif owner is None and any(selection.on(node)[0] for selection in eligible.values()):
             excluded[node.name] = {key: "none"}
-    members = defaultdict(list)
+    members: defaultdict[Period, list[int]] = defaultdict(list)
     for node_name, stages in versions.stages.items():
         if node_name not in others:
             for stage in stages:

@@ -116,6 +116,7 @@ def test_each_node_runs_the_version_of_its_time(replay, seed):
     for second in range(900, END, HOUR):
         assert running(result, second) == [(node, size) for node, size, begin, end in truth if begin <= second < end]
     assert (~result.table("pods")["is_daemon"]).sum() == 4
+    assert "evicted" not in set(result.table("pods")["outcome"])
 
 
 def test_versions_share_a_past_that_ends_now(replay):
