@@ -22,6 +22,9 @@ IDLE = """
 class Idle:
     name = "Idle"
 
+    def set_requests(self, pod):
+        return None
+
     def replace_pods(self, workload):
         return []
 """

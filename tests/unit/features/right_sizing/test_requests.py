@@ -10,6 +10,7 @@ from ksched.framework.plugin_record import read_plugin
 from ksched.framework.requests import ask_requests
 from ksched.objects import Pod
 from ksched.tables import PodView
+from tests.policies import configuration_of
 from tests.unit.features.usage.traces import GIB, Replica, replay, trace_of, values
 
 CONTAINERS = [
@@ -158,3 +159,15 @@ def test_a_helper_becomes_the_hook_only_where_a_profile_lists_it():
     with pytest.warns(PluginWarning, match="calls its own set_requests"):
         result = ksched.evaluate(policies, jobs, nodes=[{"cpu": 4}], jobs=1, progress=False)
     assert result.summary(["job_wait_mean"])["job_wait_mean"][list(policies)].tolist() == [50, 0]
+
+
+class OnlyReplaces:
+    name = "OnlyReplaces"
+
+    def replace_pods(self, workload):
+        return []
+
+
+def test_a_plugin_that_only_replaces_pods_is_told_what_it_lacks():
+    with pytest.raises(InputError, match=r"add def set_requests\(self, pod\)"):
+        configuration_of({"plugins": [f"{__name__}:OnlyReplaces"]})
