@@ -290,12 +290,16 @@ class Consolidation:
         packing = Packing(self._snapshot, claim_nodes, self._options, self._offerings, leaving, replacements)
         # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
         nodes_of = {pod.uid: remaining for pod in self.in_flight}
-        packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of)
         starting = {machine.name for machine in self._cloud.upcoming()}
+
+        def would_wait(pod: PodView) -> bool:
+            return pod.uid not in nodes_of and self._snapshot.table.node_of(pod.uid) in starting
+
+        packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of, would_wait)
+        if any(map(would_wait, moving)):
+            return Kept.STARTING_NODE
         if packing.left:
             return Kept.NO_PACKING
-        if any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
-            return Kept.STARTING_NODE
         # At the launch, the candidates still count.
         if any(self._offerings.exceeds_limits(claim.row, self._going) for claim in packing.claims):
             return Kept.LIMITS

@@ -5,7 +5,7 @@ Karpenter treats a pod's preferences as requirements, and drops them one by one 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -60,12 +60,16 @@ class Packing:
         self._remaining_limits = offerings.remaining_limits(leaving)
 
     def place(
-        self, pods: Iterable[PodView], nodes: Collection[str], nodes_of: Mapping[str, Collection[str]] = {}
+        self,
+        pods: Iterable[PodView],
+        nodes: Collection[str],
+        nodes_of: Mapping[str, Collection[str]] = {},
+        is_misplaced: Callable[[PodView], bool] = lambda pod: False,
     ) -> None:
         """Find a place for every pod, large ones first, on ``nodes`` or on machines to be bought.
 
         A pod that finds none is tried again as long as others do: it may belong near one of them.
-        ``nodes_of`` replaces ``nodes`` for some pods, by uid.
+        ``nodes_of`` replaces ``nodes`` for some pods, by uid. The packing fails as soon as a pod ``is_misplaced``.
         """
         queue = sorted(pods, key=_size)
         self._claim_nodes.prepare(queue)
@@ -76,7 +80,7 @@ class Packing:
                 if kind_of(pod) in without or not self._place(pod, nodes_of.get(pod.uid, nodes)):
                     without.add(kind_of(pod))
                     left.append(pod)
-                elif self._has_failed():
+                elif self._has_failed() or is_misplaced(pod):
                     self.left += queue
                     return
             if len(left) == len(queue):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache, partial
+from itertools import filterfalse
 
 import numpy as np
 
@@ -24,17 +25,18 @@ class Ties:
         """Return a node's key. Starting machines come last."""
         if self._seed is None:
             return False, 0
-        machine = self._cloud.present.get(name)
-        is_starting = machine is not None and machine.joining is not None
-        return is_starting, self._rank(name)
+        return self._is_starting(name), self._rank(name)
 
     def first_node(self, names: Sequence[str]) -> str:
         """Return the node with the least key."""
         if self._seed is None:
             return names[0]
-        first = min(names, key=self._rank)
-        is_starting, _ = self.of_node(first)
-        return min(names, key=self.of_node) if is_starting else first
+        ranked = sorted(names, key=self._rank)
+        return next(filterfalse(self._is_starting, ranked), ranked[0])
+
+    def _is_starting(self, name: str) -> bool:
+        machine = self._cloud.present.get(name)
+        return machine is not None and machine.joining is not None
 
     def of_zones(self, zones: Draws, pod: PodView) -> Draws:
         """Return the keys of some hashed zones. They follow a machine's first pod, so a validation sees the same."""

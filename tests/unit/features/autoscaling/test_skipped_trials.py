@@ -161,6 +161,8 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
     monkeypatch.setattr(StandIns, "suffice_for", lambda self, pod: False)
     # That a consolidation buys at most one machine is Karpenter's rule, and no shortcut.
     monkeypatch.setattr(Packing, "_has_failed", lambda self: self._replacements is not None and len(self.claims) > 1)
+    place = Packing.place
+    monkeypatch.setattr(Packing, "place", lambda self, *args: place(self, *args[:3]))  # without is_misplaced
     expected_record, expected_searches, all_trials = decisions(tmp_path, monkeypatch, seed, is_mixed)
 
     assert searches == expected_searches
