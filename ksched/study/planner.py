@@ -137,7 +137,7 @@ class Planner:
         self.outlook.shows_values = False
         replays = first_replays(plan, self._counting(run), {"policy": policies})
         for replay in replays:
-            self._send(filter(is_about_plugin, run_warnings(replay.run.facts, ())))
+            self._send(record for record in run_warnings(replay.run.facts) if is_about_plugin(record))
         if len(self.run_ids) > made_before and len(replays) == len(policies):
             name, _, part = study.question.metrics[0].partition(".")
             replays.sort(key=lambda replay: policies.index(replay.run.axes["policy"]))

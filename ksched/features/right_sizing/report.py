@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from itertools import starmap
 from statistics import fmean
 from typing import Any
 
@@ -36,6 +37,8 @@ _MAX_NAMED = 5
 _MIB = 1 << 20
 _SCALES = {CPU: 1000, MEMORY: 1 << 30}
 _US_PER_DAY = 86_400e6
+_UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
+"""The objections that show new requests to be unsafe. The table, which people copy from, then keeps today's."""
 _NAMED_KINDS = ("downtime", "slow-start", "above-limit", "only-replica")
 """The objections that the answer names although the patch is offered, the most important first."""
 
@@ -116,6 +119,7 @@ def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
     """Yield the rows of the CSV file, with amounts as manifests have them."""
     risks = risks_by_service(run)
     for advice in reviewed.advice:
+        is_unsafe = any(objection.kind in _UNSAFE_KINDS for objection in advice.objections)
         for row in advice.containers:
             own = {name: values.get(advice.service, values.get(row["job"], 0.0)) for name, values in risks.items()}
             # What holds back one container holds back the patch of all.
@@ -125,7 +129,9 @@ def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
             columns = {name: row[name] for name in _IDENTITY} | {"replicas": row["current_replicas"]}
             for resource, unit in UNITS.items():
                 columns[f"{resource}_today"] = shown(resource, row[f"given_{unit}"])
-                columns[f"{resource}_request"] = shown(resource, row[f"advised_{unit}"])
+                columns[f"{resource}_request"] = shown(resource, row[f"{'given' if is_unsafe else 'advised'}_{unit}"])
+            if is_unsafe and changes(row):
+                warnings.append(f"the policy wants {' and '.join(starmap(shown, changes(row).items()))}")
             yield columns | {
                 "cpu_mean": _used(CPU, row["mean_cpu_milli"]),
                 "cpu_peak": _used(CPU, row["peak_cpu_milli"]),
