@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
@@ -48,6 +48,8 @@ class Source(NamedTuple):
     autoscaler: str | None = None
     """The autoscaler whose recorded decisions the nodes follow."""
     budget_changes: tuple[BudgetChange, ...] = ()
+    predecessors: Mapping[str, str] = {}
+    """For each first machine of a node group, the recorded node whose place it takes."""
 
     def budget_specs(self) -> list[PodDisruptionBudget]:
         """List a budget for each spec that applies at any time. They are numbered, since several may share a name."""

@@ -23,6 +23,7 @@ from ksched.features.autoscaling.recorded import (
     groups_table,
     resubmitting_bare_pods,
     starting_on,
+    with_daemons_of,
     without_nodes,
 )
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
@@ -192,6 +193,12 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         )
 
     def transform(self, source: Source) -> Source:
+        predecessors = {machine: node for node, machine in self._fleet.successors.items()}
+        recorded = {node.name: node for node in source.nodes()}
+        machines = self.components.cloud.at_start()
+        for place, machine in enumerate(machines):
+            if predecessor := recorded.get(predecessors.get(machine.name, "")):
+                machines[place] = with_daemons_of(predecessor, machine)
         if source.replay is not None and not self.options.has_trace_nodes:
             source = without_nodes(source, {node.name for node in self.setup.nodes()})
         elif self._replaced:
@@ -201,7 +208,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             source = source._replace(replay=starting_on(replay, self._fleet.successors))
         if self._fleet.groups:
             source = source._replace(autoscaler=None)
-        return source._replace(objects=(*source.objects, *self.components.cloud.at_start()))
+        return source._replace(objects=(*source.objects, *machines), predecessors=predecessors)
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None

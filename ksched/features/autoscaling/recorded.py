@@ -21,6 +21,7 @@ from ksched.scaler_options.settings import ScalerOptions
 from ksched.sim.delays import Constant
 from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
+from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
 from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pod_templates import with_pods
 from ksched.traces.price_table import RESERVED, capacity_type_of, price_table
@@ -204,6 +205,13 @@ def without_nodes(source: Source, names: Container[str]) -> Source:
     objects = [obj for obj in source.objects if not (isinstance(obj, Node | CSINode) and obj.name in names)]
     changes = [change for change in source.node_changes if change.objects[0].name not in names]
     return source._replace(objects=tuple(objects), node_changes=tuple(changes))
+
+
+def with_daemons_of(recorded: Node, machine: Node) -> Node:
+    """Let a machine run the versions of DaemonSets that a recorded node ran."""
+    labels = {key: value for key, value in machine.metadata.labels.items() if not key.startswith(DAEMON_LABEL)}
+    labels |= {key: value for key, value in recorded.metadata.labels.items() if key.startswith(DAEMON_LABEL)}
+    return machine.replaced(metadata=machine.metadata.replaced(labels=labels))
 
 
 def starting_on(replay: Replay, successors: Mapping[str, str]) -> Replay:

@@ -54,6 +54,7 @@ class Demands:
         ledger: Numbers the replicas of Deployments, whose pods have no index.
         is_measured: Marks the pods of the trace that have a series.
         node_memory: The allocatable bytes of each node, which the caller keeps up to date.
+        predecessors: The recorded node that a machine of a node group stands for.
     """
 
     def __init__(self, setup: Setup, options: UsageOptions, submitted_specs: Mapping[str, PodSpec]) -> None:
@@ -70,6 +71,7 @@ class Demands:
         self._origin_us = first_submission(setup.trace()) if setup.is_timed else None
         self._pod_rows: dict[tuple[str, int], int] = {}
         self.node_memory: dict[str, int] = {}
+        self.predecessors: Mapping[str, str] = {}
         self._daemons: dict[str, DaemonUsage] = {}
         self._services: dict[str, str] = {}
         self._latest_rows: dict[str, int] = {}
@@ -188,8 +190,9 @@ class Demands:
             return None
         if daemon := self._daemons.get(replica.job):
             size = self.node_memory.get(replica.node, 0)
-            if daemon.was_measured_on(replica.node, size):
-                own = self._from_series(row, replica.node, replica, container, resource, now, work_done)
+            node = self.predecessors.get(replica.node, replica.node)
+            if daemon.was_measured_on(node, size):
+                own = self._from_series(row, node, replica, container, resource, now, work_done)
                 if own is not None:
                     return own._replace(is_sampled=False)  # plugins read daemon_series instead
             typical = daemon.typical(resource, container.name or "", size)

@@ -71,6 +71,7 @@ class UsageFeature(Feature[UsageOptions]):
     def transform(self, source: Source) -> Source:
         if source.replay is None:
             return source
+        self._demands.predecessors = source.predecessors
         return source._replace(replay=source.replay.changed(self._demands.expect))
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:

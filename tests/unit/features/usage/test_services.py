@@ -71,9 +71,9 @@ class Reader:
 def replay(request, tmp_path):
     """Return the result, and what a plugin saw for the last pod."""
 
-    def run(trace):
+    def run(trace, **keys):
         policy = {"plugins": [f"{__name__}:Reader"], "args": {"Reader": {"path": str(tmp_path / "seen")}}}
-        keys = {"usage": {}, "defaults": "fixed", "jobs": 1, "progress": False}
+        keys |= {"usage": {}, "defaults": "fixed", "jobs": 1, "progress": False}
         result = ksched.evaluate({"p": policy}, trace, cluster={"full_model": request.param}, **keys)
         assert not result.results.finished[0].counts.get("memory_kills")
         return result, pickle.loads((tmp_path / "seen").read_bytes())
@@ -142,6 +142,17 @@ def test_another_node_gets_what_is_typical_of_its_size_and_teaches_nothing(repla
     result, seen = replay(upgraded().trace(nodes=str(tmp_path / "nodes.csv")))
     assert result.table("usage")["used_memory"].iloc[-2] * gib * 1024 == pytest.approx(used)
     assert sorted(seen["main"]) == [300] * 24 + [3900] * 24
+
+
+def test_the_first_machines_of_an_autoscaler_keep_the_series_and_versions_of_their_nodes(replay):
+    cluster = Cluster(a=4, b=4, c=4)
+    for node, used, hour in (("a", 50, 2), ("b", 60, 2), ("c", 900, 5)):
+        cluster.add("DaemonSet/agent", node, used, end=hour * HOUR)
+        cluster.add("DaemonSet/agent", node, used, hour * HOUR, request=150)
+        cluster.add("ReplicaSet/web", node, 0, request=3000)
+    result, _ = replay(cluster.trace(), autoscaling={"recorded": True, "scaler": {"kind": "karpenter"}})
+    assert [request for _, request in running(result, 3 * HOUR)] == [150, 150, 100]
+    assert result.table("usage")["used_memory"].iloc[-2] * 12 * 1024 == pytest.approx(1010)
 
 
 def test_the_runs_of_a_cron_job_share_a_past(replay):
