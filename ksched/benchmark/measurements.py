@@ -13,10 +13,11 @@ import numpy.typing as npt
 from ksched.benchmark.suite import DEFAULT, Scenario, Suite
 from ksched.common.significance import SIGNIFICANT
 from ksched.report import statistics
+from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.rules import Violation
-from ksched.report.analysis.work import Work, WorkBySeed, shortfall
+from ksched.report.analysis.work import Work, WorkBySeed
 from ksched.report.data.results import Results, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics
 
@@ -47,11 +48,11 @@ class Measurements:
         """Return whether a policy completed less work than another, or broke a rule that the other kept."""
         if math.isnan(self.mean(policy)):  # nothing was served
             return True
-        return shortfall(self.work.get(policy, {}), self.work.get(other, {})) is not None
+        return check_win(self.work.get(policy, {}), self.work.get(other, {})).bar is not None
 
     def violation(self, policy: str, other: str = DEFAULT) -> Violation | None:
         """Return how a policy broke a rule that another kept, if it did."""
-        gap = shortfall(self.work.get(policy, {}), self.work.get(other, {}))
+        gap = check_win(self.work.get(policy, {}), self.work.get(other, {})).bar
         return gap if isinstance(gap, Violation) else None
 
     def mean(self, policy: str) -> float:

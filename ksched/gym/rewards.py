@@ -9,9 +9,10 @@ from functools import cached_property
 
 from ksched.errors import InputError
 from ksched.framework import Decision
+from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.primary import find_name
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
-from ksched.report.analysis.work import WorkMeter, did_all_work, shortfall
+from ksched.report.analysis.work import WorkMeter, did_all_work
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.runs.run_spec import RunSpec
@@ -75,7 +76,7 @@ class Episode:
         meter.add("reference", self.reference)
         meter.add("agent", self.tables)
         other, own = meter.measure().values()
-        return own.has_less_uptime(other) if only_services else shortfall({"": own}, {"": other}) is not None
+        return own.has_less_uptime(other) if only_services else check_win({"": own}, {"": other}).bar is not None
 
 
 class Reward:

@@ -25,6 +25,7 @@ from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
 from ksched.policies.names import split_names
 from ksched.question import FEW_WAITING
+from ksched.report.analysis.eligibility import Eligibility
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Key, Values
@@ -39,7 +40,7 @@ from ksched.report.analysis.rules import (
     lacked_usage,
     rules_of,
 )
-from ksched.report.analysis.work import Shortfall, did_all_work, first_shortfall, rules_by_seed
+from ksched.report.analysis.work import Gap, Shortfall, did_all_work, rules_by_seed
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
 from ksched.report.metrics.outcomes import waiting_share
@@ -197,13 +198,9 @@ class Judge:
         needs_work = has_rules or any(map(_may_be_barred, _runs_of(grid)))
         measured: Values = stored.with_metrics(self._metrics)
         measured.add(grid, per_window=[self._metric], work=needs_work)
-        self._check_fairness(grid, measured if needs_work else None)
-        if idled := measured.idling(_CANDIDATE, BASELINE, self._metric, self._names[0][1]):
-            raise InputError(
-                f"the candidate {idled[1].against('the baseline')}: {idled[1]}",
-                where=idled[0] if len(grid.workloads) > 1 else None,
-                hint=f"an idle cluster would win {self._metric.name}; do not hold back jobs that fit",
-            )
+        work = measured.work_by_policy() if needs_work else {}
+        checks = measured.eligibility(_CANDIDATE, BASELINE, self._metric, self._names[0][1], work)
+        self._require_eligible(grid, checks)
         if breach := first_breach(measured, _CANDIDATE, BASELINE, self._limits):
             raise InputError(f"the candidate's {breach}")
         if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):
@@ -222,17 +219,28 @@ class Judge:
         charges = measured.charges(_CANDIDATE, BASELINE, self._metric, self._names[0][1])
         return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
 
-    def _check_fairness(self, grid: Grid, measured: Values | None) -> None:
-        """Raise InputError if the candidate broke a rule, or did less work or had other rules than the baseline."""
-        work = None if measured is None else measured.work_by_policy()
-        if work is not None and (behind := first_shortfall(work[_CANDIDATE], work[BASELINE])) is not None:
-            workload, gap = behind
-            hint = "it must complete the jobs that the baseline completes; do not reject or hold a job for ever"
-            raise InputError(
+    def _require_eligible(self, grid: Grid, checks: dict[str, Eligibility]) -> None:
+        """Raise InputError if the candidate may not win against the baseline on some workload."""
+
+        def refusal(workload: str, gap: Gap, hint: str) -> InputError:
+            return InputError(
                 f"the candidate {gap.against('the baseline')}: {gap}",
                 where=workload if len(grid.workloads) > 1 else None,
                 hint=hint if isinstance(gap, Shortfall) else None,
             )
+
+        for workload, check in checks.items():
+            if check.gap:
+                hint = "it must complete the jobs that the baseline completes; do not reject or hold a job for ever"
+                raise refusal(workload, check.gap, hint)
+        self._require_equal_rules(grid)
+        for workload, check in checks.items():
+            if check.idling:
+                hint = f"an idle cluster would win {self._metric.name}; do not hold back jobs that fit"
+                raise refusal(workload, check.idling, hint)
+
+    def _require_equal_rules(self, grid: Grid) -> None:
+        """Raise InputError if the candidate had other rules than the baseline, even if its work was not measured."""
         for workload, other in self._rules.items():
             if not other.victims and other.splits_gpu_shares is not False and other.handover_s is None:
                 continue

@@ -19,8 +19,9 @@ import optuna
 from optuna.distributions import BaseDistribution, CategoricalDistribution, FloatDistribution, IntDistribution
 
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
+from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.rules import Violation
-from ksched.report.analysis.work import WorkBySeed, first_shortfall
+from ksched.report.analysis.work import WorkBySeed
 from ksched.report.metrics.registry import Metric
 
 _DIGITS = 4
@@ -47,6 +48,10 @@ class Trial:
     def is_rejected(self) -> bool:
         """Whether it must not be chosen, however good its goals."""
         return self.less_work or bool(self.breach)
+
+    def is_barred_by(self, rival: Trial) -> bool:
+        """Return whether it may not win against another trial on some workload."""
+        return any(check_win(done, rival.work.get(workload, {})).bar for workload, done in self.work.items())
 
 
 Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[Trial]]
@@ -102,7 +107,7 @@ class Search:
         front: list[Trial] = []
         for trial in ranked:
             beaten = any(all(map(operator.le, self._losses(one), self._losses(trial))) for one in front)
-            if not beaten and not any(first_shortfall(trial.work, rival.work) for rival in rivals):
+            if not beaten and not any(trial.is_barred_by(rival) for rival in rivals):
                 front.append(trial)
         return sorted(front, key=lambda trial: trial.number)
 

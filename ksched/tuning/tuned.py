@@ -21,13 +21,13 @@ from ksched.experiments.sweep import Sweep, create_store, default_output
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.report.analysis.comparison import compare
+from ksched.report.analysis.eligibility import Eligibility, first_bar
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Values
 from ksched.report.analysis.primary import Key
 from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import Violation
-from ksched.report.analysis.work import first_shortfall
 from ksched.report.answer.sentences import mismatch
 from ksched.report.data.opening import open_results
 from ksched.report.data.windows import PERIOD
@@ -326,9 +326,10 @@ class _Tuning:
             differences = tuple(
                 measured.credited(name, baseline, self.metrics[goal], part) for goal, part in self.goals
             )
-            _, gap = first_shortfall(work[name], work[baseline]) or ("", None)
-            idled = (measured.idling(name, baseline, self.metrics[goal], part) for goal, part in self.goals)
-            gap = gap or next((shortfall for _, shortfall in filter(None, idled)), None)
+            checks: list[Eligibility] = []
+            for goal, part in self.goals:
+                checks += measured.eligibility(name, baseline, self.metrics[goal], part, work).values()
+            gap = first_bar(checks)
             violation = gap if isinstance(gap, Violation) else None
             breach = first_breach(measured, name, baseline, self.limits)
             if isinstance(gap, Risk):

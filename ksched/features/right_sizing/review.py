@@ -14,8 +14,9 @@ from typing import Any
 
 from ksched.features.right_sizing.objections import Effect, Objection
 from ksched.objects.resources import CPU, MEMORY
+from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.risks import Harm, Risk
-from ksched.report.analysis.work import Gap, Work, WorkMeter, harmed_services, shortfall
+from ksched.report.analysis.work import Gap, Work, WorkMeter, harmed_services
 from ksched.report.answer.service_sentences import harm_text
 from ksched.report.data.opening import further_runs
 from ksched.report.data.results import Results, Run, RunTables
@@ -129,7 +130,7 @@ def review(results: Results, tested: Sequence[Run]) -> Review:
         may_mend = number < _MAX_ROUNDS and not _gap_of_cluster(*work)
         if may_mend and _hold_back(advice, harmed_services(work[0]), "under the patches"):
             continue
-        if gap := shortfall(*work):
+        if gap := check_win(*work).bar:
             evidence = gap.evidence if isinstance(gap, Risk) else gap
             return Review(advice, refusal=f"their replay {gap.fault} ({evidence})")
         return Review(advice, replays)
@@ -193,7 +194,7 @@ def _measure(baselines: Sequence[RunTables], runs: Sequence[Run]) -> tuple[dict[
 
 def _gap_of_cluster(own: Mapping[str, Work], baseline: Mapping[str, Work]) -> Gap | None:
     """Return what speaks against all patches, and not against those of single services."""
-    return shortfall({seed: work._replace(harms=()) for seed, work in own.items()}, baseline)
+    return check_win({seed: work._replace(harms=()) for seed, work in own.items()}, baseline).bar
 
 
 def _hold_back(advice: Sequence[Advice], harms: Sequence[Harm], when: str) -> bool:

@@ -2,7 +2,8 @@
 
 Where to change what:
 
-- To change who may win a comparison: ``work.py`` (less work), ``rules.py`` (broken rules), ``unmeasured.py`` (the
-  check against all jobs, which searches share) and ``estimates.py`` (objections).
+- To change who may win a comparison or a search: ``eligibility.py``. It combines ``work.py``, ``rules.py``,
+  ``risks.py``, ``idling.py`` and ``unmeasured.py``. ``conflicts.py`` explains unequal rules, and ``estimates.py`` has
+  the objections to a test.
 - To change when periods give a verdict: ``periods.py``; ``ksched/study/defaults`` goes on to draws.
 """

@@ -26,6 +26,7 @@ from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
+from ksched.report.analysis.eligibility import Claim, Eligibility, check_win, gaps_to_others
 from ksched.report.analysis.estimates import (
     Estimate,
     estimate,
@@ -48,15 +49,8 @@ from ksched.report.analysis.primary import (
 )
 from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
-from ksched.report.analysis.rules import difference_in_rules
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
-from ksched.report.analysis.work import (
-    Gap,
-    WorkBySeed,
-    gaps_to_others,
-    rules_by_seed,
-    shortfall,
-)
+from ksched.report.analysis.work import Gap, WorkBySeed
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric
@@ -261,7 +255,8 @@ class Comparison:
         gaps: dict[str, Gap] = {}
         for other in (other for other in self.policies if other != policy):
             values = {policy: own, other: self.mean(other, workload, metric, part)}
-            if gap := self._loads.shortfall(workload, self.metrics[metric], part, values):
+            claim = Claim(workload, self.metrics[metric], part, values, self._loads)
+            if gap := Eligibility().with_claim(claim).idling:
                 gaps[other] = gap
         return gaps
 
@@ -639,8 +634,8 @@ def _mark_incomparable(
     """Withdraw the verdict from differences that favour the side that did less work, or arose under unequal rules."""
     policy, workload = family[0]["policy"], family[0]["workload"]
     own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
-    gaps = {policy: shortfall(own, base), baseline: shortfall(base, own)}
-    rule_note = difference_in_rules(rules_by_seed(own), rules_by_seed(base))
+    checks = {policy: check_win(own, base), baseline: check_win(base, own)}
+    rule_note = checks[policy].conflict
     for row in family:
         if rule_note and row["diff"] != 0:
             row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], rule_note]))
@@ -649,7 +644,8 @@ def _mark_incomparable(
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
         values = {policy: row["value"], baseline: row["baseline"]}
         favoured_first = {favoured: values[favoured]} | values
-        gap = gaps[favoured] or collected.loads.shortfall(workload, known[row["metric"]], row["part"], favoured_first)
+        claim = Claim(workload, known[row["metric"]], row["part"], favoured_first, collected.loads)
+        gap = checks[favoured].with_claim(claim).bar
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gap is None
         if not row["comparable"] and gap:
             row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} {gap.fault}"]))

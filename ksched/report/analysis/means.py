@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from statistics import fmean
 from typing import NamedTuple
 
+from ksched.report.analysis.eligibility import Claim, Eligibility, check_win, gaps_to_others
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.idling import Loads
-from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
-from ksched.report.analysis.work import Gap, Shortfall, Work, WorkMeter, gaps_to_others
+from ksched.report.analysis.unmeasured import BySeed, Overall, over_all_jobs
+from ksched.report.analysis.work import Gap, Work, WorkBySeed, WorkMeter
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric
 
@@ -85,28 +86,30 @@ class Values:
         )
         return [own[pair] - other[pair] for pair in own] if own.keys() == other.keys() else []
 
-    def charges(self, policy: str, baseline: str, metric: Metric, part: str) -> dict[str, float]:
-        """Return, by workload, what to add to a policy's mean because jobs that are not measured paid for it."""
-        found = {}
-        for own in (key for key in self.by_seed if key[1:] == (policy, metric.name, part)):
-            mine, theirs = (
-                {
-                    seed: (value, self._overall.get(key, {}).get(seed))
-                    for seed, value in self.by_seed.get(key, {}).items()
-                }
-                for key in (own, own._replace(policy=baseline))
-            )
-            found[own.workload] = charge(metric, mine, theirs)
-        return found
-
-    def idling(self, policy: str, baseline: str, metric: Metric, part: str) -> tuple[str, Shortfall] | None:
-        """Return the first workload on which idling may explain a policy's gain in a metric, with the shortfall."""
+    def eligibility(
+        self, policy: str, baseline: str, metric: Metric, part: str, work: Mapping[str, Mapping[str, WorkBySeed]]
+    ) -> dict[str, Eligibility]:
+        """Check a policy's win in a metric on each workload, given :meth:`work_by_policy` if it may have a gap."""
+        checks = {}
+        for workload, done in work.get(policy, {}).items():
+            checks[workload] = check_win(done, work.get(baseline, {}).get(workload, {}))
         means = self.means()
-        for key in (key for key in means if key[1:] == (policy, metric.name, part)):
-            values = {policy: means[key], baseline: means.get(key._replace(policy=baseline), math.nan)}
-            if gap := self._loads.shortfall(key.workload, metric, part, values):
-                return key.workload, gap
-        return None
+        for own in (key for key in means if key[1:] == (policy, metric.name, part)):
+            other = own._replace(policy=baseline)
+            values = {policy: means[own], baseline: means.get(other, math.nan)}
+            overall = (self._with_overall(own), self._with_overall(other))
+            claim = Claim(own.workload, metric, part, values, self._loads, overall)
+            checks[own.workload] = checks.get(own.workload, Eligibility()).with_claim(claim)
+        return checks
+
+    def _with_overall(self, key: Key) -> BySeed:
+        overall = self._overall.get(key, {})
+        return {seed: (value, overall.get(seed)) for seed, value in self.by_seed.get(key, {}).items()}
+
+    def charges(self, policy: str, baseline: str, metric: Metric, part: str) -> dict[str, float]:
+        """Return the charge of :meth:`eligibility` for each workload on which the policy has a value."""
+        checks = self.eligibility(policy, baseline, metric, part, work={})
+        return {workload: check.charge for workload, check in checks.items()}
 
     def credited(self, policy: str, baseline: str, metric: Metric, part: str) -> float:
         """Return the mean of :meth:`differences` with the :meth:`charges`; NaN without differences."""

@@ -1,7 +1,4 @@
-"""Decide whether a policy may win against another: it did no less work, and kept the rules and the limits on risks.
-
-Reports, objectives, searches and scorecards all apply that through :func:`shortfall` (docs/background/statistics.md).
-"""
+"""Measure the work that each policy did, with the rules under which it ran and the risks that it took."""
 
 from __future__ import annotations
 
@@ -25,7 +22,7 @@ from ksched.report.analysis.risks import (
     exceeded_risk,
     mean_harms,
 )
-from ksched.report.analysis.rules import Moves, Quotas, Rules, Violation, broken_rule, combined, quotas_of, rules_of
+from ksched.report.analysis.rules import Moves, Quotas, Rules, Violation, combined, quotas_of, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST, mean_capacity
@@ -118,19 +115,14 @@ Gap = Shortfall | Violation | Risk
 """A reason why a policy cannot win against another."""
 
 
-def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Gap | None:
-    """Return a rule or limit that only this policy broke, or how it did less work on the common seeds, or None."""
-    seeds = [seed for seed in mine if seed in other]
-    if not seeds:
-        return None
-    if violation := broken_rule(rules_by_seed(mine), rules_by_seed(other)):
-        return violation
-    if less := _less_work(*(_mean([side[seed] for seed in seeds]) for side in (mine, other))):
-        return less
-    return None if _exceeded(other) else _exceeded(mine)
+def less_work(own: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
+    """Return how a policy did less work than another on their common seeds, of which there must be one."""
+    seeds = [seed for seed in own if seed in other]
+    return _less_work(*(_mean([side[seed] for seed in seeds]) for side in (own, other)))
 
 
-def _exceeded(work: WorkBySeed) -> Risk | None:
+def exceeded_limit(work: WorkBySeed) -> Risk | None:
+    """Return a risk that is above its limit, in the whole cluster or else for one service."""
     runs = _giving_values(work)
     return exceeded_risk(run.risks for run in runs) or exceeded_harm([run.harms for run in runs])
 
@@ -159,17 +151,6 @@ def _less_work(a: Work, b: Work) -> Shortfall | None:
     return Shortfall("uptime", a.uptime, b.uptime) if a.has_less_uptime(b) else None
 
 
-def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed]) -> dict[str, Gap]:
-    """Return a policy's :func:`shortfall` against each of the policies, of which the first is the baseline.
-
-    Nobody has to match the work of a policy that broke one of the baseline's rules, or a limit.
-    """
-    rules = rules_by_seed(next(iter(work.values())))
-    rivals = [other for other in work if not broken_rule(rules_by_seed(work[other]), rules)]
-    rivals = [other for other in rivals if not _exceeded(work[other])]
-    return {other: gap for other in rivals if (gap := shortfall(work.get(policy, {}), work[other]))}
-
-
 def did_all_work(run: Run, *, only_services: bool = False) -> bool:
     """Return True if a run cannot have done less work than any other. False proves nothing.
 
@@ -182,12 +163,6 @@ def did_all_work(run: Run, *, only_services: bool = False) -> bool:
     served &= floats(replicas["wait_s"]) <= UPTIME_TOLERANCE * lifetime_us / 1e6
     done = np.where(is_service, served, only_services) | is_in(replicas["state"], [states.COMPLETED])
     return run.pending_time_meaningful and bool(done.all())
-
-
-def first_shortfall(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> tuple[str, Gap] | None:
-    """Return the first workload on which a policy has a :func:`shortfall` against another, with that."""
-    behind = ((workload, shortfall(work, other.get(workload, {}))) for workload, work in mine.items())
-    return next(((workload, found) for workload, found in behind if found is not None), None)
 
 
 def rules_by_seed(work: WorkBySeed) -> Rules:

@@ -13,8 +13,8 @@ import pandas as pd
 
 from ksched.question import FILL
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.rules import difference_in_rules
-from ksched.report.analysis.work import Shortfall, rules_by_seed, shortfall
+from ksched.report.analysis.eligibility import check_win
+from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.columns import columns_of, headline_columns
 from ksched.report.answer.differences import VERDICTS, from_baseline, recorded_value
 from ksched.report.answer.record import Difference, MetricColumn
@@ -236,11 +236,10 @@ def _work_mark(comparison: Comparison, row: Mapping[Any, Any]) -> str:
     if comparison.question.topic is not FILL or row["family"] == "primary":
         return UNEQUAL_WORK
     favoured, other = (comparison.work[side, row["workload"]] for side in (row["policy"], comparison.baseline))
-    if difference_in_rules(rules_by_seed(favoured), rules_by_seed(other)):
-        return UNEQUAL_WORK
     if (row["diff"] > 0) != (row["better"] == "higher"):
         favoured, other = other, favoured
-    return "" if isinstance(shortfall(favoured, other), Shortfall) else UNEQUAL_WORK
+    check = check_win(favoured, other)
+    return "" if isinstance(check.gap, Shortfall) and not check.conflict else UNEQUAL_WORK
 
 
 def legends(comparison: Comparison) -> list[str]:

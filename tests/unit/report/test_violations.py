@@ -10,8 +10,9 @@ import pytest
 import ksched
 from ksched.benchmark.measurements import DEFAULT, Measurements
 from ksched.errors import InputError
+from ksched.report.analysis.eligibility import check_win, gaps_to_others
 from ksched.report.analysis.rules import Rules, Violation
-from ksched.report.analysis.work import Work, gaps_to_others, shortfall
+from ksched.report.analysis.work import Work
 from ksched.study.flags import TraceStudy
 from ksched.traces import write_trace
 from ksched_plugins.kubernetes.taint_toleration import TaintToleration
@@ -203,4 +204,4 @@ def test_the_work_of_a_violator_must_be_matched_only_if_it_is_the_baseline():
     less = {"1": Work(0.5, 0.5)}
     assert gaps_to_others("less", {"less": less, "splitting": SPLITTING}) == {}
     assert gaps_to_others("less", {"splitting": SPLITTING, "less": less}) == {"splitting": ("work", 0.5, 1)}
-    assert shortfall(SPLITTING, SPLITTING) is None
+    assert check_win(SPLITTING, SPLITTING).bar is None

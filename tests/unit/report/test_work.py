@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.report.analysis.work import Work, WorkMeter, did_all_work, shortfall
+from ksched.report.analysis.eligibility import check_win
+from ksched.report.analysis.work import Work, WorkMeter, did_all_work
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import MetricColumn
 from tests.unit.report.answers import finding
@@ -24,7 +25,7 @@ def behind(a, b, *, timed=True, ends=(1000, 1000)) -> str:
     for name, pods, end in zip("ab", (a, b), ends, strict=True):
         meter.add(name, small_run(pods, [{"gpu_count": 4}], end_us=end, timed=timed))
     work = meter.measure()
-    return "".join(one for one, other in ("ab", "ba") if shortfall({"1": work[one]}, {"1": work[other]}))
+    return "".join(one for one, other in ("ab", "ba") if check_win({"1": work[one]}, {"1": work[other]}).bar)
 
 
 TIMED = {
@@ -58,7 +59,7 @@ def test_less_work_in_timed_replays(a, b, expected):
 def test_the_quick_check_for_all_work_agrees_with_the_meter(pod):
     run, meter = small_run([SMALL, pod], [{}], end_us=1000), WorkMeter()
     meter.add("own", run)
-    assert did_all_work(run.run) == (shortfall({"": meter.measure()["own"]}, {"": Work(1, 1)}) is None)
+    assert did_all_work(run.run) == (check_win({"": meter.measure()["own"]}, {"": Work(1, 1)}).bar is None)
 
 
 def test_ending_sooner_beside_a_service_is_not_less_work():
@@ -101,7 +102,7 @@ def test_less_work_ranks_last():
 
 def test_a_horizon_excuses_neither_lost_nor_refused_jobs():
     def behind(**work):
-        gap = shortfall({"0": Work(volume=0.5, cut_off=True, **work)}, {"0": Work(0.5, 0.5, cut_off=True)})
+        gap = check_win({"0": Work(volume=0.5, cut_off=True, **work)}, {"0": Work(0.5, 0.5, cut_off=True)}).bar
         return gap and gap.measure
 
     assert behind(jobs=0.499) is None

@@ -1,0 +1,93 @@
+"""Decide whether a policy may win against another (docs/background/statistics.md).
+
+Comparisons, sweeps, searches, rewards and the benchmark all call :func:`check_win`, and read its :class:`Eligibility`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from ksched.report.analysis import unmeasured
+from ksched.report.analysis.idling import Loads
+from ksched.report.analysis.rules import broken_rule, difference_in_rules
+from ksched.report.analysis.work import Gap, Shortfall, WorkBySeed, exceeded_limit, less_work, rules_by_seed
+from ksched.report.metrics.registry import Metric
+
+
+class Claim(NamedTuple):
+    """A metric in which a policy may be ahead of another.
+
+    Attributes:
+        values: The value of each of the two, by name. The policy comes first.
+        loads: The work that they had on their nodes.
+        overall: Their replicates beside the values over all jobs, if a search needs the charge.
+    """
+
+    workload: str
+    metric: Metric
+    part: str
+    values: dict[str, float]
+    loads: Loads
+    overall: tuple[unmeasured.BySeed, unmeasured.BySeed] = ({}, {})
+
+
+class Eligibility(NamedTuple):
+    """What speaks against a policy's win over another on one workload.
+
+    Attributes:
+        gap: A broken rule, less work or an exceeded risk limit. It bars a win in every metric.
+        conflict: How the rules of the two differed, so that neither can win; otherwise empty.
+        idling: The missing load that may explain its lead in the claimed metric.
+        charge: What to add to its value in that metric, because jobs that are not measured paid for it.
+    """
+
+    gap: Gap | None = None
+    conflict: str = ""
+    idling: Shortfall | None = None
+    charge: float = 0.0
+
+    @property
+    def bar(self) -> Gap | None:
+        """What the policy itself did that keeps it from winning."""
+        return self.gap or self.idling
+
+    def with_claim(self, claim: Claim) -> Eligibility:
+        """Add the checks that depend on the metric."""
+        idling = claim.loads.shortfall(claim.workload, claim.metric, claim.part, claim.values)
+        return self._replace(idling=idling, charge=unmeasured.charge(claim.metric, *claim.overall))
+
+
+def check_win(own: WorkBySeed, other: WorkBySeed) -> Eligibility:
+    """Check a policy's rules, work and risks against another's. ``with_claim`` adds the checks of one metric."""
+    own_rules = rules_by_seed(own)
+    other_rules = rules_by_seed(other)
+    conflict = difference_in_rules(own_rules, other_rules)
+    if not own.keys() & other.keys():
+        return Eligibility(None, conflict)
+    gap: Gap | None = broken_rule(own_rules, other_rules) or less_work(own, other)
+    # Two policies that both risk too much are comparable.
+    if gap is None and not exceeded_limit(other):
+        gap = exceeded_limit(own)
+    return Eligibility(gap, conflict)
+
+
+def first_bar(checks: Iterable[Eligibility]) -> Gap | None:
+    """Return the first bar in some checks. One that holds in every metric comes before idling."""
+    ordered = sorted(checks, key=lambda check: check.gap is None)
+    return next((check.bar for check in ordered if check.bar), None)
+
+
+def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed]) -> dict[str, Gap]:
+    """Return a policy's gap to each of the policies, of which the first is the baseline.
+
+    Nobody has to match the work of a policy that broke one of the baseline's rules, or a limit.
+    """
+    baseline_rules = rules_by_seed(next(iter(work.values())))
+    gaps = {}
+    for rival, done in work.items():
+        if broken_rule(rules_by_seed(done), baseline_rules) or exceeded_limit(done):
+            continue
+        if gap := check_win(work.get(policy, {}), done).gap:
+            gaps[rival] = gap
+    return gaps
