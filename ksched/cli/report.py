@@ -140,6 +140,20 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         store_summary(directory, printed)
 
 
+def report_unfinished(directory: Path) -> None:
+    """Report an interrupted comparison, if some run can be paired with the baseline's. Nothing is simulated."""
+    from ksched.report import compare, write_report
+    from ksched.report.data.opening import open_results
+
+    try:
+        comparison = compare(open_results(directory))
+    except InputError:  # no run of the baseline has finished
+        return
+    if comparison.answer.findings:
+        _print_table(comparison, verbose=False)
+        _print_page(write_report(directory, comparison=comparison, figures=False, divergence=[]))
+
+
 def _named_code(results: Results, *, simulates: bool) -> Iterator[str]:
     """Name the code that the report loads, so that one question covers all of it."""
     from ksched.report.analysis.primary import code_of

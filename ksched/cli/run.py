@@ -247,7 +247,8 @@ def compare(
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
     with _checked_and_reserved(plan, output, executor):
-        sweep = _run(planner, only, output, options | {"find_divergences": False}, target)
+        with _reporting_if_interrupted(plan, output):
+            sweep = _run(planner, only, output, options | {"find_divergences": False}, target)
         if sweep.result.done or sweep.result.kept:
             figures = (plan.experiment.figures or None) if figures is None else figures
             jobs = jobs or min(default_jobs(), len(plan.selected))
@@ -257,6 +258,19 @@ def compare(
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
+
+
+@contextmanager
+def _reporting_if_interrupted(plan: Plan, output: Path | None) -> Iterator[None]:
+    """After Ctrl-C, report the runs that have finished."""
+    from ksched.cli.report import report_unfinished
+    from ksched.experiments.sweep import default_output
+
+    try:
+        yield
+    except (typer.Exit, KeyboardInterrupt):
+        report_unfinished(output or default_output(plan.experiment.name))
+        raise
 
 
 def _metric_names(texts: Iterable[str]) -> tuple[str, ...]:
@@ -370,6 +384,7 @@ def _run(
     target: PrecisionTarget | None = None,
 ) -> Sweep:
     """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
+    from ksched.experiments.executors import default_jobs
     from ksched.study.running import run_plan
 
     makes_all_runs = not only and target is None
@@ -380,7 +395,7 @@ def _run(
         run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
         if not only:
             planner.settle(run_first)
-            planner.try_requests(run_first)
+            planner.try_requests(run_first, options["jobs"] or default_jobs())
             planner.preview(run_first)
         plan = planner.plan(only or ())
         sweep = run_one(plan) if target is None else _until(target, run_one, plan)

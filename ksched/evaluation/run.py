@@ -13,7 +13,7 @@ from ksched.common.warning_record import warning_line
 from ksched.documents import merge
 from ksched.errors import InputError
 from ksched.evaluation.result import Evaluation
-from ksched.experiments.executors import PROCESSES
+from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan
@@ -111,7 +111,7 @@ def evaluate(
         )
         run_first = partial(run, find_divergences=False)
         planner.settle(run_first)
-        planner.try_requests(run_first)
+        planner.try_requests(run_first, inputs.usable_jobs(jobs) or default_jobs())
         primary = experiment_metrics(planner.experiment, functions)
         if progress and (obstacle := why_no_verdict(planner.plan(), primary)):
             to_stderr(warning_line(obstacle))

@@ -319,10 +319,11 @@ class _Resolver:
         self._run_ids: dict[tuple[str, int], str] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
-        kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
+        written, _ = self._cluster_options(cell.cluster)
+        kubernetes = written.kubernetes
         workload = self.workloads.resolve(cell.trace, cell.seed)
-        if begin_ns := self._cluster_options(cell.cluster)[0].measured_from:
-            workload = self.workloads.measured_from(workload, begin_ns // 1000, cell.trace)
+        if begin_us := written.measured_from // 1000:
+            workload = self.workloads.measured_from(workload, begin_us, written.replayed_from // 1000, cell.trace)
         trace, replay = workload.trace, workload.replay
         if trace.has_usage and replay["mode"] == "timestamp" and "usage" not in cell.cluster.data:
             if trace.origin:  # a named workload is made for its usage, whatever the defaults

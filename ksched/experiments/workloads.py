@@ -128,8 +128,8 @@ class Workloads:
             _check_seed(seed, len(windows))
         return found
 
-    def measured_from(self, whole: RunWorkload, begin_us: int, fragment: Fragment) -> RunWorkload:
-        """Measure a replay from a rollout on, with the replicas that are running then."""
+    def measured_from(self, whole: RunWorkload, begin_us: int, skipped_us: int, fragment: Fragment) -> RunWorkload:
+        """Measure a replay from a rollout on, with the replicas that are running then. Its first time is skipped."""
         if whole.replay["mode"] != "timestamp":  # the feature refuses that
             return whole
         if fragment.data.get("replicates"):
@@ -141,7 +141,16 @@ class Workloads:
             problem = "the measured part of the replay ends before the rollout"
             raise InputError(problem, where=fragment.where(), hint="lower `right_sizing.after`")
         replicate = {"kind": WARMED_UP, "index": whole.seed, "label": f"seed {whole.seed}", "keeps_running": True}
-        return replace(whole, replicate=replicate | {"measure_from_us": begin_us, "measure_to_us": end_us})
+        replicate |= {"measure_from_us": begin_us - skipped_us, "measure_to_us": end_us - skipped_us}
+        if not skipped_us:
+            return replace(whole, replicate=replicate)
+        if _horizon_us(whole.replay) or trace.workloads["deps"].null_count < trace.workloads.num_rows:
+            problem = "a replay with a horizon or with dependencies cannot begin late"
+            raise InputError(problem, where=fragment.where(), hint="remove `right_sizing.warm_up`")
+        window = TraceWindow(first_submission(trace) + skipped_us, None, whole.trace.content_hash)
+        return replace(
+            whole, trace=replace(whole.trace, window=window), replicate=replicate | {"skipped_us": skipped_us}
+        )
 
     def load(self, summary: TraceSummary) -> Trace:
         """Load the trace that a summary describes."""

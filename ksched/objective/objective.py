@@ -126,7 +126,7 @@ class Objective:
             experiment, study = _resolved(unresolved, functions, data, holds_out=bool(holdout))
             completer = study.baseline
             if study.unused_rollout:
-                with_rollout = plain_keys(unresolved) | {"right_sizing": {"after": study.unused_rollout}}
+                with_rollout = plain_keys(unresolved) | {"right_sizing": study.unused_rollout}
         else:
             experiment = inline_experiment({BASELINE: baseline}, workload, nodes, (), Inputs(), keys, CALLER)
         written = experiment.document.data

@@ -88,6 +88,11 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
         """The time before which a feature lets nothing be measured (ns)."""
         return max(getattr(part, "measured_from", 0) for _, part in self)
 
+    @property
+    def replayed_from(self) -> int:
+        """The time before which a feature needs no replay (ns)."""
+        return max(getattr(part, "replayed_from", 0) for _, part in self)
+
     def located(self, folder: Path) -> ClusterOptions:
         """Return these options with the files they name resolved relative to ``folder``."""
         return self.model_copy(update={key: part.located(folder) for key, part in self if hasattr(part, "located")})

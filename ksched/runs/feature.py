@@ -92,7 +92,8 @@ class Feature(Generic[OptionsT]):
     """One optional part of a cluster. Every hook has a default; the core calls them in the order listed here.
 
     If its options model has ``located(folder)``, that resolves the files it names. If the model's ``needs_services``
-    is true, the cluster runs kube-proxies. If it has ``measured_from``, metrics begin at that time (ns).
+    is true, the cluster runs kube-proxies. If it has ``measured_from``, metrics begin at that time (ns),
+    and with ``replayed_from`` the replay does.
     """
 
     key: ClassVar[str] = ""

@@ -48,7 +48,7 @@ class TraceWindow(NamedTuple):
     """The part of an edited trace that a run replays, and the content hash of the whole."""
 
     begin_us: int
-    end_us: int
+    end_us: int | None
     whole_hash: str
     keeps_times: bool = False
 

@@ -35,6 +35,7 @@ from ksched.traces.replay import Replay
 from ksched.traces.replicates import build_trace, cut_window
 from ksched.traces.scaled_pools import recorded_autoscaler
 from ksched.traces.specs import priority_classes, shapes_of
+from ksched.traces.times import starts_late
 from ksched.traces.trace import forget_traces, per_trace
 
 
@@ -138,6 +139,9 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
     stored = {(obj.KIND, obj.key) for obj in objects}
     objects += tuple(obj for obj in replay.owners if (obj.KIND, obj.key) not in stored)
     daemon_sets = daemons(trace, claims=claims_gpus(named))
+    if starts_late(trace):
+        lasting = (daemon for daemon in daemon_sets if daemon.end_ns is None or daemon.end_ns > 0)
+        daemon_sets = [daemon._replace(begin_ns=max(daemon.begin_ns, 0)) for daemon in lasting]
     if claims_gpus(named):
         templates = shapes_of(trace).gpu_templates()
         namespaces = sorted({obj.name for obj in objects if isinstance(obj, Namespace)} - {DEFAULT_NAMESPACE})

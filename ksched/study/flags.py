@@ -169,7 +169,10 @@ def _set_policies(keys: _Options, study: TraceStudy) -> None:
     if focus:
         keys.set("--policy", ("focus",), focus)
     if study.rivals:
-        rivals = [_add_rival(keys, text, study.baseline) for text in study.rivals]
+        named = [text for text in study.rivals if text.casefold() != "none"]
+        if 0 < len(named) < len(study.rivals):
+            raise InputError("none asks for no rival, but another is named", where="--rival", hint="leave out one")
+        rivals = [_add_rival(keys, text, study.baseline) for text in named]
         keys.set("--rival", ("rivals",), rivals)
 
 

@@ -6,6 +6,7 @@ Resolving needs the metrics, and so pandas. It is imported late, since a run wit
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -37,6 +38,9 @@ if TYPE_CHECKING:
     from ksched.report.data.results import Results
     from ksched.report.metrics.registry import Function, Metric
     from ksched.study.defaults import Study
+
+
+_LONG_WAIT_S = 1800
 
 
 def to_stderr(text: Message) -> None:
@@ -119,7 +123,7 @@ class Planner:
             self._facts[fact] = replays.measure(fact)
             self._resolve()
 
-    def try_requests(self, run: Callable[[Plan], Sweep]) -> None:
+    def try_requests(self, run: Callable[[Plan], Sweep], workers: int) -> None:
         """Replay the baseline and the policies that set requests once, and send what they saved and risked.
 
         A policy that could not act is thus reported before the other runs.
@@ -135,13 +139,22 @@ class Planner:
         made_before = len(self.run_ids)
         policies = (study.baseline.label, *study.sizers)
         self.outlook.shows_values = False
+        started = time.monotonic()
         replays = first_replays(plan, self._counting(run), {"policy": policies})
+        round_s = time.monotonic() - started
         for replay in replays:
             self._send(record for record in run_warnings(replay.run.facts) if is_about_plugin(record))
         if len(self.run_ids) > made_before and len(replays) == len(policies):
             name, _, part = study.question.metrics[0].partition(".")
             replays.sort(key=lambda replay: policies.index(replay.run.axes["policy"]))
             self._send([describe_first_saving(replays, self._request.metrics.known[name], part)])
+            # The other runs are taken to be like these. The patches of each policy are replayed too.
+            later_runs = len(plan.due) - len(replays) + len(study.sizers) * len(plan.experiment.axis_values[SEED])
+            self._send(
+                _long_wait(
+                    self._given, later_runs, later_runs * round_s / max(workers, len(self.run_ids) - made_before)
+                )
+            )
 
     def recall(self, directory: Path) -> None:
         """Settle as far as the finished runs of a result directory allow. Nothing is simulated, or written there."""
@@ -237,6 +250,20 @@ class Planner:
             if self._notify is not None and message not in self._notified:
                 self._notified.add(message)
                 self._notify(message)
+
+
+def _long_wait(given: Experiment, runs: int, seconds: float) -> list[Message]:
+    """Name the ways to an earlier answer, if it will take long."""
+    from ksched.study.flags import advice
+
+    if seconds < _LONG_WAIT_S:
+        return []
+    once = advice(given, "--draws 0", "replicates: {draws: 0}")
+    no_rival = advice(given, "--rival none", "rivals: []")
+    wait = (
+        f"at this pace, the other {runs} replays take about {seconds / 60:.0f} min, and Ctrl-C keeps the finished ones"
+    )
+    return [f"{wait}; {once} and {no_rival} need fewer, and --executor dask://HOST:PORT uses more machines"]
 
 
 def run_in_scratch(plan: Plan, **options: Any) -> Sweep:

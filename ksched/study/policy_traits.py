@@ -39,6 +39,7 @@ class PolicyTraits(NamedTuple):
         lacks_scores: Whether it adds plugins, and has the default scores without having asked for them.
         is_deployed: Whether pods of the trace name one of its profiles as their second scheduler.
         sizing: The keys that give its requests to another policy.
+        replaces_pods: Whether it has running pods replaced, so that it can size them more than once.
     """
 
     points: frozenset[str]
@@ -48,6 +49,7 @@ class PolicyTraits(NamedTuple):
     lacks_scores: bool
     is_deployed: bool = False
     sizing: Mapping[str, Any] = {}
+    replaces_pods: bool = False
 
     @property
     def own_keys(self) -> set[str]:
@@ -110,6 +112,7 @@ def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kube
         _lacks_scores(policy, points),
         is_deployed=not second_schedulers.isdisjoint(cluster.scheduler_names or ()),
         sizing=_sizing_keys(loaded.profiles[0], completed.source.base),
+        replaces_pods=any(hasattr(entry.plugin.cls, "replace_pods") for entry in loaded.profiles[0].listed[REQUESTS]),
     )
 
 

@@ -32,6 +32,8 @@ ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
 MIN_HOURS_TO_SPLIT = 24
 """Shorter usage may lack the daily peak in both of its halves."""
+_WARM_UP = "6h"
+"""An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
 _US_PER_HOUR = 3.6e9
 
 
@@ -210,14 +212,25 @@ class Request:
         return all(value in (None, ONE_REPLAY) for given in self.traces for value in given.values("replicates"))
 
     @property
-    def usual_rollout(self) -> str | None:
-        """The middle of the usage; None unless the study suits a rollout, and the usage is long enough to be split."""
+    def usual_rollout(self) -> dict[str, str] | None:
+        """The keys of a rollout in the middle of the usage; None unless that suits the study, and is long enough."""
         if not self.suits_rollout:
             return None
         first_h, last_h = self.usage_hours
         if round(last_h - first_h) < MIN_HOURS_TO_SPLIT:
             return None
-        return f"{round((first_h + last_h) / 2)}h"
+        after_h = round((first_h + last_h) / 2)
+        if after_h <= MIN_HOURS_TO_SPLIT or self._needs_whole_replay():
+            return {"after": f"{after_h}h"}
+        return {"after": f"{after_h}h", "warm_up": _WARM_UP}
+
+    def _needs_whole_replay(self) -> bool:
+        """Return whether something counts its times from the start, or is learned from the replay itself."""
+        if any(map(self.cluster_values, ("faults", "traffic", "usage"))) or "energy" in self.workload.keys:
+            return True
+        if any(given.values("replay.horizon") for given in self.traces):
+            return True
+        return any(valid(given.trace.workloads, "deps").any() for given in self.traces)
 
     @cached_property
     def rolls_out_requests(self) -> bool:

@@ -8,7 +8,15 @@ import pyarrow as pa
 from ksched.traces.nodes import node_lifetimes, node_names
 from ksched.traces.pools import NodePools
 from ksched.traces.recorded_schedule import is_as_recorded
-from ksched.traces.times import daemon_rows, first_submission, has_sampled_services, observed_end, services
+from ksched.traces.times import (
+    daemon_rows,
+    first_submission,
+    has_sampled_services,
+    observed_end,
+    recorded_stays,
+    services,
+    starts_late,
+)
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _MAX_SKEW_US = 300_000_000
@@ -32,6 +40,8 @@ def _running_at_start(trace: Trace) -> Array:
     """Mark the pods that had their node when the observation began."""
     is_bound, bound_us = bound_at(trace)
     zero_us = first_submission(trace)
+    if starts_late(trace):
+        return np.asarray(is_bound & (bound_us <= zero_us) & (recorded_stays(trace.pods)[1] > zero_us))
     if not (is_bound.any() and has_sampled_services(trace.manifest)):
         return np.asarray(is_bound & column(trace.pods, "censor_left").astype(bool) & (bound_us <= zero_us))
     usage = trace.table("usage")
@@ -77,7 +87,9 @@ def recorded_usage(trace: Trace) -> pa.Table | None:
     rows = []
     for number, in_use, begin_us, until_us in stays:
         node = pools.rows[number]
-        times = {"t_from_us": min(begin_us, last_us), "t_to_us": min(until_us, last_us)}
+        if until_us < 0:
+            continue
+        times = {"t_from_us": min(max(begin_us, 0), last_us), "t_to_us": min(until_us, last_us)}
         rows.append(node | times | {"node": node["name"], "in_use": in_use, "pool": pools.names[pools.pool[number]]})
     return pa.Table.from_pylist(rows, _USAGE)
 

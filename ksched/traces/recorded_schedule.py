@@ -11,7 +11,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.schema import EndState, Quality
 from ksched.traces.specs import object_name
-from ksched.traces.times import daemon_rows, last_time, services
+from ksched.traces.times import daemon_rows, last_time, services, starts_late
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 
@@ -39,6 +39,8 @@ def recorded_schedule(trace: Trace) -> pa.Table | None:
     is_history = is_cluster(trace)
     has_starts = is_history or pods[start_column].null_count < len(pods)
     if not is_as_recorded(trace) or manifest.has_proposed_nodes or manifest.generator or not has_starts:
+        return None
+    if starts_late(trace):  # the record would cover other days than the replay
         return None
     job = workload_rows(trace)
     start = column(pods, start_column)

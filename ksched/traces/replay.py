@@ -25,7 +25,7 @@ from ksched.traces.pod_metadata import PodMetadata, label_text
 from ksched.traces.schema import EndState, ReplayMode
 from ksched.traces.service_identity import DerivedOwners, table_identities
 from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns
-from ksched.traces.times import cut_off, daemon_rows, first_submission, services
+from ksched.traces.times import cut_off, daemon_rows, first_submission, recorded_stays, services, starts_late
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _ENDLESS = (None,)
@@ -370,6 +370,8 @@ class _LogicalPods:
             self.rows = _last_attempts(trace, self.submit, self.run)
         if (is_daemon := daemon_rows(trace)).any():
             self.rows = self.rows[~is_daemon[self.rows]]
+        if starts_late(trace):
+            self._skip_until(first_submission(trace))
         self.origins = origins_of(trace) if is_cluster(trace) else None
         self._own_names = _unique_names(trace) if self.origins is not None and mode != "timestamp" else None
         self.siblings = np.bincount(self.workload_row[self.rows], minlength=trace.workloads.num_rows)
@@ -381,6 +383,13 @@ class _LogicalPods:
         self.has_owner = self._needs_owner(mode, has_workloads)
         """Marks the workloads whose owner is derived."""
         self.derived = DerivedOwners(trace, np.flatnonzero(self.has_owner))
+
+    def _skip_until(self, begin_us: int) -> None:
+        """Drop the pods that are over by then. The others arrive no earlier, with the rest of their run time."""
+        started, over = recorded_stays(self.trace.pods)
+        self.rows = self.rows[over[self.rows] > begin_us]
+        self.submit = np.maximum(self.submit, begin_us)
+        self.run = np.where(started < begin_us, np.minimum(self.run, over - begin_us), self.run)
 
     def _needs_owner(self, mode: ReplayMode, has_workloads: bool) -> Array:
         """Mark the services that a table names, and those that no single Deployment could stand for."""

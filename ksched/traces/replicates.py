@@ -304,9 +304,14 @@ def whole_window(trace: Trace, warm_up: int) -> Window:
     return window
 
 
-def cut_window(trace: Trace, begin: int, end: int, keeps_times: bool = False) -> Trace:
-    """Keep what runs at ``begin`` or arrives before ``end`` (us), with times counted from ``begin`` or as they are."""
-    if keeps_times:
+def cut_window(trace: Trace, begin: int, end: int | None, keeps_times: bool = False) -> Trace:
+    """Keep what runs at ``begin`` or arrives before ``end`` (us), with times counted from ``begin`` or as they are.
+
+    Without an ``end``, the tables stay whole and only the replay begins later, so plugins have all of the past.
+    """
+    if end is None:
+        cut = Trace(trace.manifest.model_copy(update={"origin_us": begin}), trace.where, trace.table)
+    elif keeps_times:
         edits = (*trace.manifest.edits, f"the pods that run from {Window(0, begin, end).label}")
         # With the clock of the whole trace, faults and energy prices keep their times.
         changed: dict[str, Any] = {"edits": edits, "content_hash": None, "generator": None}

@@ -526,7 +526,7 @@ class Manifest(Options):
     origin_us: int | None = Field(
         default=None,
         exclude=True,
-        description="Where a replay's clock starts, if before the first submission; not stored.",
+        description="Where a replay's clock starts, if not at the first submission; not stored.",
     )
     epoch_unix_us: int | None = Field(default=None, description="Unix time of the trace's zero, where known.")
     tz: str | None = Field(default=None, description="Time zone of the source's cluster.")

@@ -10,12 +10,28 @@ import pyarrow as pa
 from ksched.traces.schema import Manifest, WorkloadKind
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
+ENDLESS = 2**62
+"""A time after every other."""
+
 
 def first_submission(trace: Trace) -> int:
     """Return the first submission (us), which is virtual time 0 in a timestamp replay."""
     if trace.manifest.origin_us is not None:
         return trace.manifest.origin_us
     return int(column(trace.pods, "t_submit").min(initial=2**63 - 1)) if trace.pods.num_rows else 0
+
+
+def starts_late(trace: Trace) -> bool:
+    """Return whether a replay begins after the first submission, with the pods that exist by then."""
+    origin_us = trace.manifest.origin_us
+    return origin_us is not None and bool((column(trace.pods, "t_submit") < origin_us).any())
+
+
+def recorded_stays(pods: pa.Table) -> tuple[Array, Array]:
+    """Return when each pod started and ended, or would have without a wait."""
+    started = np.where(valid(pods, "t_start"), column(pods, "t_start"), column(pods, "t_submit"))
+    over = np.where(valid(pods, "run_us"), started + column(pods, "run_us"), ENDLESS)
+    return started, np.where(valid(pods, "t_end"), column(pods, "t_end"), over)
 
 
 def last_time(pods: pa.Table) -> int:
@@ -95,4 +111,4 @@ def open_ended(trace: Trace) -> tuple[Array, Array]:
     if not open_end.any() or (open_end.all() and end <= submit.max()):
         return np.zeros(pods.num_rows, dtype=np.bool_), np.zeros(pods.num_rows, dtype=np.int64)
     start = np.where(valid(pods, "t_start"), column(pods, "t_start"), submit)
-    return open_end, np.maximum(end - start, 0)
+    return open_end, np.maximum(end - np.maximum(start, trace.manifest.origin_us or 0), 0)

@@ -47,6 +47,17 @@ class RightSizingOptions(Options):
         description="the time that only teaches the policy. Each workload is then sized once and its pods are "
         "replaced; only the rest is measured, under every policy",
     )
+    warm_up: Duration | None = Field(
+        None,
+        gt=0,
+        description="how long before the rollout the replay begins, with the pods and nodes of that time; other keys "
+        "count their times from there. The policy still learns from all earlier usage. Default: replay everything",
+    )
+
+    @property
+    def replayed_from(self) -> int:
+        """When the replay begins (ns)."""
+        return 0 if self.warm_up is None else max(self.after - self.warm_up, 0)
 
     @property
     def measured_from(self) -> int:
@@ -97,7 +108,9 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
         if self.options is not None:
-            self._rollout = Rollout(cluster, recorder.ledger, self._sizer, self.options.after)
+            self._rollout = Rollout(
+                cluster, recorder.ledger, self._sizer, self.options.after - self.options.replayed_from
+            )
         if any(map(replaces_pods, self._plugins.values())):
             Replacements(cluster, recorder.ledger, self._sizer)
 

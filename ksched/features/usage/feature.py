@@ -26,6 +26,7 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
+from ksched.traces.times import starts_late
 
 
 class UsageFeature(Feature[UsageOptions]):
@@ -44,6 +45,9 @@ class UsageFeature(Feature[UsageOptions]):
         self._usage = cluster.processes.usage = Usage(cluster.kernel, self._demands)
         self._metrics = MetricsServer(self._usage, options.scrape, options.window, is_warm=options.warm_start)
         self._history = self._usage.history = UsageHistory(self._usage, self._demands)
+        self._starts_late = self.setup.replay is not None and starts_late(self.setup.trace())
+        if self._starts_late:
+            self._history.add_recorded_pods(0)
         self._first_submissions: dict[str, int] = {}
         self._samples: list[int] = []
         self._wanted: list[Wanted] = []
@@ -93,7 +97,7 @@ class UsageFeature(Feature[UsageOptions]):
             replica = Replica(arrival.workload, number, job, "", "", template.spec)
             self._wanted.append(Wanted(replica, now, end))
             # From then on, the past is what the replay has seen.
-            if self._first_submissions.setdefault(job, now) == now:
+            if self._first_submissions.setdefault(job, now) == now and not self._starts_late:
                 self._add_earlier_samples(replica, now)
 
     def _add_earlier_samples(self, replica: Replica, now: int) -> None:

@@ -57,7 +57,7 @@ def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | N
     if len(comparison.workloads) == 1:
         for result in (finding.result for finding in findings):
             replaced[result.policy] = comparison.mean(result.policy, result.workload, "resized_pods")
-    return Rollout(begin_h, end_h - begin_h, replaced)
+    return Rollout(begin_h + replicates[0].get("skipped_us", 0) / 3.6e9, end_h - begin_h, replaced)
 
 
 def _about_traces(comparison: Comparison, assumptions: Assumptions) -> Assumptions:

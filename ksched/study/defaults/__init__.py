@@ -40,7 +40,7 @@ class Study(NamedTuple):
         open_facts: The unknown facts that a choice depends on. The first can be measured on this experiment.
         messages: The choices that a user would not expect, and the warnings.
         sizers: The labels of the policies under study that set requests.
-        unused_rollout: When it would roll out requests, if a policy set any; None if it does so already, or cannot.
+        unused_rollout: How it would roll out requests, if a policy set any; None if it does so already, or cannot.
     """
 
     experiment: Experiment
@@ -51,7 +51,7 @@ class Study(NamedTuple):
     open_facts: tuple[Fact, ...]
     messages: tuple[Message, ...]
     sizers: tuple[str, ...]
-    unused_rollout: str | None
+    unused_rollout: dict[str, str] | None
 
 
 def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:

@@ -130,6 +130,10 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
         if fragment == baseline.keys or fragment in fragments.values():
             continue
         label = unused_label(shown, {baseline.label, *request.policies, *fragments})
+        if name == _SIZING_RIVALS[0] and reason and not any(one.replaces_pods for one in request.studied.values()):
+            args = {name: {"mode": "Initial"}}
+            fragment["args"] = fragment.get("args", {}) | args
+            choices.append(Explained(f"axes.policy.{label}.args", args, "the policy under study sizes a pod only once"))
         if _MOVER in name.split("+") and request.studied:
             movers.append(label)
             if matched := _match_moves(facts, label):

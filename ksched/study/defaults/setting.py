@@ -123,9 +123,12 @@ def choose_rollout(request: Request) -> Iterator[Step]:
     """Split a history, so that no request is judged on the samples from which it was computed."""
     if not (request.sets_requests and request.suits_rollout):
         return
-    if after := request.usual_rollout:
+    if rollout := request.usual_rollout:
         reason = "the first half teaches the policy, and the second tests it"
-        yield Setting("cluster.right_sizing.after", after, reason)
+        yield Setting("cluster.right_sizing.after", rollout["after"], reason)
+        if "warm_up" in rollout:
+            reason = "days that only teach the policy need no replay"
+            yield Setting("cluster.right_sizing.warm_up", rollout["warm_up"], reason)
         return
     # A cluster's running pods would never be sized. Those of a table can all be created, with the policy's requests.
     if request.traits.is_cluster:

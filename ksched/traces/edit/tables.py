@@ -16,7 +16,8 @@ from ksched.traces.edit.daemons import with_past_versions
 from ksched.traces.edit.usage_cuts import resumed, with_inherited_past
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import Manifest, Quality, WorkloadKind
-from ksched.traces.times import services
+from ksched.traces.times import ENDLESS as ENDLESS
+from ksched.traces.times import recorded_stays, services
 from ksched.traces.trace import Array, column, logical_pods, valid, with_column, workload_rows
 from ksched.traces.usage_windows import OF_NODE, OF_POD, selected, shifted
 
@@ -100,7 +101,6 @@ def _keep_records(tables: Tables, subject: Literal["pod", "node"]) -> Tables:
 
 
 FIRST = "first"
-ENDLESS = 2**62
 
 
 def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | None) -> Change:
@@ -117,7 +117,7 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     end_us = ENDLESS if end is None else time_of(end, manifest)
     if end_us <= start_us:
         raise InputError("the window ends before it begins")
-    started, over = _recorded_stays(pods)
+    started, over = recorded_stays(pods)
     run, has_run = column(pods, "run_us"), valid(pods, "run_us")
     keep = active_pods(pods, start_us, end_us)
     if not keep.any():
@@ -151,17 +151,10 @@ def _with_past(tables: Tables, keep: Array, begin_us: int) -> Tables:
     return tables | {"usage": with_inherited_past(tables, is_over, keep, begin_us)}
 
 
-def _recorded_stays(pods: pa.Table) -> tuple[Array, Array]:
-    """Return when each pod started and ended, or would have without a wait."""
-    started = np.where(valid(pods, "t_start"), column(pods, "t_start"), column(pods, "t_submit"))
-    over = np.where(valid(pods, "run_us"), started + column(pods, "run_us"), ENDLESS)
-    return started, np.where(valid(pods, "t_end"), column(pods, "t_end"), over)
-
-
 def active_pods(pods: pa.Table, begin_us: int, end_us: int) -> Array:
     """Mark the pods that arrive, wait or run in an interval. Every cut of a trace selects its pods here."""
     submit = column(pods, "t_submit")
-    _, over = _recorded_stays(pods)
+    _, over = recorded_stays(pods)
     return np.asarray((submit < end_us) & ((submit >= begin_us) | (over > begin_us)))
 
 
