@@ -96,7 +96,7 @@ Rivals = Annotated[
     list[str] | None,
     typer.Option(
         metavar="NAME",
-        help="With --policy: the policy to beat, named in the same way. May be repeated.",
+        help="With --policy: the policy to beat, named in the same way, or none. May be repeated.",
         show_default="a strong published policy of the same kind",
     ),
 ]
