@@ -22,7 +22,7 @@ FEW_WAITING = 0.01
 SUGGESTED_CELLS = 8
 """What an answer advises where separate periods miss most of a change."""
 
-TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "outages", "other"]
+TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "outages", "traffic", "other"]
 RiskName = Literal[
     "unserved_cpu",
     "unserved_cpu_worst",
@@ -34,6 +34,7 @@ RiskName = Literal[
     "service_degraded",
     "service_degraded_worst",
     "restarts_worst",
+    "unplaced_traffic",
 ]
 """The metrics that declare an allowance."""
 Replicates = Literal["periods", "separate_periods", "draws"]
@@ -70,6 +71,8 @@ _RISKS = ("unserved_cpu", "unserved_cpu_worst", "memory_evictions")
 OVERLOAD = Topic(_RISKS, ("cpu_by_node", "memory_by_node"), rival="LoadVariationRiskBalancing", is_about_times=False)
 _OF_OUTAGES = ("service_outage", "service_degraded", NODES_IN_USE)
 OUTAGES = Topic(_OF_OUTAGES, ("outages", "nodes"), rival="PodTopologySpread", is_about_times=False)
+_OF_TRAFFIC = ("call_latency", "local_traffic", "lost_requests", "service_node_share")
+TRAFFIC = Topic(_OF_TRAFFIC, ("traffic_flows",), rival="NetworkOverhead", is_about_times=False)
 OTHER = Topic(("job_completion_mean", MEAN_WAIT, *_TIMES))
 TOPICS: Mapping[TopicName, Topic] = {
     "waits": WAITS,
@@ -79,6 +82,7 @@ TOPICS: Mapping[TopicName, Topic] = {
     "snapshot": SNAPSHOT,
     "overload": OVERLOAD,
     "outages": OUTAGES,
+    "traffic": TRAFFIC,
     "other": OTHER,
 }
 
@@ -118,6 +122,7 @@ class TraceTraits(NamedTuple):
         has_services: Whether it has workloads, other than DaemonSets, that run until they are deleted.
         has_placed_services: Whether it is a table of services that says on which nodes they were running.
         has_lasting_usage: Whether it has the usage of services whose pods stay unless somebody replaces them.
+        has_zones: Whether it has services, and nodes in several zones or regions.
     """
 
     own_metric: str = ""
@@ -129,6 +134,7 @@ class TraceTraits(NamedTuple):
     has_services: bool = False
     has_placed_services: bool = False
     has_lasting_usage: bool = False
+    has_zones: bool = False
 
     @property
     def is_running_today(self) -> bool:

@@ -285,7 +285,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero, setup.copy.resumed():
             simulation = Simulation(spec, lambda done, total: None, setup=setup, direct=direct, takes_samples=sampled)
-            with simulation.unknown_names, simulation.showing_history():
+            with simulation.unknown_names, simulation.showing_features():
                 self._run = run = self._paused(simulation)
                 for action in self._taken:
                     run.advance(action)
@@ -325,7 +325,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 return run.observe_at_horizon(), info
         if run.mask is None:
             return {name: np.zeros(shape, dtype=np.float32) for name, shape in self._shapes.items()}, info
-        with run.simulation.showing_history():
+        with run.simulation.showing_features():
             state, more = run.observe()
         return state, info | more
 

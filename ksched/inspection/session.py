@@ -345,7 +345,7 @@ class RunSession:
         # A plugin that the query adds uses the caller's modules, and the run's own plugins use its copy.
         added = {plugin.cls for plugin in (profile or framework.profile).plugins()}
         added -= {plugin.cls for plugin in framework.profile.plugins()}
-        modules = self._simulation.resumed() if all(map(is_shipped, added)) else self._simulation.showing_history()
+        modules = self._simulation.resumed() if all(map(is_shipped, added)) else self._simulation.showing_features()
         # Two copies, because a stateful plugin may answer a second query differently.
         with modules, kept_generators(), framework.objects.plugin_values.paused():
             decider, pod, cycle = new_query()

@@ -24,12 +24,13 @@ ADDED_COLUMNS = {
     "recorded_groups": ("pool", "kept_nodes", "is_max_guessed", "order_lead_us"),
     "offerings": ("instance_type", "assumed", "unknown", "untried"),
     "usage": ("demand_core_s",),
+    "traffic": ("from_zone", "to_zone"),
 }
 """Columns added to released tables. An axis of the same name keeps its name, and the column gives way."""
 _LATER_TABLES = frozenset(
     {
         *("jobs", "replicas", "plugin_values", "plugin_effects", "availability", "kept_nodes"),
-        *("node_usage", "unserved", "service_demand", "memory_kills", "requests"),
+        *("node_usage", "unserved", "service_demand", "memory_kills", "requests", "locality"),
     }
 )
 """Programs refer to axes such as ``replicas`` or ``cpu`` by these names, so a later table renames none."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
@@ -192,6 +193,14 @@ class Feature(Generic[OptionsT]):
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         """Build its result tables."""
         return {}
+
+    def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
+        """Build the result tables that follow from the table ``pods``. The cluster may be closed by then."""
+        return {}
+
+    def shown_to_plugins(self) -> AbstractContextManager[None]:
+        """Return the context in which plugins can read what it knows."""
+        return nullcontext()
 
     def require_timed_replay(self, replay: Mapping[str, Any]) -> None:
         """Raise InputError unless the trace is replayed by its own clock."""

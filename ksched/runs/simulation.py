@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -50,7 +50,6 @@ from ksched.runs.unobserved import message_observers, omitting_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables.known_names import KnownNames
-from ksched.tables.usage_history import showing
 from ksched.traces import Trace
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -263,7 +262,7 @@ class Simulation:
                 framework.pods.head_start_s = self.recorder.ledger.head_start_s
 
         client = cluster.api.client("trace")
-        with self.showing_history():  # the first pods of DaemonSets are scheduled here
+        with self.showing_features():  # the first pods of DaemonSets are scheduled here
             source = cluster.populate(setup_source(setup, direct=direct), client)
         for feature in cluster.features:
             feature.record(cluster, self.recorder)
@@ -272,18 +271,21 @@ class Simulation:
         self._driver = MODES[self._mode](cluster, client, self.recorder, source, options, progress)
         if spec.external is None:
             count_effects(frameworks, sampled_share(self.pods))
-        with self.showing_history():
+        with self.showing_features():
             self._driver.begin()
 
-    def showing_history(self) -> AbstractContextManager[None]:
-        """Let plugins read this run's past usage."""
-        usage = self.cluster.processes.usage
-        return showing(None if usage is None else usage.history)
+    @contextmanager
+    def showing_features(self) -> Iterator[None]:
+        """Let plugins read what this run's features know, such as past usage."""
+        with ExitStack() as stack:
+            for feature in self.cluster.features:
+                stack.enter_context(feature.shown_to_plugins())
+            yield
 
     @contextmanager
     def resumed(self) -> Iterator[None]:
         """Give plugins the run's own modules, random numbers and past, for further steps."""
-        with self.copy.resumed(), self.showing_history():
+        with self.copy.resumed(), self.showing_features():
             yield
 
     @property
@@ -329,7 +331,7 @@ class Simulation:
 
     def run(self) -> None:
         """Run to completion."""
-        with self.showing_history():
+        with self.showing_features():
             self._driver.run()
 
     def missing_input(self) -> list[WarningRecord]:
@@ -367,7 +369,8 @@ class Simulation:
         self._driver.finish()
         self.copy.flush()
         optional: dict[str, pa.Table] = {}
-        for feature in self.cluster.features:
+        features = list(self.cluster.features)
+        for feature in features:
             optional |= feature.tables(self._driver.end_ns)
         if self._mode == "timestamp" and (submitters := submitter_table(self.trace)) is not None:
             optional["submitters"] = submitters
@@ -395,6 +398,8 @@ class Simulation:
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
         tables["nodes"] = _with_pools(tables["nodes"], pools)
         pods: pa.Table = tables.pop("pods")
+        for feature in features:
+            optional |= feature.tables_of_pods(pods, self._driver.end_ns)
         warnings = slot_warnings(pods, tables["nodes"])  # a long run's pods are about to leave the memory
         if is_long:
             optional["pods"] = self.recorder.store_pods(pods)

@@ -37,6 +37,7 @@ Kind = Literal[
     "pod annotation",
     "column",
     "usage",
+    "traffic",
     "estimate",
     "unshown",
     "field",
@@ -151,6 +152,8 @@ class KnownNames:
             )
         if kind == "field":
             return f"{name} is not that of the cluster: an import drops it"
+        if kind == "traffic":
+            return "the network is empty, since this replay has no calls: give --calls FILE, or take the workload bytedance"
         if kind == "usage":
             reason = "there is no metrics server, which a replay gets from the key usage, as google-overcommitted does"
             if self._has_metrics:

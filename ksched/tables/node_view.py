@@ -23,6 +23,7 @@ from ksched.tables import unknown_names
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.devices import LARGEST, TOTAL, WHOLE, WHOLLY_FREE, DeviceColumns, DeviceState
+from ksched.tables.network import Peers, shown_network
 from ksched.tables.node_columns import NO_IMAGE, Domains, ImageState, map_distinct
 from ksched.tables.node_table import (
     COUNTED,
@@ -494,7 +495,17 @@ class NodeView:
         Terminating pods do not count. Pods with equal labels may get different counts, so this is not node-local.
         """
         self.reads |= ELSEWHERE
-        return readonly(self._table._replica_counts().of(pod.namespace, pod.job)[self._select])
+        return readonly(self._table._replica_counts().of_groups([[(pod.namespace, pod.job)]])[0, self._select])
+
+    def peers(self, pod: PodView) -> Peers:
+        """Return the services that ``pod`` calls or is called by, with their traffic, replicas and latency."""
+        self.reads |= ELSEWHERE
+        return Peers(shown_network(), self._table, self.rows, pod)
+
+    def latency(self, others: NodeView) -> FloatArray:
+        """Return the seconds of a round trip to each of m ``others``, such as ``cycle.cluster``, float64[n, m]."""
+        self.reads |= ELSEWHERE
+        return shown_network().latency(self._table, self.rows, others.rows)
 
     def pods_per_domain(self, selector: PodSelector | Mapping[str, str], domains: Domains) -> Int64Array:
         """Count the pods that ``selector`` matches per domain of the whole cluster, int64[domains.size]."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import numpy as np
 
@@ -33,11 +33,13 @@ class ReplicaCounts(NodeTableColumn):
         if not by_node:
             del self._by_job[key]
 
-    def of(self, namespace: str, job: str) -> Int64Array:
-        """Return a job's pods by row."""
-        counts = np.zeros(len(self._index), np.int64)
-        for name, count in self._by_job.get((namespace, job), {}).items():
-            counts[self._index[name]] = count
+    def of_groups(self, groups: Sequence[Sequence[tuple[str, str]]]) -> Int64Array:
+        """Count the pods of each group of jobs, which have a namespace and a name, int64[groups, rows]."""
+        counts = np.zeros((len(groups), len(self._index)), np.int64)
+        for own, jobs in zip(counts, groups, strict=True):
+            for job in jobs:
+                if by_node := self._by_job.get(job):
+                    own[list(map(self._index.__getitem__, by_node))] += list(by_node.values())
         return counts
 
     def grow(self, capacity: int) -> None:

@@ -49,9 +49,9 @@ class RowMetadata(NamedTuple):
     labels: dict[str, str]
     annotations: dict[str, str]
 
-    def replaced(self, *, annotations: dict[str, str]) -> RowMetadata:
-        """Return a copy with other annotations."""
-        return RowMetadata(self.labels, annotations)
+    def replaced(self, **changed: dict[str, str]) -> RowMetadata:
+        """Return a copy with other labels or annotations."""
+        return RowMetadata(changed.get("labels", self.labels), changed.get("annotations", self.annotations))
 
 
 class PodRows(NamedTuple):

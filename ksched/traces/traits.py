@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 from ksched.question import TraceTraits
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named_workloads import named_workload_of
-from ksched.traces.nodes import VM_SLOTS
+from ksched.traces.nodes import VM_SLOTS, cluster_nodes
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.schema import WorkloadKind
@@ -28,7 +29,13 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_services=has_services(trace),
         has_placed_services=has_sampled_services(trace.manifest) and bool(start_nodes(trace)),
         has_lasting_usage=_has_lasting_usage(trace),
+        has_zones=has_services(trace) and _has_zones(trace),
     )
+
+
+def _has_zones(trace: Trace) -> bool:
+    labels = (node.metadata.labels for node in cluster_nodes(trace))
+    return len({(own.get(REGION_LABEL), own.get(ZONE_LABEL)) for own in labels}) > 1
 
 
 def _has_lasting_usage(trace: Trace) -> bool:

@@ -1,3 +1,28 @@
-"""Requests between workloads, through Services."""
+"""Requests between workloads, through Services.
 
-TABLES = ("traffic",)
+``members.py`` matches the calls to a trace, and plugins read them through ``ksched/tables/network.py``.
+``matrices.py`` computes the traffic from where the pods ran. Only where endpoints can be stale, ``flows.py`` follows
+each kube-proxy instead. Both write ``log.py``.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ksched.question import Workload
+
+TABLES = ("traffic", "locality")
+
+
+def question(workload: Workload) -> tuple[str, ...]:
+    """Ask about latency if distances were given, and otherwise about the traffic that leaves a zone or a node."""
+    options = [cluster.get("traffic") or {} for cluster in workload.clusters]
+    # Fixed defaults are older than this question.
+    if workload.has_fixed_defaults or not all(own.get("calls") for own in options):
+        return ()
+    if any(own.get("round_trips") or own.get("latency") for own in options):
+        return ("call_latency",)
+    if workload.traits.own_metric == "colocated_traffic":
+        return ()
+    return ("traffic_leaving_zone",) if workload.traits.has_zones else ("traffic_leaving_node",)

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, cast
 
+import numpy as np
 import pyarrow as pa
 
+from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
 from ksched.cluster.cluster import Cluster
-from ksched.common.warning_record import WarningRecord, of_kind
+from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.features.traffic.options import Call, TrafficOptions
+from ksched.objects import Node
 from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.runs.feature import Feature
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
+from ksched.tables.network import Network, Site, showing_network
 
 if TYPE_CHECKING:
     from ksched.cluster.proxy.connections import Connection
@@ -32,10 +37,49 @@ class TrafficFeature(Feature[TrafficOptions]):
         return bool(self.options.calls)
 
     def check(self, replay: Mapping[str, Any]) -> None:
+        from ksched.features.traffic.members import Members
+
         self.require_timed_replay(replay)
+        members = Members(self.setup.trace(), self.options.listed)
+        if self._why_proxies():
+            members.services(self.options.service)
+        self._check_sites(sorted({Site.of(node.metadata.labels) for node in self.setup.possible_nodes()}))
+
+    def _check_sites(self, sites: Sequence[Site]) -> None:
+        known = ", ".join(sorted({name for site in sites for name in site if name})) or "no zones"
+        for call in self.options.listed:
+            if call.zone is not None and not any(call.zone in site for site in sites):
+                problem = f"clients enter in {call.zone!r}, which has no node"
+                raise InputError(problem, where=self.setup.where((self.key, "calls")), hint=f"the nodes have {known}")
+        where = self.setup.where((self.key, "round_trips"))
+        pairs = self.options.distances.pairs
+        if pairs and {name for pair in pairs for name in pair}.isdisjoint(name for site in sites for name in site):
+            raise InputError("no round trip names a node's zone or region", where=where, hint=f"the nodes have {known}")
+        try:
+            self.options.distances.among(sites)
+        except KeyError as error:
+            first, second = (str(site) or "a node without a zone" for site in error.args[0])
+            hint = "add that pair of zones, or of their regions"
+            raise InputError(f"there is no round trip between {first} and {second}", where=where, hint=hint) from None
+
+    def _why_proxies(self) -> str | None:
+        """Say why requests have to follow each kube-proxy's own rules; None if these are never stale."""
+        from ksched.runs.direct.cluster import COMPONENTS, changed_options
+
+        if self.setup.options.has_faults:
+            return "failures leave stale endpoints"
+        if self.options.service.get("sessionAffinity") == "ClientIP" or any(
+            call.protocol == "UDP" for call in self.options.listed
+        ):
+            return "a caller stays with one pod"
+        return next(changed_options(self.setup, COMPONENTS), None)
+
+    def needs_full_model(self) -> str | None:
+        return self._why_proxies()
 
     def attach(self, cluster: Cluster) -> None:
         from ksched.features.traffic.flows import Traffic
+        from ksched.features.traffic.members import Members
 
         if self.setup.on_request is not None:
             return
@@ -45,13 +89,38 @@ class TrafficFeature(Feature[TrafficOptions]):
                 where=self.setup.where((self.key,)),
                 hint="send requests with cluster.connect, or use ksched play",
             )
-        self._traffic = Traffic(cluster, self.options, self.setup.trace())
+        kernel = self._kernel = cluster.kernel
+        members = self._members = Members(self.setup.trace(), self.options.listed)
+        self._flows = Traffic(cluster, self.options, members) if self._why_proxies() else None
+        wanted = members.wanted_replicas()
+        self._network = Network(
+            lambda pod: members.links((pod.namespace, pod.job), kernel.now),
+            lambda jobs: wanted.at(kernel.now, jobs),
+            self.options.distances,
+        )
+        self._sites: dict[str, Site] = {}
+        self._lives: dict[str, list[int]] = {}
+        """When each node joined, left, joined again and so on (us)."""
+        cluster.api.observe(Node, self._node_changed)
+
+    def _node_changed(self, event: WatchEvent) -> None:
+        self._sites[event.object.name] = Site.of(event.object.metadata.labels)
+        times = self._lives.setdefault(event.object.name, [])
+        is_present = len(times) % 2 == 1
+        if is_present == (event.type == DELETED):
+            times.append(self._kernel.now // 1000)
+
+    def shown_to_plugins(self) -> AbstractContextManager[None]:
+        return showing_network(self._network)
 
     def transform(self, source: Source) -> Source:
         if source.replay is None:
             return source
-        objects = (*source.objects, *self._traffic.services.values())
-        return source._replace(objects=objects, replay=self._traffic.members.marked(source.replay))
+        # kube-scheduler spreads the pods of a Service, so these exist on both paths.
+        services = self._members.services(self.options.service, skips_others=self._flows is None)
+        return source._replace(
+            objects=(*source.objects, *services.values()), replay=self._members.marked(source.replay)
+        )
 
     def start(self, cluster: Cluster) -> None:
         if self.setup.on_request is not None:  # a scenario sends individual requests instead of modelling rates
@@ -61,10 +130,21 @@ class TrafficFeature(Feature[TrafficOptions]):
         return of_kind("unsent-calls", self._requests.warnings())
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
-        return of_kind("unknown-callers", self._traffic.members.warnings())
+        return of_kind("unknown-callers", self._members.warnings(), Rank.DECISIVE)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        return {"traffic": self._traffic.finish().to_arrow()}
+        return {} if self._flows is None else {"traffic": self._flows.finish().to_arrow()}
+
+    def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
+        from ksched.features.traffic.matrices import PlacedTraffic, Stays
+
+        end_us = end_ns // 1000
+        stays = []
+        for node, times in enumerate(self._lives.values()):
+            stays += [(node, begin, begin, end) for begin, end in zip(times[::2], [*times, end_us][1::2], strict=False)]
+        nodes = Stays(*np.array(stays, np.int64).reshape(-1, 4).T)
+        placed = PlacedTraffic(self._members, self.options, pods, self._sites, nodes, end_us)
+        return placed.tables(with_requests=self._flows is None)
 
 
 FEATURE = TrafficFeature

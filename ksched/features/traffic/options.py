@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -22,7 +23,8 @@ from ksched.objects.core.networking import SERVICE, Service, ServiceSpec
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.sim.delays import Duration
-from ksched.sim.kernel import MICROSECOND, MILLISECOND, MINUTE, SECOND
+from ksched.sim.kernel import MINUTE, SECOND
+from ksched.tables.network import Distances
 
 
 def _bytes(value: Any) -> Any:
@@ -48,19 +50,33 @@ class Call(Options):
     begin: Duration = Field(0, description="virtual time of the first request")
     end: Duration | None = Field(None, description="virtual time of the last request; default: the end of the run")
 
+    zone: str | None = Field(
+        None, description="for clients outside: the zone or region at whose nodes they enter; default: all nodes"
+    )
+
     @model_validator(mode="after")
     def _lasts(self) -> Call:
         if self.end is not None and self.end <= self.begin:
             raise ValueError("it ends before it begins")
+        if self.zone is not None and self.caller is not None:
+            raise ValueError("only clients outside the cluster have a zone; leave out `caller` or `zone`")
         return self
 
 
 class Latencies(Options):
     """Round-trip times by distance."""
 
-    node: Duration = Field(50 * MICROSECOND, description="between pods of one node")
-    zone: Duration = Field(250 * MICROSECOND, description="between nodes of one zone")
-    far: Duration = Field(1 * MILLISECOND, description="between zones")
+    node: Duration = Field(Distances().node, description="between pods of one node")
+    zone: Duration = Field(Distances().zone, description="between nodes of one zone")
+    far: Duration = Field(Distances().far, description="between zones")
+
+
+class RoundTrip(Options):
+    """The round trip between two zones or regions. It holds in both directions, unless the other is listed too."""
+
+    source: str = Field(min_length=1, description="a zone or region")
+    target: str = Field(min_length=1, description="another, or the same")
+    time: Duration = Field(description="the round trip")
 
 
 class TrafficOptions(Options):
@@ -76,7 +92,8 @@ class TrafficOptions(Options):
         {}, description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`"
     )
     latency: Latencies = Field(Latencies(), description="round-trip times between pods")
-    timeout: Duration = Field(1 * SECOND, description="request timeout")
+    round_trips: tuple[RoundTrip, ...] = Field((), description="between zones or regions, instead of `latency.far`")
+    timeout: Duration = Field(1 * SECOND, description="request timeout; a later answer is lost")
     retries: NonNegativeInt = Field(0, description="number of retries before a request is lost")
     interval: Annotated[Duration, Field(gt=0)] = Field(
         1 * MINUTE, description="aggregation interval of the table `traffic`"
@@ -117,6 +134,12 @@ class TrafficOptions(Options):
         assert not isinstance(self.calls, str)
         return self.calls
 
+    @property
+    def distances(self) -> Distances:
+        """All round trips."""
+        pairs = {(trip.source, trip.target): trip.time for trip in self.round_trips}
+        return Distances(self.latency.node, self.latency.zone, self.latency.far, pairs)
+
     def located(self, folder: Path) -> TrafficOptions:
         """Return a copy with the calls read from their file in ``folder``."""
         if not isinstance(self.calls, str):
@@ -129,3 +152,9 @@ class TrafficOptions(Options):
         )
         unread = {"sampled": 1.0, "request": 0, "answer": 0}
         return self.model_copy(update={"calls": calls, **unread})
+
+
+def traffic_of(calls: Sequence[Call]) -> list[float]:
+    """Weigh calls by their bytes per second or, unless all have a size, by their rate."""
+    volumes = [call.rate * (call.request + call.answer) for call in calls]
+    return volumes if all(volumes) else [call.rate for call in calls]

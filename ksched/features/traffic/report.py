@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from functools import partial
 
 import numpy as np
 import pandas as pd
@@ -73,9 +74,72 @@ def traffic_between_zones(run: RunTables) -> float:
     return math.nan if rows is None else float(rows.loc[rows["reached"] == "far", "bytes"].sum()) / GIB
 
 
-def _measured(run: RunTables) -> pd.DataFrame | None:
+_of_traffic = partial(metric, unit="%", better="lower", topic="traffic", covers="run", needs=(_NEED,))
+
+
+@_of_traffic("call_latency", title="Call latency", unit="s")
+def call_latency(run: RunTables) -> float:
+    """Mean time for which a caller waits. A lost request counts with its timeouts, so losing one gains nothing."""
+    rows = _measured(run)
+    if rows is None or not rows["requests"].sum():
+        return math.nan
+    return float(np.average(rows["latency_us"], weights=rows["requests"])) / 1e6
+
+
+def _percent(run: RunTables, column: str) -> float:
+    rows = _measured(run, "locality")
+    if rows is None or not rows["traffic"].sum():
+        return math.nan
+    return round(100 * float(rows[column].sum() / rows["traffic"].sum()), 9)
+
+
+@_of_traffic("colocated_traffic", title="Co-located traffic", better="higher", beside=("local_traffic",))
+def colocated_traffic(run: RunTables) -> float:
+    """Share of the traffic that could stay on a node with evenly loaded replicas: the gained affinity of ByteDance's
+    RASA. For each call and node, the smaller of the two services' shares of their replicas counts."""
+    return _percent(run, "colocated")
+
+
+@_of_traffic("local_traffic", title="Traffic kept on its node", better="higher")
+def local_traffic(run: RunTables) -> float:
+    """Share of the traffic that kube-proxy's rule keeps on the caller's node."""
+    return _percent(run, "on_node")
+
+
+@_of_traffic("traffic_leaving_node", title="Traffic leaving its node")
+def traffic_leaving_node(run: RunTables) -> float:
+    """The rest of the traffic, including that of replicas which wait for a node. Calls count by their bytes if all have
+    a size, and otherwise by their rate."""
+    return 100 - _percent(run, "on_node")
+
+
+@_of_traffic("traffic_leaving_zone", title="Traffic leaving its zone", beside=("traffic_leaving_node",))
+def traffic_leaving_zone(run: RunTables) -> float:
+    """Likewise for the caller's zone."""
+    return 100 - _percent(run, "in_zone")
+
+
+@_of_traffic("unplaced_traffic", title="Traffic of pending pods", allowance=lambda run: 1)
+def unplaced_traffic(run: RunTables) -> float:
+    """Share of the traffic that belongs to replicas which wait for a node. Its limit keeps a policy from winning in
+    latency by leaving distant pods pending."""
+    return 100 - _percent(run, "placed")
+
+
+@_of_traffic("busiest_replica_load", title="Load on the busiest replica", unit="x")
+def busiest_replica_load(run: RunTables) -> float:
+    """The requests of a service's busiest replica as a multiple of its mean, averaged over services by their traffic.
+    It is defined under a rule that prefers near replicas."""
+    rows = _measured(run, "locality")
+    if rows is None or rows["peak_load"].isna().all():
+        return math.nan
+    rows = rows.dropna(subset="peak_load")
+    return round(float(np.average(rows["peak_load"], weights=rows["traffic"])), 9)
+
+
+def _measured(run: RunTables, table: str = "traffic") -> pd.DataFrame | None:
     """Return the rows that begin in the measurement interval."""
-    rows = run.optional("traffic")
+    rows = run.optional(table)
     if rows is None or not run.run.replicate:
         return rows
     return rows[run.is_measured(rows["t_us"])]
@@ -91,8 +155,27 @@ def _answered(run: RunTables) -> pd.DataFrame | None:
 
 
 SUMMARY_METRICS = ("lost_requests", "traffic_between_zones")
-METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_between_nodes, traffic_between_zones)
-COSTS = ((lost_requests.name,), (request_latency_mean.name, request_latency_p99.name), (traffic_between_zones.name,))
+METRICS = (
+    lost_requests,
+    request_latency_mean,
+    request_latency_p99,
+    traffic_between_nodes,
+    traffic_between_zones,
+    call_latency,
+    colocated_traffic,
+    local_traffic,
+    traffic_leaving_node,
+    traffic_leaving_zone,
+    unplaced_traffic,
+    busiest_replica_load,
+)
+COSTS = (
+    (lost_requests.name,),
+    (request_latency_mean.name, request_latency_p99.name),
+    (traffic_between_zones.name,),
+    (unplaced_traffic.name,),
+    (busiest_replica_load.name,),
+)
 
 
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")

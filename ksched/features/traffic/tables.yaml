@@ -11,3 +11,16 @@ recorded:
       requests: [number, "Requests with this outcome.", requests]
       latency_us: [integer, "Latency per request.", us]
       bytes: [number, "Bytes sent and received.", bytes]
+      from_zone: [text, "The caller's zone, or else its region; null without one, and for lost requests."]
+      to_zone: [text, "Likewise for the responding pod."]
+  locality:
+    row: "One row per interval and callee, from where the pods ran. Requires `traffic`."
+    columns:
+      t_us: [time, "When the interval began."]
+      called: [text, "The callee."]
+      traffic: [number, "Its traffic while both sides had pods: bytes if all calls have a size, otherwise requests."]
+      placed: [number, "The part between replicas that ran."]
+      colocated: [number, "The part that could stay on a node with evenly loaded replicas."]
+      on_node: [number, "The part that kube-proxy keeps on the caller's node."]
+      in_zone: [number, "The part that it keeps in the caller's zone, including that."]
+      peak_load: [number, "The requests of the busiest replica, as a multiple of the mean; NaN under random routing."]

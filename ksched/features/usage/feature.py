@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 
 import numpy as np
 import pyarrow as pa
@@ -24,6 +25,7 @@ from ksched.objects.resources import lasting_containers
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
+from ksched.tables.usage_history import showing
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
 from ksched.traces.times import starts_late
@@ -71,6 +73,9 @@ class UsageFeature(Feature[UsageOptions]):
     def _check_memory(self, node: str) -> None:
         if kubelet := self._cluster.kubelets.by_node.get(node):
             kubelet.eviction.usage_changed()
+
+    def shown_to_plugins(self) -> AbstractContextManager[None]:
+        return showing(self._history)
 
     def transform(self, source: Source) -> Source:
         if source.replay is None:

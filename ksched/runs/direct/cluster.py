@@ -40,7 +40,7 @@ from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival, PodRows
 from ksched.traces.service_identity import table_identities
 
-_COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
+COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
 _SUPPORTED_OPTIONS = frozenset({"job_backoff", "job_max_backoff", "terminated_pods", "default_toleration_seconds"})
 """Options of those components that need not have their defaults."""
 _KUBELET_CHECKS = ("NodeResourcesFit", "NodeAffinity", "NodePorts")
@@ -92,9 +92,7 @@ def changed_options(setup: Setup, components: Sequence[str]) -> Iterator[str]:
 
 
 def _option_reasons(setup: Setup) -> Iterator[str]:
-    yield from changed_options(setup, _COMPONENTS)
-    if setup.options.has_services:
-        yield "Services route to pods"
+    yield from changed_options(setup, COMPONENTS)
     if setup.options.scheduler.instances > 1:
         yield "there are several schedulers"
 

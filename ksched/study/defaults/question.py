@@ -129,7 +129,7 @@ def title(request: Request, question: Question, baseline: str) -> str:
     subject = " or ".join(request.studied)
     workload = request.workload
     metric = request.metrics.known.get(question.metric)
-    if metric and metric.topic in ("placement", "cost", "overload", "outages"):
+    if metric and metric.topic in ("placement", "cost", "overload", "outages", "traffic"):
         setting = "under an autoscaler" if workload.has_node_groups else "on this trace"
         return f"Is {subject or 'another policy'} better than {baseline} in {metric.noun()} {setting}?"
     if subject:

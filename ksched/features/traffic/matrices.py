@@ -1,0 +1,276 @@
+"""Compute the traffic of a finished run from where its pods ran, with endpoints that are never stale.
+
+For each call, the replicas of both sides are matrices: a row for each stretch of time in which neither changes, and a
+column for each node that either has used. All results are sums over these.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.features.traffic.log import FAR, NODE, ZONE, CallResult, TrafficLog, texts
+from ksched.features.traffic.members import Members
+from ksched.features.traffic.options import Call, TrafficOptions, traffic_of
+from ksched.features.traffic.routing import Routing, routing_of
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
+from ksched.tables.network import Site
+
+_MAX_CELLS = 1 << 20
+"""Of one matrix. A longer run is computed in parts."""
+_SUMS = ("traffic", "placed", "colocated", "on_node", "in_zone", "peak_load")
+
+
+class Stays(NamedTuple):
+    """When some pods were ``created``, and from when until when (us) each ran on its ``node``; -1 if on none."""
+
+    node: Int64Array
+    created: Int64Array
+    begin: Int64Array
+    end: Int64Array
+
+    def take(self, rows: Int64Array | BoolArray) -> Stays:
+        """Select some of them."""
+        return Stays(*(values[rows] for values in self))
+
+    def running(self, times: Int64Array, nodes: Int64Array) -> FloatArray:
+        """Count those that run on each of some sorted nodes, at each of some sorted times."""
+        own = self.take(self.node >= 0)
+        return _counts(own.begin, own.end, nodes.searchsorted(own.node), times, len(nodes))
+
+    def existing(self, times: Int64Array) -> FloatArray:
+        """Count those that run or wait."""
+        return _counts(self.created, self.end, np.zeros_like(self.node), times, 1)[:, 0]
+
+
+def _counts(begins: Int64Array, ends: Int64Array, columns: Int64Array, times: Int64Array, width: int) -> FloatArray:
+    size = (len(times) + 1) * width
+    changes = np.bincount(times.searchsorted(begins) * width + columns, minlength=size)
+    changes -= np.bincount(times.searchsorted(ends) * width + columns, minlength=size)
+    return changes.reshape(len(times) + 1, width)[:-1].cumsum(axis=0, dtype=np.float64)
+
+
+def _share(part: FloatArray | BoolArray, whole: FloatArray) -> FloatArray:
+    """Divide counts; a part of nothing is zero."""
+    return np.asarray(part / np.maximum(whole, 1))
+
+
+class _Chances(NamedTuple):
+    """For a caller on each node, the chance of each single replica: on that ``node``, in its ``zone``, or ``far``."""
+
+    node: FloatArray
+    zone: FloatArray
+    far: FloatArray
+
+
+def _chances(routing: Routing, on_node: FloatArray, in_zone: FloatArray, lacks_zone: BoolArray) -> _Chances:
+    """Apply the rules of :class:`~ksched.cluster.proxy.service_port.ServicePort` to counts of ready replicas."""
+    by_node = (on_node > 0) & (routing in (Routing.SAME_NODE, Routing.ONLY_NODE))
+    by_zone = ~by_node & (in_zone > 0) & (routing in (Routing.SAME_NODE, Routing.SAME_ZONE))
+    # One endpoint without a hint makes kube-proxy ignore all hints.
+    by_zone &= ~on_node[:, lacks_zone].any(axis=1, keepdims=True)
+    anywhere = ~(by_node | by_zone) & (routing is not Routing.ONLY_NODE)
+    far = _share(anywhere, on_node.sum(axis=1, keepdims=True))
+    zone = far + _share(by_zone, in_zone)
+    return _Chances(zone + _share(by_node, on_node), zone, far)
+
+
+class _Stretches:
+    """Some successive stretches of one call, between ``edges`` (us).
+
+    Attributes:
+        callers: The replicas by stretch and node, as ``called`` are.
+        sent: The share of the requests that comes from each node.
+        of_site: Marks the nodes (rows) of each site.
+    """
+
+    def __init__(
+        self, sides: Sequence[Stays], edges: Int64Array, nodes: Int64Array, sites: Sequence[Site], routing: Routing
+    ) -> None:
+        self.edges = edges
+        self.nodes = nodes
+        self.callers, self.called = (side.running(edges[:-1], nodes) for side in sides)
+        self.wanted_callers, self.wanted_called = (side.existing(edges[:-1]) for side in sides)
+        self.sites = sorted({sites[node] for node in nodes.tolist()})
+        self.site = np.array([self.sites.index(sites[node]) for node in nodes.tolist()], np.int64)
+        self.of_site = (self.site[:, None] == np.arange(len(self.sites))).astype(np.float64)
+        self.by_site = self.called @ self.of_site
+        self.in_zone = self.by_site[:, self.site]
+        lacks_zone = np.array([not site.zone for site in self.sites], np.bool_)[self.site]
+        self.chances = _chances(routing, self.called, self.in_zone, lacks_zone)
+        self.sent = _share(self.callers, self.callers.sum(axis=1, keepdims=True))
+
+    def locality(self) -> dict[str, FloatArray]:
+        """Return shares of the traffic. That of a replica which waits for a node is never local."""
+        callers = _share(self.callers, self.wanted_callers[:, None])
+        called = _share(self.called, self.wanted_called[:, None])
+        placed = called.sum(axis=1)
+        on_node = self.chances.node * self.called
+        in_zone = on_node + self.chances.zone * (self.in_zone - self.called)
+        return {
+            "traffic": ((self.wanted_callers > 0) & (self.wanted_called > 0)).astype(np.float64),
+            "placed": callers.sum(axis=1) * placed,
+            "colocated": np.minimum(callers, called).sum(axis=1),
+            "on_node": (callers * on_node).sum(axis=1) * placed,
+            "in_zone": (callers * in_zone).sum(axis=1) * placed,
+        }
+
+    def received(self) -> FloatArray:
+        """Return the share of the requests that goes to each node."""
+        node, zone, far = (self.sent * chance for chance in self.chances)
+        from_zone = ((zone - far) @ self.of_site)[:, self.site]
+        return np.asarray(self.called * (node - zone + from_zone + far.sum(axis=1, keepdims=True)))
+
+    def outcomes(self, log: TrafficLog, number: int, *, outside: bool) -> Iterator[tuple[CallResult, FloatArray]]:
+        """Yield the share of each outcome. A request whose answer is late is tried again."""
+        by_caller: list[tuple[CallResult, BoolArray, FloatArray]] = []
+        failing = (self.chances.node == 0).astype(np.float64)
+        failing[~self.called.any(axis=1)] = 1
+        for result, callers, chance in self._first_tries():
+            if log.is_in_time(number, result):
+                by_caller.append((result, callers, chance))
+            else:
+                failing[:, callers] += chance
+        left = self.sent * (self.wanted_called > 0)[:, None]
+        for tries in range(1, log.lost.tries + 1):
+            for result, callers, chance in by_caller:
+                yield result._replace(tries=tries), (left[:, callers] * chance).sum(axis=1)
+            left = left * failing
+        # Clients outside call all the same where no node takes them in.
+        is_unheard = ~self.callers.any(axis=1) & (self.wanted_called > 0) & outside
+        yield log.lost, left.sum(axis=1) + is_unheard
+
+    def _first_tries(self) -> Iterator[tuple[CallResult, BoolArray, FloatArray]]:
+        for number, source in enumerate(self.sites):
+            own = (self.site == number) & self.callers.any(axis=0)
+            if not own.any():
+                continue
+            node, zone, far = (chance[:, own] for chance in self.chances)
+            yield CallResult(NODE, 1, source, source), own, node * self.called[:, own]
+            yield CallResult(ZONE, 1, source, source), own, zone * (self.in_zone[:, own] - self.called[:, own])
+            for target, replicas in zip(self.sites, self.by_site.T, strict=True):
+                if target != source and replicas.any():
+                    yield CallResult(FAR, 1, source, target), own, far * replicas[:, None]
+
+
+class PlacedTraffic:
+    """The calls of a finished run, given its table ``pods``, and the ``sites`` and stays of its ``nodes``."""
+
+    def __init__(
+        self,
+        members: Members,
+        options: TrafficOptions,
+        pods: pa.Table,
+        sites: Mapping[str, Site],
+        nodes: Stays,
+        end_us: int,
+    ) -> None:
+        self._calls = members.calls
+        self._options = options
+        self._sites = list(sites.values())
+        self._nodes = nodes
+        self._end_us = end_us
+        self._bins = np.arange(-(-1000 * end_us // options.interval) + 1) * options.interval // 1000
+        times = (pods[name].fill_null(end_us).to_numpy() for name in ("t_create_us", "t_running_us", "t_end_us"))
+        created, begin, end = times
+        numbers = {name: number for number, name in enumerate(sites)}
+        node = np.array([numbers.get(name, -1) for name in pods["node"].to_pylist()], np.int64)
+        stays = Stays(np.where(begin < end, node, -1), created, np.minimum(begin, end), end)
+        rows: defaultdict[str, list[int]] = defaultdict(list)
+        for row, job in enumerate(pods["job"].to_pylist()):
+            rows[job].append(row)
+        self._stays = {}
+        for name, jobs in members.jobs.items():
+            self._stays[name] = stays.take(np.array([row for _, job in jobs for row in rows[job]], np.int64))
+
+    def tables(self, *, with_requests: bool) -> dict[str, pa.Table]:
+        """Build the table ``locality``, and ``traffic`` unless kube-proxies have given that."""
+        log = TrafficLog(self._calls, self._options)
+        by_called: defaultdict[str, list[int]] = defaultdict(list)
+        for number, call in enumerate(self._calls):
+            by_called[call.called].append(number)
+        weights = traffic_of(self._calls)
+        sums = np.zeros((len(by_called), len(_SUMS), len(self._bins) - 1))
+        for own, numbers in zip(sums, by_called.values(), strict=True):
+            own[:] = self._of_service(numbers, weights, log if with_requests else None)
+        interval, service = np.nonzero(sums[:, 0].T)
+        columns = {"t_us": self._bins[interval], "called": texts(list(by_called), service)}
+        columns |= {name: sums[service, row, interval] for row, name in enumerate(_SUMS)}
+        return {"locality": pa.table(columns)} | ({"traffic": log.to_arrow()} if with_requests else {})
+
+    def _of_service(self, numbers: Sequence[int], weights: Sequence[float], log: TrafficLog | None) -> list[FloatArray]:
+        """Sum the calls to one service by interval, and log their requests."""
+        sums = {name: np.zeros(len(self._bins) - 1) for name in _SUMS}
+        called = self._stays[self._calls[numbers[0]].called]
+        nodes = np.unique(called.node[called.node >= 0])
+        received = np.zeros((len(self._bins) - 1, len(nodes)))
+        for number in numbers:
+            call = self._calls[number]
+            requests: defaultdict[CallResult, FloatArray] = defaultdict(lambda: np.zeros(len(self._bins) - 1))
+            for part in self._stretches(call):
+                for name, shares in part.locality().items():
+                    sums[name] += weights[number] * self._seconds(part.edges, shares)
+                if self._routing(call) is not Routing.RANDOM:
+                    received += call.rate * self._seconds(
+                        part.edges, part.received()[:, part.nodes.searchsorted(nodes)]
+                    )
+                if log is not None:
+                    for result, shares in part.outcomes(log, number, outside=call.caller is None):
+                        requests[result] += call.rate * self._seconds(part.edges, shares)
+            if log is not None:
+                for result, by_interval in requests.items():
+                    log.add_all(number, result, by_interval)
+        sums["peak_load"] = self._peak_load(called, nodes, received)
+        return list(sums.values())
+
+    def _peak_load(self, called: Stays, nodes: Int64Array, received: FloatArray) -> FloatArray:
+        """Return the requests of the busiest replica as a multiple of the mean; NaN under random routing."""
+        peaks = np.full(len(received), np.nan)
+        is_called = received.any(axis=1)
+        if not is_called.any():
+            return peaks
+        edges = np.unique(np.concatenate([called.begin, called.end]))
+        running = sum(self._seconds(part, called.running(part[:-1], nodes)) for part in _parts(edges, len(nodes)))
+        replica_s = np.asarray(running)[is_called]
+        received = received[is_called]
+        busiest = (received / np.where(replica_s > 0, replica_s, np.inf)).max(axis=1)
+        peaks[is_called] = busiest * replica_s.sum(axis=1) / received.sum(axis=1)
+        return peaks
+
+    def _routing(self, call: Call) -> Routing:
+        return routing_of(self._options.service, outside=call.caller is None)
+
+    def _stretches(self, call: Call) -> Iterator[_Stretches]:
+        if call.caller is None:
+            is_entry = np.array([call.zone in (None, *site) for site in self._sites], np.bool_)
+            callers = self._nodes.take(is_entry[self._nodes.node])
+        else:
+            callers = self._stays[call.caller]
+        sides = callers, self._stays[call.called]
+        first_us = call.begin // 1000
+        last_us = self._end_us if call.end is None else min(call.end // 1000, self._end_us)
+        times = np.concatenate([[first_us, last_us], *(values for side in sides for values in side[1:])])
+        edges = np.unique(times[(times >= first_us) & (times <= last_us)])
+        nodes = np.unique(np.concatenate([side.node[side.node >= 0] for side in sides]))
+        for part in _parts(edges, len(nodes)):
+            yield _Stretches(sides, part, nodes, self._sites, self._routing(call))
+
+    def _seconds(self, edges: Int64Array, values: FloatArray) -> FloatArray:
+        """Integrate values, which hold between ``edges``, over each interval."""
+        bins = self._bins
+        cuts = np.union1d(edges, bins[(bins > edges[0]) & (bins < edges[-1])])
+        pieces = (values[edges.searchsorted(cuts[:-1], "right") - 1].T * (np.diff(cuts) / 1e6)).T
+        intervals, firsts = np.unique(bins.searchsorted(cuts[:-1], "right") - 1, return_index=True)
+        sums = np.zeros((len(bins) - 1, *values.shape[1:]))
+        sums[intervals] = np.add.reduceat(pieces, firsts)
+        return sums
+
+
+def _parts(edges: Int64Array, width: int) -> Iterator[Int64Array]:
+    length = max(_MAX_CELLS // max(width, 1), 1)
+    for first in range(0, len(edges) - 1, length):
+        yield edges[first : first + length + 1]
