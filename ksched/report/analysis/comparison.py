@@ -21,7 +21,7 @@ import pandas as pd
 
 from ksched.common.significance import SIGNIFICANT
 from ksched.errors import PluginError
-from ksched.question import Question
+from ksched.question import WAITS, Question
 from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
@@ -54,7 +54,7 @@ from ksched.report.analysis.work import Gap, WorkBySeed
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric
-from ksched.report.page.numbers import change
+from ksched.report.page.numbers import Change, change, has_typical, shown_change
 from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.signed_ranks import TypicalChange
 from ksched.report.statistics.trace_bootstrap import trace_change
@@ -266,6 +266,11 @@ class Comparison:
         return {(r["policy"], r["workload"], r["metric"], r["part"]): {str(k): r[k] for k in r} for r in records}
 
     @cached_property
+    def _without_ratios(self) -> set[tuple[str, str, str]]:
+        """The (workload, metric, part) in which some policy's change is a difference, as when a value is zero."""
+        return {key[1:] for key, row in self._rows.items() if not shown_change(row).is_relative}
+
+    @cached_property
     def _means(self) -> dict[tuple[str, str, str, str], float]:
         rows = self.summary()[[*KEYS, "mean"]]
         return {(p, w, m, part): float(mean) for p, w, m, part, mean in rows.itertuples(index=False)}
@@ -407,7 +412,7 @@ def compare(
         policies=grid.policies,
         workloads=grid.workloads,
         seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.wholes),
-        metrics=known,
+        metrics=_named_for_services(known, values, question),
         frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates),
         pairs=pairs,
         per_run=values[values["seed"] != ALL_WINDOWS].reset_index(drop=True),
@@ -436,6 +441,33 @@ def compare(
         question=question,
         _loads=collected.loads,
     )
+
+
+def _named_for_services(known: Mapping[str, Metric], values: pd.DataFrame, question: Question) -> Mapping[str, Metric]:
+    """Title the metrics of jobs as those of services, if the workloads have nothing else."""
+    defined = set(values["metric"][values["value"].notna()])
+    if question.topic is WAITS or "service_outage" not in defined or "job_completion_mean" in defined:
+        return known
+    renamed = dict(known)
+    for name in known.keys() & {"waiting_jobs", "job_wait_mean", "job_wait_p95", "job_wait_p99", "lost_jobs"}:
+        renamed[name] = replace(known[name], title=known[name].title.replace("job", "service"), term="")
+    return renamed
+
+
+def change_on_shared_scale(comparison: Comparison, row: Mapping[Any, Any]) -> Change:
+    """Return the change of a row in percent, or in the metric's unit if that of any other policy is.
+
+    A ratio is converted at the baseline's mean, so its interval excludes zero exactly if its test rejects.
+    """
+    own = shown_change(row)
+    key = (row["workload"], row["metric"], row["part"])
+    if not own.is_relative or key not in comparison._without_ratios:
+        return own
+    baseline = row["baseline"]
+    if has_typical(row) and row["workload"] not in comparison.resampled:  # the change is that of one replicate
+        baseline = comparison.paired_values(row["policy"], *key)["baseline"].mean()
+    one_percent = abs(baseline) / 100
+    return Change(own.size * one_percent, own.low * one_percent, own.high * one_percent)
 
 
 def has_reason(comparison: Comparison, *reasons: Reason) -> pd.Series[bool]:

@@ -238,7 +238,10 @@ def _outlasts_periods(comparison: Comparison, result: Difference) -> bool:
     if not len(pairs):
         return False
     in_periods = replace(result, value=pairs["value"].mean(), other_value=pairs["baseline"].mean()).change
-    return (result.evidence.typical or in_periods).size / result.change.size < 0.5
+    typical = result.evidence.typical
+    if typical and typical.is_relative == result.change.is_relative:
+        in_periods = typical
+    return in_periods.size / result.change.size < 0.5
 
 
 def _costs(

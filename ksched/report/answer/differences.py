@@ -10,9 +10,10 @@ from statistics import fmean
 from typing import Any
 
 from ksched.common.significance import SIGNIFICANT
-from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between
+from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between, change_on_shared_scale
 from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.reasons import NO_INTERVAL, Reason
+from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.variants import corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
@@ -21,7 +22,7 @@ from ksched.report.data.opening import runs_placed_again
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import pool_windows
 from ksched.report.metrics.registry import part_of, unaltered_names
-from ksched.report.page.numbers import Change, has_typical, shown_change
+from ksched.report.page.numbers import Change, has_typical
 from ksched.report.statistics import trace_bootstrap
 
 Row = Mapping[str, Any]
@@ -95,7 +96,7 @@ def _evidence(comparison: Comparison, row: Row, estimate: Estimate) -> Evidence:
         wins=row["n_better"],
         ties=row["n_tied"],
         losses=row["n_worse"],
-        typical=shown_change(row) if has_typical(row) else None,
+        typical=change_on_shared_scale(comparison, row) if has_typical(row) else None,
         is_resampled=is_resampled(row),
         p_holm=row["p_holm"],
         tests=tests,
@@ -189,9 +190,17 @@ def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> flo
     for policy in comparison.runs[workload]:
         if comparison.mean(policy, workload, column.metric, column.part) < bound * (1 - 1e-9):
             is_refused = (policy, workload) in comparison.refusals
-            if not (is_refused or gaps_beside(comparison, policy, workload, column)):
+            gaps = gaps_beside(comparison, policy, workload, column).values()
+            if not is_refused and all(isinstance(gap, Risk) for gap in gaps):
                 return math.nan
     return bound
+
+
+def shown_bound(comparison: Comparison, workload: str, column: MetricColumn) -> float:
+    """Return the bound to draw beside the policies; NaN if one is below it, even by doing less work."""
+    bound = bound_of(comparison, workload, column)
+    means = (comparison.mean(policy, workload, column.metric, column.part) for policy in comparison.policies)
+    return math.nan if any(mean < bound * (1 - 1e-9) for mean in means) else bound
 
 
 def recorded_value(comparison: Comparison, workload: str, column: MetricColumn) -> float:

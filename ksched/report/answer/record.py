@@ -13,7 +13,7 @@ from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import Metric
-from ksched.report.page.numbers import Change, rounds_away
+from ksched.report.page.numbers import FEW, Change, rounds_away
 
 SMALL_CHANGE = 0.05
 """A relative change below this is noise, if its interval includes zero."""
@@ -132,6 +132,11 @@ class Difference:
         return is_small and self.evidence.significance is Significance.OPEN
 
     @property
+    def is_negligible(self) -> bool:
+        """Whether both values are shares below 0.01%, which no headline spells out."""
+        return self.unit == "%" and max(abs(self.value), abs(self.other_value)) < FEW
+
+    @property
     def is_worse(self) -> bool:
         """Whether the value is worse than the other, significantly or not."""
         if self.is_zero or self.metric.better == "none":
@@ -204,7 +209,7 @@ class Finding:
     @property
     def named_costs(self) -> list[Difference]:
         """The costs that the headline names. The table has the noise too."""
-        return [cost for cost in self.costs if not cost.is_noise]
+        return [cost for cost in self.costs if not (cost.is_noise or cost.is_negligible)]
 
 
 class Bar(NamedTuple):

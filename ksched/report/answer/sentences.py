@@ -24,6 +24,7 @@ from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstac
 from ksched.report.answer.service_sentences import monthly, saving_of_patches, victims
 from ksched.report.metrics.registry import COUNTED
 from ksched.report.page.numbers import (
+    FEW,
     Change,
     capitalised,
     change_text,
@@ -155,7 +156,10 @@ def _words(sentences: Sequence[Sentence]) -> int:
 
 def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> list[Sentence]:
     result = finding.result
-    sentences: list[Sentence] = [f"{_result(result)}.", *_evidence(result, answer.replicate_name)]
+    sentences: list[Sentence] = [f"{_result(result)}."]
+    # An exceeded limit opens the answer, and has said why there is no winner.
+    if result.is_comparable or not _exceeded_limit(answer, result.policy):
+        sentences += _evidence(result, answer.replicate_name)
     if finding.is_offset:
         name = result.metric.noun(result.part)
         sentences = [f"No winner in {name}: the jobs that are not measured offset the lead.", f"{_result(result)}."]
@@ -165,7 +169,7 @@ def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> list[
         ]
     sentences += _money(finding)
     if answer.service_columns:
-        sentences.append(_risk(answer, finding))
+        sentences += _risk(answer, finding)
     elif finding.named_costs:
         opening = "It also has" if result.is_worse else _cost_label(result)
         sentences.append(f"{opening} {costs_text(finding.named_costs, most_words - _words([*sentences, opening]))}.")
@@ -191,16 +195,28 @@ def _cost_label(result: Difference) -> str:
     return "Risk:" if "money" in result.unit else "Cost:"
 
 
-def _risk(answer: Answer, finding: Finding) -> str:
-    """Name the service that loses most, and the first of the other costs."""
-    costs = [cost for cost in finding.named_costs if cost.column in answer.service_columns]
-    victim = victims(finding)
-    if victim:  # it stands for the sums over all services
+def _exceeded_limit(answer: Answer, policy: str) -> Risk | None:
+    return next((bar.gap for bar in answer.bars if bar.policy == policy and isinstance(bar.gap, Risk)), None)
+
+
+def _risk(answer: Answer, finding: Finding) -> list[str]:
+    """Name the service that loses most, unless its limit has, and the first of the other costs."""
+    limit = _exceeded_limit(answer, finding.result.policy)
+    victim = victims(finding, limit.service if limit else "")
+    costs = _stated_costs(answer, finding.named_costs)
+    if victim or limit:  # it stands for the sums over all services
         costs = [cost for cost in costs if cost.metric.allowance is None]
     parts = [victim, costs_text(costs[: 1 if victim else 2]) if costs else ""]
-    if not victim:
+    if not (victim or limit) and all(cost.metric.allowance is None for cost in costs):
         parts.append("no service loses CPU or uptime")
-    return f"Risk: {'; '.join(filter(None, parts))}."
+    return [f"Risk: {'; '.join(filter(None, parts))}."] if any(parts) else []
+
+
+def _stated_costs(answer: Answer, costs: Sequence[Difference]) -> list[Difference]:
+    """Select the costs that are worth words. For services, these are the rows of the table."""
+    if answer.service_columns:
+        costs = [cost for cost in costs if cost.column in answer.service_columns]
+    return [cost for cost in costs if not cost.is_negligible]
 
 
 def _in_brief(answer: Answer, finding: Finding) -> list[Sentence]:
@@ -213,7 +229,7 @@ def _in_brief(answer: Answer, finding: Finding) -> list[Sentence]:
     if reason := caveat(result):
         text += f": {reason}"
     if answer.service_columns:
-        return [f"{text}.", *_money(finding), _risk(answer, finding)]
+        return [f"{text}.", *_money(finding), *_risk(answer, finding)]
     if finding.named_costs:
         text += f"; it has {costs_text(finding.named_costs, MOST_WORDS // len(answer.policies))}"
     return [f"{text}."]
@@ -225,7 +241,7 @@ def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]
     is_only = len(answer.policies) == 1
     if len(answer.workloads) == 1:
         if first.rival and not first.opposite:
-            yield f"{_rival(first.rival, is_only)}{_with_costs(first.rival_costs)}."
+            yield f"{_rival(first.rival, is_only)}{_with_costs(_stated_costs(answer, first.rival_costs))}."
         yield from _today(answer, first)
         return
     opening = "Against" if is_only else f"{first.result.policy} against"
@@ -295,6 +311,9 @@ def _direction(difference: Difference) -> str:
 
 
 def _value_texts(difference: Difference) -> tuple[str, str]:
+    if difference.is_negligible:
+        own, other = (f"under {FEW:g}%" if value else "0%" for value in (difference.value, difference.other_value))
+        return own, other
     shown = pair_scale(difference.unit, difference.value, difference.other_value)
     return shown.value(difference.value), shown.value(difference.other_value)
 
@@ -316,6 +335,8 @@ def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
 
 def _interval(change: Change, unit: str, *, signed: bool = True) -> str:
     """Format an interval, and name what it counts. After a change in percent, a bare number would read as one too."""
+    if unit == "%" and max(abs(change.low), abs(change.high)) < FEW:
+        return f"under {FEW:g} pp"
     text = range_text(change, unit, signed=signed)
     return f"{text} {unit}" if unit in COUNTED and not change.is_relative else text
 
@@ -402,6 +423,8 @@ def _with_costs(costs: Sequence[Difference]) -> str:
 
 
 def _change(difference: Difference, change: Change) -> str:
+    if difference.is_negligible:
+        return size_text(change, difference.unit)
     return change_text(change, pair_scale(difference.unit, difference.value, difference.other_value))
 
 
@@ -502,7 +525,10 @@ def _bar(answer: Answer, bar: Bar) -> Sentence:
     more = f", and likewise on {count(len(others), 'more workload')}" if others else ""
     fault = f"{bar.policy} {bar.gap.against(bar.other)}{scope}"
     if isinstance(bar.gap, Shortfall):
-        return f"{fault} ({bar.gap}){more}."
+        shares = str(bar.gap)
+        if answer.service_columns:  # Kubernetes' word for services and jobs alike
+            shares = shares.replace("jobs", "workloads")
+        return f"{fault} ({shares}){more}."
     return Advised(f"{fault} ({bar.gap.evidence}){more}", bar.gap.advice)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from ksched.common.nouns import count
 from ksched.report.analysis.risks import Harm, risk_metrics
 from ksched.report.answer.record import Difference, Finding
-from ksched.report.page.numbers import listed, pair_scale
+from ksched.report.page.numbers import FEW, listed, pair_scale
 
 _HOURS_A_MONTH = 730
 _HOURLY_COSTS = ("cost_provisioned", "cost_in_use")
@@ -32,20 +32,22 @@ def monthly(result: Difference, value: float) -> str:
 
 def harm_text(harm: Harm) -> str:
     """State a harm: "shop/search is down for 43 s"."""
-    shown = pair_scale(risk_metrics()[harm.metric].unit, harm.value, harm.baseline)
-    before = f", up from {shown.value(harm.baseline)}" if harm.baseline else ""
+    baseline = harm.baseline if harm.baseline >= FEW else 0.0
+    shown = pair_scale(risk_metrics()[harm.metric].unit, harm.value, baseline)
+    before = f", up from {shown.value(baseline)}" if baseline else ""
     return f"{harm.service} {_HARMS[harm.metric].format(shown.value(harm.value))}{before}"
 
 
-def victims(finding: Finding) -> str:
-    """Name the service that loses most, and count the others; "" if none loses."""
+def victims(finding: Finding, named: str = "") -> str:
+    """Name the service that loses most, unless one is ``named`` already, and count the others; "" if none loses."""
     harms = [harm for harm in finding.harms or () if harm.is_notable]
     if not harms:
         return ""
-    others = len({harm.service for harm in harms}) - 1
-    if not others:
-        return harm_text(harms[0])
-    return f"{harm_text(harms[0])}; {count(others, 'other')} {'loses' if others == 1 else 'lose'} less"
+    others = len({harm.service for harm in harms} - {named or harms[0].service})
+    parts = [] if named else [harm_text(harms[0])]
+    if others:
+        parts.append(f"{count(others, 'other service')} {'is' if others == 1 else 'are'} worse off")
+    return "; ".join(parts)
 
 
 def saving_of_patches(finding: Finding) -> Iterator[str]:

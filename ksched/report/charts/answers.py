@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from typing import Literal
 
@@ -10,6 +11,8 @@ import pandas as pd
 
 from ksched.question import IN_USE, PROVISIONED
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.differences import shown_bound
+from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.curves import DEMAND, time_figures, time_unit
 from ksched.report.charts.figure import NEUTRAL, Figure, Spec
 from ksched.report.charts.spec import chart, number, policy_lines
@@ -40,10 +43,12 @@ def in_use(comparison: Comparison, workload: str) -> list[Figure]:
         return []
     weight = _weight(comparison, IN_USE)
     note = "Brief peaks are averaged out."
-    if weight == "nodes":
+    nodes = MetricColumn(IN_USE[0], "", "")
+    has_bound = weight == "nodes" and not math.isnan(shown_bound(comparison, workload, nodes))
+    if has_bound:
         note = f"The grey area is the lower bound: the demand, rounded up to whole nodes. {note}"
     figures = _over_time(comparison, workload, weighed_nodes.in_use, weight, "in use", note)
-    if figures and weight == "nodes":
+    if figures and has_bound:
         _add_bound(figures[0], comparison, workload, last_arrival_us(first.replay))
     return figures
 

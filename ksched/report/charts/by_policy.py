@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison, change_on_shared_scale
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
 from ksched.report.answer.leaders import gaps_beside, ranks
@@ -30,7 +30,7 @@ from ksched.report.charts.spec import (
     with_unit,
 )
 from ksched.report.metrics.registry import COUNTED
-from ksched.report.page.numbers import LEAST_P, capitalised, p_text, scale, shown_change
+from ksched.report.page.numbers import LEAST_P, capitalised, p_text, scale
 
 _SHAPES = {
     "better": "triangle-up",
@@ -99,7 +99,7 @@ def _forest(
     if not len(rows):
         return []
     frame = rows[["policy", facet, "unit", "verdict"]].copy()
-    changes = [shown_change(row) for row in rows.to_dict("records")]
+    changes = [change_on_shared_scale(comparison, row) for row in rows.to_dict("records")]
     frame = frame.join(pd.DataFrame(changes, frame.index, ["diff", "lo", "hi", "is_relative"]))
     frame["unit"] = frame["unit"].replace("%", "pp").mask(frame["is_relative"].astype(bool), "%")
     frame["interval"] = [

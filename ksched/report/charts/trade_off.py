@@ -12,7 +12,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.risks import Risk
 from ksched.report.answer.columns import cost_groups
-from ksched.report.answer.differences import bound_of, differs_visibly
+from ksched.report.answer.differences import differs_visibly, shown_bound
 from ksched.report.answer.leaders import gaps_beside
 from ksched.report.answer.record import SMALL_CHANGE, MetricColumn
 from ksched.report.answer.selection import by_swept_policy, swept_values
@@ -75,7 +75,7 @@ def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
     # Nodes in use show their bound over time, and that of a job's time is too far below to share an axis.
     bound = math.nan
     if comparison.metrics[answer.metric].topic == "cost":
-        bound = bound_of(comparison, workload, answer) / value_factor
+        bound = shown_bound(comparison, workload, answer) / value_factor
     figure = trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()), bound=bound)
     for risk in _exceeded_risks(comparison, workload)[:1]:
         if risk.metric == cost.metric:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Sequence
+from dataclasses import replace
 
 from rich.cells import cell_len
 from rich.console import Console, Group
@@ -17,14 +18,16 @@ from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import Background, headline, limits
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.page import validity
+from ksched.report.page.numbers import Scale, pair_scale
 from ksched.report.page.tables import column_scale
 
-MAX_WORDS = 128
-MAX_LINES = 20
-"""With the report's path, that is 130 words and 22 lines of 80 columns."""
+MAX_WORDS = 122
+MAX_LINES = 19
+"""With the paths of the report and the experiment, that is 130 words and 22 lines of 80 columns."""
 _COLUMNS = 80
 _GAP = "  "
 _MIN_ROWS = 4
+_MIN_TITLE = 12
 
 
 def suits_brief(comparison: Comparison, width: int) -> bool:
@@ -32,7 +35,7 @@ def suits_brief(comparison: Comparison, width: int) -> bool:
     columns = comparison.answer.service_columns
     if not columns or len(comparison.workloads) > 1 or comparison.variants:
         return False
-    return sum(cell_len(policy + _GAP) for policy in comparison.policies) <= width // 2 + len(_GAP) * 4
+    return sum(cell_len(policy + _GAP) for policy in comparison.policies) <= width - _MIN_TITLE
 
 
 def brief(comparison: Comparison, width: int) -> Group:
@@ -53,18 +56,32 @@ def brief(comparison: Comparison, width: int) -> Group:
         return Group(Text(words.lead, "bold"), "", *table, *[""] * bool(below), *below)
 
     rows = len(answer.service_columns)
-    while rows > _MIN_ROWS and not _fits(screen(rows, notes)):
+    while rows > _MIN_ROWS and not is_brief(screen(rows, notes)):
         rows -= 1
-    for sentence in (words.others, *(one for one in sentences if isinstance(one, Background))):
-        if sentence and _fits(screen(rows, [*notes, sentence])):
+    if words.others and is_brief(screen(rows, [words.others, *notes])):
+        notes.insert(0, words.others)
+    for sentence in sentences:
+        if isinstance(sentence, Background) and is_brief(screen(rows, [*notes, sentence])):
             notes.append(sentence)
     return Group(screen(rows, notes), *decisive)
 
 
-def _fits(screen: Group) -> bool:
+def is_brief(screen: Group) -> bool:
+    """Return whether a screen keeps to the limits on words and lines."""
     printed = io.StringIO()
     Console(width=_COLUMNS, file=printed).print(screen)
     return len(printed.getvalue().split()) <= MAX_WORDS and len(printed.getvalue().splitlines()) <= MAX_LINES
+
+
+def _row_scale(comparison: Comparison, column: MetricColumn) -> Scale:
+    """Choose the scale of a row. The answer's metric has the unit of time that the headline has."""
+    shown = column_scale(comparison, [column], comparison.workloads)
+    result = comparison.answer.findings[0].result
+    if column == result.column and result.unit == "s" and not result.is_zero:
+        return pair_scale(result.unit, result.value, result.other_value)
+    if column != result.column and shown.suffix == "%":
+        return replace(shown, digits=min(shown.digits, 2))
+    return shown
 
 
 def _table(comparison: Comparison, columns: Sequence[MetricColumn], width: int) -> list[Text]:
@@ -72,7 +89,7 @@ def _table(comparison: Comparison, columns: Sequence[MetricColumn], width: int) 
     (workload,) = comparison.workloads
     rows = {"": list(comparison.policies)}
     for column in columns:
-        shown = column_scale(comparison, [column], [workload])
+        shown = _row_scale(comparison, column)
         means = (comparison.mean(policy, workload, column.metric, column.part) for policy in comparison.policies)
         rows[column.title] = list(map(shown.value, means))
     widths = [max(map(cell_len, cells)) + len(_GAP) for cells in zip(*rows.values(), strict=True)]

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import io
 import math
-from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -18,18 +17,18 @@ from ksched.common.plugin_warnings import not_printed
 from ksched.common.warning_record import Rank, warning_line
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cells_of, column_name, differs
-from ksched.report.answer.differences import bound_of, from_baseline, gap_closed, recorded_value
+from ksched.report.answer.differences import from_baseline, gap_closed, recorded_value, shown_bound
 from ksched.report.answer.record import Difference, MetricColumn, Significance
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.data.windows import PERIOD
 from ksched.report.page import import_warnings, validity
-from ksched.report.page.brief import brief, suits_brief
+from ksched.report.page.brief import brief, is_brief, suits_brief
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.record_check import record_sentences
-from ksched.report.page.sections.explanation import advice, explanation
+from ksched.report.page.sections.explanation import advice, cause, explanation
 from ksched.report.page.tables import RECORDED, column_scale, legends, main_table, metric_cell, replicate_counts
 from ksched.report.page.terminal import STYLES, answer_lines
 from ksched.result_directory.layout import CELL
@@ -40,9 +39,8 @@ _MOST_POLICIES = 8
 _FEWEST_POLICIES = 3
 _MOST_VARIANTS = 12
 _TITLE = 14
-_NAME, _SHORTEST_NAME = 24, 11
+_SHORTEST_NAME = 11
 _GAP = "  "
-_ELLIPSIS = "\N{HORIZONTAL ELLIPSIS}"
 _SIDES = ("left", "right", "right", "right", "left")
 """How the name, the value, the change, the typical change and the verdict are aligned."""
 
@@ -87,15 +85,13 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     causes = explanation(comparison)
     blocks = list(_blocks(comparison, _MOST_POLICIES))
     warnings = validity.ranked_warnings(comparison, not_printed)
-    notes = validity.import_notes(comparison)
     marks = legends(comparison)
     all_warnings = len(warnings)
     if import_warnings.is_of_dumps(comparison):
         warnings = validity.ranked_warnings(comparison, lambda own: import_warnings.shortened(not_printed(own)))
-        notes = []
     decisive = sum(warning.rank is Rank.DECISIVE for warning in warnings)
     losses = import_warnings.history_losses(comparison)
-    notes = [*filter(None, [scope(comparison)]), *_objections(comparison), *notes]
+    notes = [*filter(None, [scope(comparison)]), *_objections(comparison)]
     # These are never left out: the result holds only for that part of the public trace.
     named = [name for name in comparison.workloads if origin_of(comparison, name)][:1]
     origins = [describe_workload(comparison, name, with_load=False) for name in named]
@@ -112,8 +108,9 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         printed += "".join(line.plain for line in side_effects)
         dim = [*(f"{text}." for text in marks if text[0] in printed), *notes[:shown_notes], *origins]
         table = _table(_header(comparison), blocks[:shown_blocks], width)
+        table = _by_policy(comparison, blocks[:shown_blocks], width) or [*table, *side_effects]
         below = [*map(Text, causes), *lines, *(Text(text, style="dim") for text in dim)]
-        return Group(*answer, "", *table, *side_effects, *[""] * bool(below), *below)
+        return Group(*answer, "", *table, *[""] * bool(below), *below)
 
     # `compare` has printed this warning before the runs.
     tests = len(comparison.results.experiment.get("primary") or ()) or validity.USUAL_TESTS
@@ -139,7 +136,13 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
             if not fits(*more):
                 break
             shown = more
-    return screen(*shown)
+    full = screen(*shown)
+    if is_brief(full) or len(comparison.workloads) > 1:
+        return full
+    # The report explains the cause too, so it gives way if that is enough.
+    explained = cause(comparison, comparison.workloads[0])
+    causes = [sentence for sentence in causes if sentence != explained]
+    return screen(*shown) if is_brief(screen(*shown)) else full
 
 
 def _variants(comparison: Comparison) -> list[str]:
@@ -200,17 +203,63 @@ def _is_asked(comparison: Comparison, column: MetricColumn) -> bool:
     return comparison.declared and (column.metric, column.part) in comparison.primary
 
 
-def _side_effects(comparison: Comparison, width: int) -> list[Text]:
-    """Lay out the other key metrics that differ, a line each, under as many policies as fit."""
+def _side_columns(comparison: Comparison) -> list[MetricColumn]:
+    """List the other key metrics that differ; none for several workloads."""
+    if len(comparison.workloads) > 1:
+        return []
     answer = comparison.answer
     columns = [one for one in answer.key_columns if one != answer.column and not _is_asked(comparison, one)]
-    columns = [one for one in columns if differs(comparison, one)]
-    if not columns or len(comparison.workloads) > 1:
+    return [one for one in columns if differs(comparison, one)]
+
+
+def _by_policy(comparison: Comparison, blocks: Sequence[_Block], width: int) -> list[Text]:
+    """Lay out the blocks and the side effects as one table, with a column for each policy; nothing if it cannot."""
+    columns = _side_columns(comparison)
+    if not columns or comparison.variants:
+        return []
+    side_effects = main_table(comparison, columns)
+    names = [name for name, _ in side_effects.rows]
+    lines = [[Text(name, "bold") for name in ("", *names)]]
+    for block in blocks:
+        if [row.name for row in block.rows if row.is_policy] != names:
+            return []
+        lines += _transposed(_header(comparison), block)
+    for at, title in enumerate(side_effects.columns):
+        lines.append([Text(title), *(Text(cells[at].text) for _, cells in side_effects.rows)])
+
+    widths = [max(cell.cell_len for cell in column) for column in zip_longest(*lines, fillvalue=Text())]
+    if sum(widths) + len(_GAP) * len(names) > width:
+        return []
+    for heading, *values in lines:
+        heading.pad_right(widths[0] - heading.cell_len)
+        for value, size in zip(values, widths[1:], strict=False):
+            value.pad_left(size - value.cell_len)
+    return [Text(_GAP).join(line) for line in lines]
+
+
+def _transposed(header: _Row, block: _Block) -> Iterator[list[Text]]:
+    """Yield the values of a block, each part of their evidence, and its references."""
+    policies = [row for row in block.rows if row.is_policy]
+    outcome = header.counts if any(row.counts for row in policies) else "verdict"
+    titles = [block.title, *(_GAP + title for title in (header.change, header.typical, outcome))]
+    for at, title in enumerate(titles, start=1):
+        if any(row.texts[at] for row in policies):
+            yield [Text(title), *(row.styled()[at] for row in policies)]
+    for row in block.rows:
+        if not row.is_policy:
+            yield [Text(_GAP + row.name, row.style), Text(row.value, row.style)]
+
+
+def _side_effects(comparison: Comparison, width: int) -> list[Text]:
+    """Lay out the side effects, a line each, under as many policies as fit."""
+    answer = comparison.answer
+    columns = _side_columns(comparison)
+    if not columns:
         return []
     table = main_table(comparison, columns)
     titles = ["", *table.columns]
-    labels = short_labels([name for name, _ in table.rows], _NAME) | _variant_labels(comparison)
-    by_name = {name: [labels[name], *(cell.text for cell in cells)] for name, cells in table.rows}
+    labels = _variant_labels(comparison)
+    by_name = {name: [labels.get(name, name), *(cell.text for cell in cells)] for name, cells in table.rows}
     spare = width - max(map(len, titles))
     widths = {}
     rivals = [cost.other for finding in answer.findings for cost in finding.rival_costs]
@@ -254,7 +303,7 @@ def _rows(comparison: Comparison, workload: str, column: MetricColumn, policies:
         rows.append(_Row(f"{len(omitted)} more", style="dim"))
     if not math.isnan(recorded := recorded_value(comparison, workload, column)):
         rows.append(_Row(RECORDED, shown.value(recorded), style="dim"))
-    if column == comparison.answer.column and not math.isnan(bound := bound_of(comparison, workload, column)):
+    if column == comparison.answer.column and not math.isnan(bound := shown_bound(comparison, workload, column)):
         closed = gap_closed(comparison, best[0], workload, column, bound) if best else math.nan
         share = f"best closes {closed:.0%} of gap" if closed > 0 else ""
         rows.append(_Row("lower bound", shown.value(bound), typical=share, style="dim"))
@@ -274,19 +323,19 @@ def _spare(rows: Sequence[_Row], width: int) -> int:
 
 
 def _fitted(header: _Row, body: Sequence[_Row], width: int) -> list[_Row]:
-    """Return the header and the rows. If they are too wide, names, counts and then intervals give way."""
+    """Return the header and the rows. If they are too wide, counts and then intervals give way."""
     if not any(row.typical for row in body if row.is_policy):
         header = header._replace(typical="")
     if not any(row.counts for row in body):
         header = header._replace(counts="")
     rows = [header, *body]
-    if _spare(rows, width) < _SHORTEST_NAME:
-        rows = [row._replace(counts="") for row in rows]
+    without_counts = [row._replace(counts="") for row in rows]
+    longest = max(cell_len(row.name) for row in rows)
+    if _spare(rows, width) < _SHORTEST_NAME or _spare(rows, width) < longest <= _spare(without_counts, width):
+        rows = without_counts
     if _spare(rows, width) < _SHORTEST_NAME:
         rows = [row._replace(typical="") for row in rows]
-    longest = max(_SHORTEST_NAME, min(_NAME, _spare(rows, width)))
-    labels = short_labels([row.name for row in rows], longest)
-    return [row._replace(name=labels[row.name]) for row in rows]
+    return rows
 
 
 def _table(header: _Row, blocks: Sequence[_Block], width: int) -> list[Text]:
@@ -298,6 +347,7 @@ def _table(header: _Row, blocks: Sequence[_Block], width: int) -> list[Text]:
     head = next(remaining)
     bodies = [[next(remaining) for _ in block.rows] for block in blocks]
     widths = [max(row[at].cell_len for row in rows) for at in range(len(_SIDES))]
+    widths[0] = min(widths[0], max(spare, _SHORTEST_NAME))
     console = Console(file=io.StringIO())
     titles = [[line.plain.rstrip() for line in Text(block.title).wrap(console, _TITLE)] for block in blocks]
     margin = max((cell_len(line) for lines in titles for line in lines), default=0) + len(_GAP)
@@ -305,6 +355,8 @@ def _table(header: _Row, blocks: Sequence[_Block], width: int) -> list[Text]:
         margin = 0
 
     def line(title: str, row: Sequence[Text]) -> Text:
+        if row[0].cell_len > widths[0]:  # a name is never cut
+            return Text.assemble(row[0], "\n", line(title, [Text(), *row[1:]]))
         for text, size, side in zip(row, widths, _SIDES, strict=True):
             (text.pad_right if side == "left" else text.pad_left)(size - text.cell_len)
         cells = Text(_GAP).join(text for text in row if text.cell_len)
@@ -321,29 +373,3 @@ def _table(header: _Row, blocks: Sequence[_Block], width: int) -> list[Text]:
         lines += [] if margin else [Text(block.title, "bold")]
         lines += [line(title[number] if number < len(title) else "", row) for number, row in enumerate(body)]
     return lines
-
-
-def short_labels(names: Iterable[str], longest: int) -> dict[str, str]:
-    """Shorten names to ``longest`` characters. Different names never get the same label, even if it is then longer."""
-    alike: dict[str, list[str]] = {}
-    for name in dict.fromkeys(names):
-        alike.setdefault(_without_middle(name, longest), []).append(name)
-    labels = {}
-    for label, group in alike.items():
-        if len(group) == 1:
-            labels[group[0]] = label
-            continue
-        # These differ in the middle, so their labels resume shortly before that.
-        head = group[0][: longest // 4] + _ELLIPSIS
-        shared = next(at for at, letters in enumerate(zip_longest(*group)) if len(set(letters)) > 1)
-        resume = max(shared - longest // 4, len(head))
-        for name in group:
-            label = head + name[resume:]
-            labels[name] = label if len(label) <= longest else label[: longest - 1] + _ELLIPSIS
-    uses = Counter(labels.values())
-    return {name: label if uses[label] == 1 else name for name, label in labels.items()}
-
-
-def _without_middle(name: str, longest: int) -> str:
-    end = longest // 2
-    return name if len(name) <= longest else name[: longest - end - 1] + _ELLIPSIS + name[-end:]

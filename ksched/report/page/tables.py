@@ -24,9 +24,7 @@ from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import (
     NOTHING,
     Scale,
-    change,
     change_text,
-    has_typical,
     p_text,
     range_text,
     scale,
@@ -194,6 +192,9 @@ def metric_cell(
     typical = "" if evidence.typical is None else change_text(evidence.typical, shown)
     # The values come from the cells that are tested, so a second estimate of their change would only confuse.
     if evidence.typical is not None and comparison.replicate_name == CELL:
+        typical = f"[{range_text(evidence.typical, difference.unit)}]"
+    # So would an estimate with the other sign, which means only that the replicates disagree.
+    if evidence.typical is not None and evidence.typical.size * difference.change.size < 0:
         typical = f"[{range_text(evidence.typical, difference.unit)}]"
     work_mark = _work_mark(comparison, row)
     interval = f"95% CI: {range_text(evidence.typical, difference.unit)}" if evidence.typical else ""
@@ -404,7 +405,7 @@ def _statistics(comparison: Comparison, row: Mapping[str, Any], shown: Scale) ->
     return [
         shown.signed(row["diff"]),
         relative.signed(row["relative"]),
-        change(row, shown) if has_typical(row) else "",
+        change_text(difference.evidence.typical, shown) if difference.evidence.typical else "",
         *counts,
         *(p_text(row[p]) for p in ("p_typical", "p_holm")),
         verdict_text(difference),

@@ -21,7 +21,7 @@ from ksched.report.charts.by_policy import change
 from ksched.report.charts.trade_off import main_cost, trade_off
 from ksched.report.export.latex import main_table
 from ksched.report.metrics.registry import all_metrics
-from ksched.report.page.screen import one_screen, short_labels
+from ksched.report.page.screen import one_screen
 from ksched.report.page.sections.times import jct_section
 from ksched.report.page.tables import metric_cell
 from ksched.report.statistics.trace_bootstrap import trace_change
@@ -150,14 +150,6 @@ def test_a_winner_and_its_baseline_print_differently():
     comparison = compared({"base": 4.04 + WOBBLE, "mine": 3.96 + WOBBLE})
     texts = [metric_cell(comparison, name, "demo", comparison.answer.column).text for name in comparison.policies]
     assert texts == ["4.04", "3.96"]
-
-
-def test_short_labels_differ():
-    names = [f"MostAllocated+{middle}+Consolidate, budget 2" for middle in ("Ssd", "Hdd")]
-    labels = short_labels(names, 14)
-    assert "Ssd" in labels[names[0]] and "Hdd" in labels[names[1]] and max(map(len, labels.values())) == 14
-    grid = [f"a-long-policy, first {a}, the second axis {b}, the third axis 1" for a in (1, 2) for b in (1, 2)]
-    assert len(set(short_labels(grid, 11).values())) == 4
 
 
 def test_the_chart_of_changes_has_each_replicate_and_the_interval():
