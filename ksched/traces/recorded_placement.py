@@ -98,7 +98,8 @@ def _has_every_node(trace: Trace) -> bool:
     """Return whether a pod without a recorded node had none in its cluster."""
     if not has_sampled_services(trace.manifest):
         return not trace.nodes["details"].null_count
-    return not trace.pods["node_id"].null_count and bool((column(trace.nodes, "count") == 1).all())
+    is_placed = valid(trace.pods, "node_id") | daemon_rows(trace)
+    return bool(is_placed.all() and (column(trace.nodes, "count") == 1).all())
 
 
 def busy_periods(trace: Trace, end_us: int) -> list[tuple[int, int, int]]:

@@ -240,7 +240,7 @@ def timestamp(
         raise InputError(f"expand: {expand!r} is neither workloads nor pods")
     work = _LogicalPods(trace, "timestamp", claims, has_workloads=expand == "workloads")
     if not len(work.rows):
-        return Replay("timestamp", 0, 0, list)
+        return Replay("timestamp", 0, 0, list, owners=work.derived.objects)
     groups = _Submissions(work, nodes or {})
     awaited = {dep for deps in groups.dependencies.after.values() for dep in deps}
     pods = zip(work.workload_id.tolist(), work.siblings.tolist(), strict=True) if awaited else ()
@@ -322,7 +322,7 @@ def inflate(
             made.append(Arrival(number, (pod,), _ENDLESS, None, workload, pod_rows=(rows.item(position),)))
         return made
 
-    return Replay("inflate", len(chosen), len(chosen), arrivals, node_ranks)
+    return Replay("inflate", len(chosen), len(chosen), arrivals, node_ranks, owners=work.derived.objects)
 
 
 def shuffle_then_sample(problem: InflateProblem, seed: int) -> Order:

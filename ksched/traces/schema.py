@@ -337,7 +337,7 @@ PODS = TableSchema(
             "JSON of a Kubernetes pod's namespace, labels, annotations and owner; also `static`, `unready` "
             "(its phase), `scheduler` (its schedulerName), `indexFailures` (earlier failures of its index in a Job) "
             "and the `allocations` of its device claims. A further template of a DaemonSet has `variantOf`, and "
-            "`replaced` if a later version follows it.",
+            "`replaced` if a later version follows it. That of an imported table has `fromTable`.",
         ),
         Column(
             "containers",

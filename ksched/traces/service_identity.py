@@ -68,7 +68,11 @@ class DerivedOwners:
             controller = OwnerReference.model_validate(reference | {"controller": True})
             self.origins[workload] = Origin(namespace, labels, {}, (controller,))
             owners.append(owner)
-        names = sorted({owner.namespace for owner in owners} - {DEFAULT_NAMESPACE})
+        used = {owner.namespace for owner in owners}
+        for identity in table_identities(trace).values():
+            if identity.kind == "DaemonSet":  # it is its own owner
+                used.add(valid_namespace(identity.namespace))
+        names = sorted(used - {DEFAULT_NAMESPACE})
         namespaces = [Namespace.model_validate({"metadata": {"name": name}}) for name in names]
         self.objects: tuple[KubeObject, ...] = (*namespaces, *owners)
 

@@ -8,7 +8,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.schema import Manifest, WorkloadKind
-from ksched.traces.trace import Array, Trace, column, valid, workload_rows
+from ksched.traces.trace import Array, Trace, column, is_cluster, valid, workload_rows
 
 ENDLESS = 2**62
 """A time after every other."""
@@ -48,8 +48,7 @@ def has_sampled_services(manifest: Manifest) -> bool:
 def observed_end(trace: Trace) -> int | None:
     """Return until when a cluster's history or its services' usage was observed (us); None for any other trace."""
     manifest = trace.manifest
-    is_history = trace.pods["metadata"].null_count < trace.pods.num_rows
-    if manifest.replay_mode != "timestamp" or not (is_history or has_sampled_services(manifest)):
+    if manifest.replay_mode != "timestamp" or not (is_cluster(trace) or has_sampled_services(manifest)):
         return None
     # At another load, the time after the last arrival has no recorded length.
     return None if manifest.applied.load != 1 else manifest.t_end_us

@@ -27,6 +27,8 @@ from ksched.traces.validate import check_references, conform
 MANIFEST = "manifest.json"
 _LONG_TABLE = 50_000
 Array = np.ndarray[Any, np.dtype[Any]]
+FROM_TABLE = "fromTable"
+"""The key in ``pods.metadata`` that marks the DaemonSet of a table. Its other pods have no metadata."""
 _last_results: list[Any] = []
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
@@ -186,6 +188,14 @@ def with_empty_columns(table: pa.Table, schema: pa.Schema) -> pa.Table:
     absent = pa.nulls(table.num_rows, pa.struct(lacking))
     columns = [table[name] if name in table.column_names else absent.field(name) for name in schema.names]
     return pa.Table.from_arrays(columns, schema=schema)
+
+
+def is_cluster(trace: Trace) -> bool:
+    """Return whether a trace has the pods of a Kubernetes cluster, with their metadata."""
+    metadata = trace.pods["metadata"]
+    if metadata.null_count == len(metadata):
+        return False
+    return any(f'"{FROM_TABLE}":true' not in text.as_py() for chunk in metadata.chunks for text in chunk.dictionary)
 
 
 def logical_pods(row: Array, pods: pa.Table, workloads: int) -> Array:

@@ -39,6 +39,7 @@ from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival, PodRows
 from ksched.traces.service_identity import table_identities
+from ksched.traces.times import daemon_rows
 
 COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
 _SUPPORTED_OPTIONS = frozenset({"job_backoff", "job_max_backoff", "terminated_pods", "default_toleration_seconds"})
@@ -126,7 +127,7 @@ def _untimed_reasons(setup: Setup, is_recorded: bool) -> Iterator[str]:
     nodes = setup_source(setup, direct=True).nodes()
     if not nodes:
         yield "the trace begins without nodes"
-    if is_recorded and setup.replay["mode"] != "snapshot":
+    if (is_recorded or daemon_rows(setup.trace()).any()) and setup.replay["mode"] != "snapshot":
         yield "the trace has the controllers of a Kubernetes cluster"
     if not is_recorded and any(taint.effect == NO_EXECUTE for node in nodes for taint in node.spec.taints):
         yield "a node has a NoExecute taint"
@@ -152,7 +153,7 @@ class DirectCluster(AssembledCluster):
         self._source = source = setup_source(setup, direct=True)
         budgets = source.budget_specs()
         self.runs_kubelets = setup.is_timed and bool(source.daemons or budgets)
-        self.has_workloads = is_cluster(setup.trace())
+        self.has_workloads = is_cluster(setup.trace()) or bool(source.daemons)
         super().__init__(setup, kernel)
         self._pods.hides_covered_pods = bool(budgets) and not setup.is_timed
         self._port.may_lack_nodes = bool(source.node_changes or self._pods.scalers or not source.nodes())

@@ -9,6 +9,7 @@ Where to change what:
   ``usage_files.py`` matches a separate table to the pods, and ``usage_windows.py`` builds the trace's table.
   ``wide_usage.py`` reads a column for each series, and ``pod_lists.py`` gives pods the times of their samples.
 - To keep more of a service: ``services.py`` finds its column, and ``identities.py`` its kind and containers.
+  ``daemon_sets.py`` ties the pods of a DaemonSet to their nodes.
 - To join another kind of rows: ``row_kinds.py``.
 - To check a job table against itself: ``consistency.py``, and ``node_list.py`` for the nodes.
 """

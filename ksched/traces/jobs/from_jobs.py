@@ -20,6 +20,7 @@ from ksched.traces.jobs.advice import doubts, millicore_doubts, missing_submissi
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
+from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
@@ -238,9 +239,14 @@ def from_jobs(
         facts[key] = {reason: count for reason, count in {**own, **facts.get(key, {})}.items() if count}
     where = rows.where
     del rows, table, work, fit, measured, further  # free them before the tables are validated
+    trace = Trace.from_tables(Manifest.model_validate(facts), tables, where)
+    if "service" in taken:
+        trace, warnings = with_daemon_sets(trace, has_node_column="node" in taken)
+        notes += warnings
     if "notes" in facts:  # the caller's replace ours
         notes = []
-    return Trace.from_tables(Manifest.model_validate(facts).with_notes(notes), tables, where)
+    trace.manifest = trace.manifest.with_notes(notes)
+    return trace
 
 
 class _Measured(NamedTuple):

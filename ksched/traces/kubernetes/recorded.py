@@ -46,6 +46,7 @@ from ksched.traces.kubernetes.reduction import SCHEDULER, at
 from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
+from ksched.traces.trace import is_cluster as is_cluster
 
 KUBERNETES_KIND = "kubernetes_kind"
 """The key in ``workloads.source_meta`` of the kind that a workload had in its cluster."""
@@ -53,11 +54,6 @@ NEVER_ADMITTED = "never_admitted"
 """The key there that marks a job which its cluster never admitted."""
 _SCORING_PROFILES = ("gke.io/default-scheduler", "gke.io/optimize-utilization-scheduler")
 """Vendors' names for kube-scheduler with its usual filters."""
-
-
-def is_cluster(trace: Trace) -> bool:
-    """Return whether a trace has the pods of a Kubernetes cluster, with their metadata."""
-    return bool(trace.pods["metadata"].null_count < trace.pods.num_rows)
 
 
 def require_nodes(trace: Trace) -> None:
