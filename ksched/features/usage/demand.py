@@ -26,7 +26,7 @@ from ksched.traces.kubernetes.recorded import daemons
 from ksched.traces.recorded_sizing import recorded_owners
 from ksched.traces.replay import Arrival
 from ksched.traces.specs import shapes_of
-from ksched.traces.times import first_submission
+from ksched.traces.times import first_submission, starts_late
 from ksched.traces.trace import Trace
 from ksched.units import HOUR
 
@@ -69,6 +69,7 @@ class Demands:
             self._recorded = recorded_series(setup.trace(), options.memory_peaks)
             self.is_measured = measured_pods(setup.trace(), self._recorded)
         self._origin_us = first_submission(setup.trace()) if setup.is_timed else None
+        self._skipped_until_us = self._origin_us if setup.is_timed and starts_late(setup.trace()) else None
         self._pod_rows: dict[tuple[str, int], int] = {}
         self.node_memory: dict[str, int] = {}
         self.predecessors: Mapping[str, str] = {}
@@ -221,6 +222,8 @@ class Demands:
             limit += int(limit * _FLOAT32_ERROR)
         if is_service(replica.spec) and self._origin_us is not None:
             return Demand(series, now + 1000 * (self._origin_us - span.start_us), limit, container=name)
+        if self._skipped_until_us is not None:  # the job has done a part of its work before the replay
+            work_done += 1000 * max(self._skipped_until_us - span.start_us, 0)
         return Demand(series, work_done, limit, follows_work=True, container=name)
 
     def _from_request(self, replica: Replica, container: Container, resource: str, now: int) -> Demand:
