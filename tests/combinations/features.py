@@ -754,6 +754,12 @@ def rollout(s, rng):
     s.configure(right_sizing={"after": f"{int(rng.uniform(0, max(times) - min(times)))}s"})
 
 
+@feature(0.7, needs="direct")
+def late_beginning(s, rng):
+    if s.has("rollout") and not s.has("horizon", "backlog") and not any(job.after for job in s.jobs):
+        s.configure(right_sizing={"warm_up": f"{rng.choice([1, 10, 60])}s"})
+
+
 @feature(0.18)
 def run_time_model(s, rng):
     model, s.speeds = rng.choice(

@@ -129,6 +129,16 @@ def test_a_rare_combination_satisfies_every_invariant(seed, features):
     assert check(draw_scenario(seed, features.split())) == Outcome()
 
 
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("others", ["services node_churn", "gangs priorities", "services cluster_autoscaler"])
+@pytest.mark.slow
+def test_both_paths_agree_on_a_replay_that_begins_late(others):
+    scenario = draw_scenario(1, ["rollout", "late_beginning", *others.split()])
+    seconds = {key: int(text.removesuffix("s")) for key, text in scenario.cluster["right_sizing"].items()}
+    assert seconds["warm_up"] < seconds["after"]
+    assert check(scenario) == Outcome()
+
+
 @pytest.mark.slow
 def test_metrics_are_computed_for_a_run_that_never_had_a_node():
     scenario = draw_scenario(0, ["karpenter", "all_metrics"])

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from copy import deepcopy
 
 import pandas as pd
 import pytest
@@ -64,7 +65,7 @@ def test_todays_requests_make_no_difference_and_a_stray_row_is_named(compare, tm
     assert "match no container: db/mian" in json.dumps([run.facts for run in results.finished])
 
 
-def test_patches_change_nothing_but_requests(advised, control_plane):
+def test_patches_change_nothing_but_requests_and_can_be_undone(advised, control_plane):
     require(["kubectl"])
 
     def kubectl(*words, stdin=None):
@@ -74,6 +75,11 @@ def test_patches_change_nothing_but_requests(advised, control_plane):
     def specs():
         items = json.loads(kubectl("get", "deploy,sts,ds", "-o", "json"))["items"]
         return {item["metadata"]["name"]: item["spec"] for item in items}
+
+    def apply(folder):
+        for patch in sorted(advised[1].glob(f"{folder}/**/*.yaml")):
+            if "agent" not in patch.name:  # these namesakes in two namespaces were not created
+                kubectl("patch", "-f", patch, "--patch-file", patch)
 
     kubectl("create", "namespace", "shop")
     main = container(cpu="1", memory="1Gi") | {"env": [{"name": "A", "value": "b"}]}
@@ -88,11 +94,12 @@ def test_patches_change_nothing_but_requests(advised, control_plane):
         manifest = {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
         kubectl("create", "-f", "-", stdin=json.dumps(manifest))
     expected = specs()
-    for patch in sorted(advised[1].glob("patches/**/*.yaml")):
-        if "agent" not in patch.name:  # these namesakes in two namespaces were not created
-            kubectl("patch", "-f", patch, "--patch-file", patch)
+    original = deepcopy(expected)
+    apply("patches")
     for row in pd.read_csv(advised[1] / "requests.csv").query("name in @expected").itertuples():
         changed = expected[row.name]["template"]["spec"]["containers" if row.container == "main" else "initContainers"]
         requests = {"cpu": row.cpu_request.replace("1000m", "1"), "memory": row.memory_request}
         changed[1]["resources"]["requests"] = requests
     assert specs() == expected
+    apply("undo")
+    assert specs() == original

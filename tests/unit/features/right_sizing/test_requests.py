@@ -37,12 +37,12 @@ def answering(answer):
         ({"cpu": math.nan, "memory": None}, {}),
         ({"cpu": 4000, "memory": 0}, {}),
         ({"cpu": 1000.5}, {("app", "cpu"): 750, ("proxy", "cpu"): 251}),
-        ({"cpu": 8000}, {("app", "cpu"): 4000, ("proxy", "cpu"): 2000}),
+        ({"cpu": 8000}, {("app", "cpu"): 6000, ("proxy", "cpu"): 2000}),
         ({"memory": GIB}, {("app", "memory"): GIB}),
         ({"proxy": {"cpu": 0}}, {("proxy", "cpu"): 0}),
     ],
 )
-def test_an_answer_is_divided_among_containers_and_capped_at_their_limits(answer, sizes):
+def test_an_answer_is_divided_among_containers(answer, sizes):
     assert answering(answer) == sizes
 
 

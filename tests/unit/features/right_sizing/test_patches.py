@@ -1,0 +1,106 @@
+"""The text of patches, and the replays that decide which are offered."""
+
+import json
+
+import pytest
+import yaml
+
+import ksched
+from ksched.features.right_sizing.patches import patch_text, undo_text
+from ksched.features.right_sizing.report import section
+from ksched.features.right_sizing.review import Advice, review
+from ksched.report.data.opening import further_runs
+from ksched.result_directory.layout import FOLLOW_UPS
+from tests.unit.features.right_sizing.histories import MIB, History, container
+
+ROW = {"namespace": "shop", "kind": "Deployment", "name": "web", "container": "app", "is_sidecar": False}
+ROW |= {"given_cpu_milli": 500, "advised_cpu_milli": 200, "given_memory_b": 0, "advised_memory_b": 64 * MIB}
+
+
+def pod_of(text):
+    return yaml.safe_load(text)["spec"]["template"]["spec"]
+
+
+def test_one_patch_has_all_changed_containers_and_only_their_changed_requests():
+    same = {"advised_cpu_milli": 500}
+    rows = [ROW, ROW | same | {"container": "proxy", "is_sidecar": True}]
+    rows.append(ROW | same | {"container": "idle", "advised_memory_b": 0})
+    assert pod_of(patch_text(Advice("web", rows), "")) == {
+        "containers": [{"name": "app", "resources": {"requests": {"cpu": "200m", "memory": "64Mi"}}}],
+        "initContainers": [{"name": "proxy", "resources": {"requests": {"memory": "64Mi"}}}],
+    }
+
+
+def test_a_cron_job_is_patched_in_its_job_template():
+    patch = yaml.safe_load(patch_text(Advice("web", [ROW | {"kind": "CronJob"}]), ""))
+    assert patch["apiVersion"] == "batch/v1"
+    assert patch["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["name"] == "app"
+
+
+@pytest.mark.parametrize(
+    ("written", "restored"),
+    [
+        (None, {"cpu": "500m", "memory": None}),
+        (json.dumps({"memory": "0"}), {"cpu": None, "memory": "0"}),  # a LimitRange had added the CPU
+        ("{}", None),
+    ],
+)
+def test_undoing_restores_the_template_and_deletes_what_it_lacked(written, restored):
+    undo = undo_text(Advice("web", [ROW | {"written_requests": written}]))
+    assert pod_of(undo) == {"containers": [{"name": "app", "resources": {"requests": restored}}]}
+
+
+class Cuts:
+    """The bursty service then fits beside the hog, which starves it. The calm one fits beside today's bursty one."""
+
+    name = "Cuts"
+
+    def set_requests(self, pod):
+        return {"cpu": {3000: 100, 6000: 1500}.get(pod.request("cpu"))}
+
+
+class CutsAndAvoids(Cuts):
+    name = "CutsAndAvoids"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.free("cpu") > 1000
+
+
+def compare(policy, **keys):
+    history = History().pod("Deployment/hog", container(cpu=7000), cpu=7000)
+    history.pod("Deployment/bursty", container(cpu=3000), node="b", cpu=[100, 100, 3000])
+    history.pod("Deployment/calm", container(cpu=6000), node="c")
+    keys |= {"defaults": "auto", "baseline": "FirstFit", "rivals": [], "seed": 1, "jobs": 1, "progress": False}
+    results = ksched.evaluate({"new": policy}, history.trace(), right_sizing={"after": "2h"}, **keys).results
+    comparison = ksched.compare(results)
+    files = section(comparison, comparison.workloads[0]).files
+    files = {name.removeprefix("requests/new/"): text for name, text in files.items()}
+    return results, comparison.answer.findings[0].patches, files
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("policy", "culprit"), [(Cuts, "the policy"), (CutsAndAvoids, "their replay")])
+def test_no_patch_is_written_beyond_a_risk_limit_of_the_cluster(policy, culprit):
+    _, patches, files = compare(policy)
+    assert patches.refusal.startswith(f"{culprit} exceeds a risk limit")
+    assert not patches.offered
+    assert list(files) == ["requests.csv"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("policy", "when", "rounds"), [(Cuts, "on unseen", 1), (CutsAndAvoids, "under the patches", 2)]
+)
+def test_a_harmed_service_is_held_back_and_the_saving_is_that_of_the_other_patches(policy, when, rounds):
+    results, patches, files = compare(policy, risk_limits={"unserved_cpu": 100, "unserved_cpu_worst": 5})
+    assert patches.held_back["shop/bursty"].startswith(when)
+    assert len(further_runs(results, FOLLOW_UPS)) == rounds
+    written = {"patches/001-calm.yaml", "patches/check/002-bursty.yaml", "undo/001-calm.yaml", "undo/002-bursty.yaml"}
+    assert files.keys() == written | {"requests.csv"}
+    assert pod_of(files["patches/001-calm.yaml"])["containers"][0]["resources"] == {"requests": {"cpu": "1500m"}}
+    assert "bursty,app,1,3000m,3000m," in files["requests.csv"]
+
+    (replay,) = review(results, [run for run in results.finished if run.axes["policy"] == "new"]).replays
+    pods = replay.table("pods").query("t_create_us > 0")
+    assert pods[["cpu_milli", "node"]].to_numpy().tolist() == [[1500, "b"]]
+    assert (patches.offered, patches.value) == pytest.approx((1, 2), abs=0.01)

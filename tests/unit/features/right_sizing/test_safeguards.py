@@ -1,0 +1,139 @@
+"""Each reason against new requests. By default a container requests 1000m and 1000Mi, and uses a tenth."""
+
+import pytest
+
+from ksched.features.right_sizing.safeguards import Safeguards
+from ksched.features.right_sizing.templates import current_templates
+from ksched.features.usage.recorded import recorded_series
+from ksched.objects.resources import container_requests
+from tests.unit.features.right_sizing.histories import MIB, History, container
+
+WEB = "Deployment/web"
+CPU = ("app", "cpu")
+MEMORY = ("app", "memory")
+CUT = {CPU: 200, MEMORY: 200 * MIB}
+
+
+def decider(history):
+    trace = history.trace()
+    safeguards = Safeguards(trace, recorded_series(trace, True), changes_templates=True)
+
+    def decide(wanted=CUT, name="web"):
+        (template,) = (own for service, own in safeguards.templates.items() if service.name == name)
+        sizes, objections = safeguards.decide(template.owner, template.spec, wanted)
+        return sizes, {objection.kind: objection.effect for objection in objections}
+
+    return decide
+
+
+def web(*containers, **keys):
+    return History().replicas(WEB, *containers, **keys)
+
+
+def released_at(hour, **keys):
+    return web(container(cpu=2000), end=hour, memory=900).replicas(begin=hour, **keys)
+
+
+UNOPPOSED = {
+    "ordinary": web,
+    "with its template": lambda: web().template(),
+    "peak of a former release": lambda: released_at(2),
+    "request at the peak": lambda: web(memory=[100, 200]),
+    "busy when the history began": lambda: web(cpu=[900] + [100] * 50),
+    "cron job": lambda: History().pod("CronJob/web", end=0.5).pod("CronJob/web", begin=2, end=2.5),
+}
+OPPOSED = [
+    ("operator", "keep", lambda: web().template(operator="Kafka")),
+    ("gone", "keep", lambda: web(end=3)),
+    ("gone", "keep", lambda: web().template("Deployment/other")),
+    ("unmeasured", "keep", lambda: web(container(), container("proxy"), series=[""])),
+    ("unmeasured", "keep", lambda: web(container(), container("proxy"), series=["proxy"])),
+    ("refused", "keep", lambda: web().limit_range(type="Pod", min={"cpu": "201m"})),
+    ("other-kind", "no patch", lambda: History().replicas("CloneSet/web")),
+    ("below-peak", "check", lambda: web(memory=[100] * 47 + [201])),
+    ("below-median", "check", lambda: web(cpu=[100, 201, 201])),
+    ("too-new", "check", lambda: released_at(3.5)),
+    ("unseen", "check", lambda: web().template(WEB, container(cpu=1500))),
+    ("oom-killed", "check", lambda: web(oom_kills=["app"])),
+    ("slow-start", "note", lambda: released_at(2, cpu=[900] + [100] * 50)),
+    ("only-replica", "note", lambda: History().pod()),
+    ("downtime", "note", lambda: History().pod("StatefulSet/web")),
+    ("downtime", "note", lambda: History().pod().template(strategy={"type": "Recreate"})),
+    ("resized", "note", lambda: web(is_resized=True)),
+]
+
+
+@pytest.mark.parametrize("case", UNOPPOSED)
+def test_a_safe_cut_has_no_objection(case):
+    assert decider(UNOPPOSED[case]())() == (CUT, {})
+
+
+@pytest.mark.parametrize(("kind", "effect", "history"), OPPOSED)
+def test_one_fact_gives_one_objection(kind, effect, history):
+    assert decider(history())() == ({} if effect == "keep" else CUT, {kind: effect})
+
+
+def limited(**limits):
+    app = container()
+    app["resources"]["limits"] = limits
+    return app
+
+
+@pytest.mark.parametrize(
+    ("item", "raised"),
+    [({"min": {"cpu": "250m"}}, {CPU: 250}), ({"maxLimitRequestRatio": {"memory": "3"}}, {MEMORY: 667 * MIB})],
+)
+def test_a_limit_range_raises_a_request_to_the_least_that_it_admits(item, raised):
+    decide = decider(web(limited(memory="2000Mi")).limit_range(**item))
+    assert decide() == (CUT | raised, {"limit-range": "note"})
+
+
+def test_a_limit_caps_a_request_and_hides_the_need_of_a_container_that_reaches_it():
+    decide = decider(web(limited(cpu="2")))
+    assert decide({CPU: 3000}) == ({CPU: 2000}, {"above-limit": "note"})
+    decide = decider(web(limited(cpu="2"), cpu=[100, 100, 1950]))
+    assert decide() == (CUT, {"capped": "check"})
+
+
+@pytest.mark.parametrize(
+    ("owner", "wanted", "used", "needed"),
+    [
+        ("StatefulSet/web", 1500, None, 2 * 1500),
+        ("StatefulSet/web", 1500, 5000, 5000 + 2 * 500),
+        (WEB, 1500, None, 2 * 1500 + 1000),  # the last old pod stops after its successor has started
+        (WEB, 200, None, 2 * 1000 + 200),
+    ],
+)
+def test_a_quota_must_hold_the_growth_and_the_surge(owner, wanted, used, needed):
+    enough, too_small = (decider(History().replicas(owner).quota(cpu, used=used)) for cpu in (needed, needed - 1))
+    assert enough({CPU: wanted}) == ({CPU: wanted}, {})
+    assert too_small({CPU: wanted}) == ({}, {"refused": "keep"})
+
+
+def test_patches_share_a_quota_and_none_relies_on_the_cut_of_another():
+    history = History().quota(7000)
+    for name in "xyz":
+        history.replicas(f"StatefulSet/{name}")
+    decide = decider(history)
+    asked = [("x", 200), ("y", 1500), ("y", 1500), ("z", 1001)]
+    assert [bool(decide({CPU: cpu}, name)[0]) for name, cpu in asked] == [True, True, True, False]
+
+
+@pytest.mark.parametrize(("sidecar", "has_snapshot"), [("mesh", True), ("istio-proxy", False)])
+def test_an_injected_sidecar_stays_while_its_neighbour_changes(sidecar, has_snapshot):
+    history = web(container(), container(sidecar))
+    if has_snapshot:
+        history.template()
+    assert decider(history)(CUT | {(sidecar, "cpu"): 200}) == (CUT, {"injected": "keep"})
+
+
+def test_a_pod_autoscaler_keeps_only_its_resource():
+    history = web()
+    history.record.autoscaled.add("shop", "Deployment", "web", ["cpu"])
+    assert decider(history)() == ({MEMORY: 200 * MIB}, {"autoscaled": "keep"})
+
+
+def test_a_release_that_was_rolled_back_is_not_today():
+    (template,) = current_templates(web().pod(WEB, container(cpu=3000), begin=2, end=3).trace()).values()
+    assert container_requests(template.spec)["app"]["cpu"] == 1000
+    assert (template.replicas, template.release) == (2, (0, 1))

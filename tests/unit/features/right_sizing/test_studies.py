@@ -1,0 +1,141 @@
+"""Comparisons and searches of requests: their defaults, their messages, and the days that they skip."""
+
+import json
+import re
+
+import pytest
+from typer.testing import CliRunner
+
+import ksched
+from ksched.cli.app import app
+from ksched.experiments.runner import SweepResult
+from ksched.result_directory.layout import planned_ids
+from ksched.study.flags import TraceStudy
+from ksched.study.loading import given_experiment
+from ksched.study.planner import Planner, run_in_scratch
+from ksched.traces import write_trace
+from tests.unit.features.right_sizing.histories import History, container
+from tests.unit.features.usage.traces import replay
+
+pytestmark = pytest.mark.slow
+
+
+def oversized(hours=24):
+    """Three nodes hold what fits on one."""
+    history = History(hours)
+    for node in "abc":
+        history.pod("Deployment/web", container(cpu=5000), node=node)
+    return history
+
+
+def stored(history, folder):
+    write_trace(history.trace(), folder / "trace")
+    return folder / "trace"
+
+
+def test_an_interrupted_comparison_is_reported_and_resumed_and_then_simulates_nothing(tmp_path, monkeypatch):
+    output = tmp_path / "out"
+    words = ["compare", stored(oversized(), tmp_path), "--policy", "KRR", "--baseline", "FirstFit", "--rival", "none"]
+    words += ["-o", output, "-j", 1, "--no-figures"]
+    made = []
+    add = SweepResult.add
+
+    def add_or_interrupt(result, outcome):
+        add(result, outcome)
+        if new := set(result.done).difference(made):
+            made.extend(new)
+            if len(made) == 3:
+                raise KeyboardInterrupt
+
+    def compare(exit_code):
+        result = CliRunner().invoke(app, list(map(str, words)), catch_exceptions=False)
+        assert result.exit_code == exit_code, result.output
+        return " ".join(result.output.split())
+
+    monkeypatch.setattr(SweepResult, "add", add_or_interrupt)
+    monkeypatch.setattr("ksched.study.planner._LONG_WAIT_S", 0)
+    monkeypatch.setattr("ksched.study.defaults.replicates.fewest_replicates", lambda *_: 2)
+    text = compare(130)
+    assert re.search(r"first replay, .*the other 4 replays .*--draws 0 and --rival none .*dask://", text)
+    assert "One replicate, no CI" in text
+    assert (output / "report" / "index.html").is_file()
+    assert not list(output.glob("report/requests/KRR/patches/*.yaml"))
+
+    text = compare(0)
+    assert re.search(r"3 runs done .* 3 kept", text)
+    assert "One replicate" not in text
+    assert re.search(r"\b0 runs done .* 6 kept", compare(0))
+    assert [path.parent.name for path in output.glob("report/requests/KRR/patches/**/*.yaml")] == ["patches"]
+    planned = planned_ids(json.loads((output / "plan.json").read_text()))
+    assert {path.name for path in (output / "runs").iterdir()} == planned
+
+
+def planner_of(history, folder, policy="KRR", notify=None):
+    return Planner(given_experiment(stored(history, folder), TraceStudy((policy,))), notify=notify)
+
+
+def test_a_plugin_that_cannot_act_is_named_after_its_first_replay(tmp_path):
+    messages = []
+    planner = planner_of(oversized().template(operator="Kafka"), tmp_path, notify=messages.append)
+    planner.try_requests(run_in_scratch, 1)
+    text = " ".join(map(str, messages))
+    assert len(planner.run_ids) == 2
+    assert re.search("changed no request.*Kafka", text)
+    assert "at this pace" not in text
+
+
+class Watches:
+    name = "Watches"
+
+    def set_requests(self, pod):
+        return None
+
+    def replace_pods(self, workload):
+        return []
+
+
+@pytest.mark.parametrize(("policy", "mode"), [("KRR", "Initial"), (f"{__name__}:Watches", None)])
+def test_the_rival_sizes_once_if_the_policy_does(tmp_path, policy, mode):
+    policies = planner_of(oversized(), tmp_path, policy).experiment.document.data["axes"]["policy"]
+    assert policies["VerticalPodAutoscaler"].get("args", {}).get("VerticalPodAutoscaler", {}).get("mode") == mode
+
+
+@pytest.mark.parametrize(("hours", "keys"), [(48, {"after": "24h"}), (96, {"after": "48h", "warm_up": "6h"})])
+def test_only_a_long_history_begins_late(tmp_path, hours, keys):
+    assert planner_of(oversized(hours), tmp_path).experiment.document.data["cluster"]["right_sizing"] == keys
+
+
+def test_an_objective_rolls_out_requests_and_warns_once_it_has_both_kinds_of_candidates(capsys):
+    with ksched.Objective(oversized().trace(), defaults="auto", baseline="FirstFit", seed=1) as objective:
+        assert objective("KRR").value == pytest.approx(1, abs=0.01)
+        assert "both kinds" not in capsys.readouterr().err
+        assert objective("BestFit").value == pytest.approx(3)
+        assert "both kinds together, pass right_sizing={'after': '12h'}" in capsys.readouterr().err
+
+
+class Peak:
+    name = "Peak"
+
+    def set_requests(self, pod):
+        return {"cpu": pod.usage_by_pod("cpu", "app").value.max(initial=0) or None}
+
+
+def test_a_late_beginning_changes_neither_the_requests_nor_the_measured_usage():
+    history = History(8).pod(end=1, cpu=700).pod(begin=1).pod(begin=6, cpu=800)
+    for node, peak in (("a", 200), ("b", 600)):
+        history.pod("DaemonSet/agent", container(cpu=900), node=node, end=1, cpu=peak)
+        history.pod("DaemonSet/agent", node=node, begin=1)
+    for hour, peak in ((0, 500), (2, 100), (6, 100)):
+        history.pod("CronJob/report", begin=hour, end=hour + 1.5, cpu=peak)
+    history.pod("Job/training", container(memory=1), begin=1, end=5, cpu=[50] * 24 + [900] * 24)
+    policy = {"profile": "FirstFit", "plugins": [f"{__name__}:Peak"]}
+    seen = []
+    for keys, skipped_h in (({}, 0), ({"warm_up": "1h"}, 3)):
+        result = replay(history.trace(), policy, right_sizing={"after": "4h", **keys}, replay={"start": "recorded"})
+        requests = result.table("requests").set_index("name")[["cpu_milli", "advised_cpu_milli"]]
+        assert requests.loc[["web", "agent", "report"]].to_numpy().tolist() == [[700, 800], [600, 600], [500, 500]]
+        (end_us,) = result.table("pods").query("memory_b == 2**20")["t_end_us"]
+        assert end_us / 3.6e9 + skipped_h == pytest.approx(5)
+        usage = result.table("usage")
+        seen.append(usage["demand_core_s"][usage["t_us"] > (4 - skipped_h) * 3.6e9].sum())
+    assert seen[1] == pytest.approx(seen[0], rel=0.01)
