@@ -8,7 +8,7 @@ A node counts only if one of the pods could use it. A pod that could use none is
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from itertools import chain, compress
+from itertools import chain
 
 import numpy as np
 
@@ -92,7 +92,8 @@ class FreeCapacity:
         np.maximum(free, 0, out=free)  # an overcommitted node takes nothing from others
 
         places = self._places(demand, free) & self._except(frozenset(leaving))
-        stranded = list(chain.from_iterable(compress(demand.kinds, ~places.any(axis=1))))
+        has_place = places.any(axis=1)
+        stranded = [pod for row in np.flatnonzero(~has_place) for pod in demand.kinds[row]]
         if stranded:
             offered = offered & self._offerings.taking(stranded, consumed={})
             if not offered.any():
