@@ -1,6 +1,6 @@
 """Replay the second half of each workload with usage under all policies, and print the tables of README.md.
 
-python experiments/usage/study.py [WORKLOAD ...] [--choose] [--draws N] [-o DIR] [-j PROCESSES]
+python experiments/usage/study.py [WORKLOAD ...] [--draws N] [-o DIR] [-j PROCESSES]
 """
 
 from __future__ import annotations
@@ -34,7 +34,6 @@ SCORING = {
     "LoadVariationRiskBalancing": "LoadVariationRiskBalancing",
     "LowestPeak": str(Path(__file__).parent.resolve() / "lowest_peak.py"),
 }
-SETTINGS = [("cpuHeadroom", 0.1), ("memoryHeadroom", 0), *(("newcomerPercentile", one) for one in (50, 90, None))]
 DAY_US = 86_400 * 10**6
 STEP_US = 300 * 10**6
 
@@ -43,14 +42,6 @@ def policies_for(workload: str) -> dict[str, Any]:
     """Return the baseline and the other policies. Those that only set requests get the baseline's scores."""
     baseline = "default" if workload.endswith("overcommitted") else "MostAllocated"
     return {baseline: baseline} | {name: f"{name}+{baseline}" for name in SIZING} | SCORING
-
-
-def variants() -> dict[str, Any]:
-    """Return the settings of SummedPeak from which its defaults were chosen."""
-    policies: dict[str, Any] = {"KRR": "KRR+MostAllocated", "SummedPeak": "SummedPeak"}
-    for key, value in SETTINGS:
-        policies[f"{key}-{value}"] = {"profile": "SummedPeak", "args": {"SummedPeak": {key: value}}}
-    return policies
 
 
 def fewest_nodes(trace: Trace) -> float:
@@ -73,37 +64,45 @@ def interval(values: pd.Series, decimals: int) -> str:
     return f"{mean} ± {half:.{decimals}f}" if round(half, decimals) > 0 else mean
 
 
-def study(workload: str, options: argparse.Namespace) -> None:
-    """Run one workload, and print its table."""
-    days = FIRST_HALF_DAYS[workload]
-    # A replay's first day is not measured.
-    edit = {} if options.choose else {"from": f"{days - 1}d"}
-    replay = {"expand": "pods", "decisions": "none"} | ({"horizon": f"{days}d"} if options.choose else {})
-    result = ksched.evaluate(
-        variants() if options.choose else policies_for(workload),
-        {"name": workload, "edit": edit, "replay": replay, "replicates": {"draws": options.draws}},
-        defaults="fixed",
-        output=options.output / f"{workload}{'-choice' * options.choose}",
-        jobs=options.jobs,
-    )
+def second_half(workload: str) -> dict[str, str]:
+    """Return the edit that leaves the second half. A replay's first day is not measured."""
+    return {"from": f"{FIRST_HALF_DAYS[workload] - 1}d"}
+
+
+def replay_half(
+    workload: str, policies: dict[str, Any], options: argparse.Namespace, output: Path, *, is_first: bool
+) -> pd.DataFrame:
+    """Return the metrics of each run on one half of a workload."""
+    replay = {"expand": "pods", "decisions": "none"}
+    edit = {}
+    if is_first:
+        replay["horizon"] = f"{FIRST_HALF_DAYS[workload]}d"
+    else:
+        edit = second_half(workload)
+    trace = {"name": workload, "edit": edit, "replay": replay, "replicates": {"draws": options.draws}}
+    result = ksched.evaluate(policies, trace, defaults="fixed", output=output, jobs=options.jobs)
     known = ksched.report.all_metrics()
     rows = []
     for run in result.results.finished:
         tables = ksched.report.RunTables(run)
         rows.append({"policy": run.axes["policy"]} | {name: known[name](tables)[""] for name in METRICS})
+    return pd.DataFrame(rows)
+
+
+def study(workload: str, options: argparse.Namespace) -> None:
+    """Run one workload, and print its table."""
+    runs = replay_half(workload, policies_for(workload), options, options.output / workload, is_first=False)
     print(f"\n| `{workload}` |", " | ".join(heading for heading, _ in METRICS.values()), "|\n|---|" + "--:|" * 4)
-    for policy, own in pd.DataFrame(rows).groupby("policy", sort=False):
+    for policy, own in runs.groupby("policy", sort=False):
         print(f"| {policy} |", " | ".join(interval(own[name], digits) for name, (_, digits) in METRICS.items()), "|")
-    if edit:
-        trace = edit_trace(ksched.load_trace(workload), TraceEdits.model_validate(edit))
-        print(f"| *bound* | {fewest_nodes(trace):.1f} | 0 | 0 | 0 |", flush=True)
+    trace = edit_trace(ksched.load_trace(workload), TraceEdits.model_validate(second_half(workload)))
+    print(f"| *bound* | {fewest_nodes(trace):.1f} | 0 | 0 | 0 |", flush=True)
 
 
 def main() -> None:
     """Read the options, and study each workload."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("workloads", nargs="*", default=list(FIRST_HALF_DAYS))
-    parser.add_argument("--choose", action="store_true", help="try the settings of SummedPeak on the first half")
     parser.add_argument("--draws", type=int, default=4, help="each replaces the pods at other times")
     parser.add_argument("-o", "--output", type=Path, default=Path("results/usage"))
     parser.add_argument("-j", "--jobs", type=int)

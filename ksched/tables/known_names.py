@@ -153,7 +153,7 @@ class KnownNames:
         if kind == "field":
             return f"{name} is not that of the cluster: an import drops it"
         if kind == "traffic":
-            return "the network is empty, since this replay has no calls: give --calls FILE, or take the workload bytedance"
+            return "this replay has no calls, so no pod has peers: give --calls FILE, or take the workload bytedance"
         if kind == "usage":
             reason = "there is no metrics server, which a replay gets from the key usage, as google-overcommitted does"
             if self._has_metrics:

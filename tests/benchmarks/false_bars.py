@@ -1,0 +1,59 @@
+"""How often a limit on risks bars a policy that differs from the baseline only in a coin.
+
+python tests/benchmarks/false_bars.py WORKLOAD [COINS]
+
+Each coin breaks the ties of the default profile in another way. A comparison takes two of them at random in each draw.
+"""
+
+import sys
+import zlib
+from collections import Counter
+from itertools import permutations
+
+import numpy as np
+
+import ksched
+from ksched.report import RunTables
+from ksched.report.analysis.risks import RiskLimits, exceeded_harm, exceeded_risk
+
+DRAWS = 8
+COMPARISONS = 400
+
+
+class Coin:
+    name = "Coin"
+
+    def __init__(self, salt=0):
+        self.salt = salt
+
+    def score(self, cycle, pod, nodes):
+        rng = np.random.default_rng([self.salt, zlib.crc32(pod.name.encode())])
+        return rng.integers(2, size=nodes.total_nodes)[nodes.rows]
+
+
+def main(workload, coins=3):
+    policies = {f"coin{salt}": {"plugins": [Coin(salt)]} for salt in range(int(coins))}
+    trace = {"name": workload, "replay": {"expand": "pods", "decisions": "none"}, "replicates": {"draws": DRAWS}}
+    by_draw = {}
+    for run in ksched.evaluate(policies, trace, defaults="fixed", jobs=1, progress=False).results.finished:
+        by_draw.setdefault(run.seed, []).append(RunTables(run))
+    pairs = [[compared(*pair) for pair in permutations(runs, 2)] for runs in by_draw.values()]
+    rng = np.random.default_rng(0)
+    bars = Counter()
+    for _ in range(COMPARISONS):
+        risks, harms = zip(*(own[rng.integers(len(own))] for own in pairs), strict=True)
+        bar = exceeded_risk(risks) or exceeded_harm(harms)
+        bars[bar.metric if bar else "none"] += 1
+    differing = np.mean([sum(bool(harm.loss) for harm in harms) for own in pairs for _, harms in own])
+    print(
+        f"{workload}: bars in {COMPARISONS} comparisons: {dict(bars)}; {differing:.0f} values of services differ in a pair"
+    )
+
+
+def compared(baseline, other):
+    limits = RiskLimits(baseline)
+    return limits.risks(other), limits.harms(other)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
