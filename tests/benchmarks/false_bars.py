@@ -45,9 +45,7 @@ def main(workload, coins=3):
         bar = exceeded_risk(risks) or exceeded_harm(harms)
         bars[bar.metric if bar else "none"] += 1
     differing = np.mean([sum(bool(harm.loss) for harm in harms) for own in pairs for _, harms in own])
-    print(
-        f"{workload}: bars in {COMPARISONS} comparisons: {dict(bars)}; {differing:.0f} values of services differ in a pair"
-    )
+    print(f"{workload}: bars in {COMPARISONS} comparisons: {dict(bars)}; {differing:.0f} values differ in a pair")
 
 
 def compared(baseline, other):

@@ -130,6 +130,8 @@ def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
             for resource, unit in UNITS.items():
                 columns[f"{resource}_today"] = shown(resource, row[f"given_{unit}"])
                 columns[f"{resource}_request"] = shown(resource, row[f"{'given' if is_unsafe else 'advised'}_{unit}"])
+            if reviewed.refusal and changes(row):
+                warnings.append(f"no patches, since {reviewed.refusal}")
             if is_unsafe and changes(row):
                 warnings.append(f"the policy wants {' and '.join(starmap(shown, changes(row).items()))}")
             yield columns | {

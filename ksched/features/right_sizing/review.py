@@ -122,13 +122,14 @@ def review(results: Results, tested: Sequence[Run]) -> Review:
     for number in count(1):
         if not any(own.is_cleared for own in advice):
             break
+        if number > _MAX_ROUNDS:
+            return Review(advice, refusal=f"each of {_MAX_ROUNDS} replays harmed further services")
         replays = _runs_beside(tested, finished, {ROUND: str(number)})
         if not replays:
             due = [FollowUp(run.axes, number, _policy_keys(advice)) for run in tested]
             return Review(advice, refusal="they have not been replayed", due=due)
         work = _measure(tables, replays)
-        may_mend = number < _MAX_ROUNDS and not _gap_of_cluster(*work)
-        if may_mend and _hold_back(advice, harmed_services(work[0]), "under the patches"):
+        if not _gap_of_cluster(*work) and _hold_back(advice, harmed_services(work[0]), "under the patches"):
             continue
         if gap := check_win(*work).bar:
             evidence = gap.evidence if isinstance(gap, Risk) else gap
