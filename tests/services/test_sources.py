@@ -6,6 +6,7 @@
 import shutil
 from functools import cache
 
+import numpy as np
 import pytest
 import yaml
 
@@ -22,6 +23,18 @@ QUIET = {"rivals": [], "jobs": 1, "progress": False}
 AUTOSCALED = {"autoscaling": {"recorded": True}}
 NODES = ["nodes_provisioned", "capacity_provisioned.cpu"]
 RISKS = ["unserved_cpu", "unserved_cpu_worst", "memory_evictions", "oom_kills"]
+
+
+class Crowd:
+    """Request next to no CPU, and prefer the first node, which cannot serve all pods."""
+
+    name = "Crowd"
+
+    def set_requests(self, pod):
+        return {container: {"cpu": 10} for container in pod.container_requests}
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (np.array(nodes.names) == "node-0")
 
 
 def cluster_of(seed):
@@ -83,6 +96,30 @@ class TestBothSources:
 
     def test_the_same_containers_are_listed(self, output, seed):
         assert set(advice_rows(output(seed, "table"))) == set(advice_rows(output(seed, "history")))
+
+    def test_the_nodes_are_equal(self, output, seed):
+        expected = values(output(seed, "history"), NODES)
+        assert values(output(seed, "table"), NODES) == pytest.approx(expected, rel=0.01)
+
+    def test_the_risks_are_equal(self, output, seed):
+        expected = values(output(seed, "history"), RISKS)
+        assert values(output(seed, "table"), RISKS) == pytest.approx(expected, abs=0.1)
+
+    def test_a_reckless_policy_has_equal_risks_on_fixed_nodes(self, trace, seed, tmp_path):
+        for source in SOURCES:
+            ksched.evaluate(Crowd, trace(seed, source), output=tmp_path / source, **ONCE, **QUIET)
+        expected = values(tmp_path / "history", RISKS, ["Crowd"])
+        assert expected["unserved_cpu of Crowd"] > 1
+        # A rate between two scrapes blurs each change of the usage.
+        assert values(tmp_path / "table", RISKS, ["Crowd"]) == pytest.approx(expected, rel=0.05)
+        assert question(tmp_path / "table") == question(tmp_path / "history")
+
+    def test_the_order_of_rows_changes_nothing(self, output, seed):
+        ordered = output(seed, "table")
+        shuffled = output(seed, "shuffled")
+        assert question(shuffled) == question(ordered)
+        assert values(shuffled, NODES + RISKS) == pytest.approx(values(ordered, NODES + RISKS))
+        assert advice_rows(shuffled) == advice_rows(ordered)
 
 
 @pytest.mark.sample(len(SOURCES))
