@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 import numpy as np
 import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
@@ -170,7 +172,17 @@ class _PodRows:
             pods = nouns.count(len(joined.first), "pod", ",")
             rows.note(self._subject, f"rows are the {' and '.join(kinds)} of {pods}; {self._each_a_job}")
         joined.finish(left_out | {JOINED_ROWS: np.ones(len(rows), dtype=bool)})
+        if "service" in self._taken and is_step.any():
+            self._sort_pods(spans.begin[joined.first])
         return True
+
+    def _sort_pods(self, begin: Array) -> None:
+        """Order the pods by their start and their names, since the order of samples in an export means nothing."""
+        rows = self._table.rows
+        names = [self._taken[name].column for name in ("namespace", "service") if name in self._taken]
+        keys = pa.table([begin, *map(rows.text, [*names, self._subject])], list(map(str, range(len(names) + 2))))
+        order = pc.sort_indices(keys, [(name, "ascending") for name in keys.column_names])
+        self._table.rows = rows.kept(order.to_numpy().astype(np.int64), JOINED_ROWS)
 
     def _accepts_as_duplicates(self, repeats: Array, begin: Array) -> bool:
         """Accept, with a warning, samples that a monitor wrote twice. Unnamed containers would differ in usage."""
