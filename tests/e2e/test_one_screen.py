@@ -95,7 +95,7 @@ def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
         # A terminal shows a bar instead of these lines, whose number depends on the machine's speed.
         lines = [line for line in lines if not re.match(r"\d+/\d+ runs", line)]
         assert sum(max(1, -(-len(line) // columns)) for line in lines) <= 30, text
-        assert "index.html" in text and not re.search(r"[\d.,%\[\]/−+]…", text), text
+        assert "index.html" in text and "…" not in text, text
         assert all(line.count("[") == line.count("]") for line in text.splitlines() if "   " in line), text
     if case is recorded_trace:
         assert all("70.0 s recorded" in " ".join(text.split()) for _, text in outputs)

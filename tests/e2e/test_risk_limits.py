@@ -1,13 +1,16 @@
 """Policies that save nodes by what they risk, and the entry points that have to stop them."""
 
+import io
 from typing import get_args
 
 import numpy as np
 import pytest
+from rich.console import Console
 
 import ksched
 from ksched.question import RiskName
 from ksched.report.analysis.risks import Risk, risk_metrics
+from ksched.report.page.screen import one_screen
 from ksched.traces import write_trace
 from tests.unit.features.usage.traces import Replica, trace_of
 
@@ -61,6 +64,81 @@ def test_a_cheat_is_exposed(cheat, metric):
     assert result.value < result.other_value and not result.is_comparable
     assert [(bar.policy, bar.gap.metric) for bar in answer.bars] == [("mine", metric)]
     assert f"risk_limits.{metric}" in str(answer)
+
+
+def test_a_stuck_pod_changes_no_bar():
+    small = Replica("small", {0: (0.05, 0.25)}, cpu=0.05, submit=9, end=20_000)
+    stuck = Replica("stuck", {0: (0.01, 0.25)}, memory=64, submit=10, end=20_000)
+    (bar,) = answer_on(StarvesOne, small, stuck).bars
+    assert (bar.gap.metric, bar.gap.service, bar.gap.limit) == ("unserved_cpu_worst", "small", pytest.approx(25))
+
+
+class HoldsBackLogin:
+    name = "HoldsBackLogin"
+
+    def filter(self, cycle, pod, nodes):
+        return np.full(len(nodes), pod.job != "login" or not 1000e9 <= cycle.now < 8200e9)
+
+
+@pytest.mark.parametrize("count", [6, 60])
+def test_an_outage_of_two_hours_is_barred_among_any_number_of_services(count):
+    def replica(name, submit=0, end=172_800):
+        return Replica(name, {submit: (0.01, 0.01)}, cpu=0.05, memory=0.05, submit=submit, end=end)
+
+    healthy = [replica(f"s{n}") for n in range(count - 1)]
+    trace = trace_of(replica("login", end=1001), replica("login", submit=1000), *healthy)
+    answer = ksched.evaluate({"mine": HoldsBackLogin}, trace, **KEYS, replicates={"draws": 0}).answer
+    (bar,) = answer.bars
+    assert (bar.policy, bar.gap.value) == ("mine", pytest.approx(7200, abs=360))  # a retry takes up to 5.5 min
+    victim = answer.findings[0].harms[0]
+    assert (victim.service, victim.metric, victim.exceeds_limit) == ("login", "service_outage_worst", True)
+
+
+class RestartsOnce:
+    name = "RestartsOnce"
+
+    def set_requests(self, pod):
+        return {"cpu": 1.1 * pod.usage_history("cpu")[-1]}
+
+    def replace_pods(self, workload):
+        return [pod for pod in workload.pods if pod.request("cpu") == 2000]
+
+
+class RestartsAlways(RestartsOnce):
+    name = "RestartsAlways"
+
+    def replace_pods(self, workload):
+        return list(workload.pods)
+
+
+@pytest.mark.parametrize(("limits", "barred"), [({}, ["always"]), ({"restarts_worst": 30}, [])])
+def test_endless_restarts_are_barred_and_one_rollout_is_not(limits, barred):
+    usage = dict.fromkeys(range(0, 7200, 300), (0.8, 0.25))
+    trace = trace_of(*(Replica(f"s{n}", usage, cpu=2, end=7200) for n in range(4)), nodes=3)
+    policies = {"once": RestartsOnce, "always": RestartsAlways}
+    result = ksched.evaluate(policies, trace, **KEYS, cluster={"right_sizing": None}, risk_limits=limits)
+    assert result.comparison.mean("once", result.comparison.workloads[0], "restarts_worst") == 1
+    assert {bar.policy: bar.gap.metric for bar in result.answer.bars} == dict.fromkeys(barred, "restarts_worst")
+
+
+@pytest.mark.parametrize(("used", "baseline"), [(0.5, "MostAllocated"), (3, "default")])
+def test_the_automatic_baseline_packs_only_without_overload(used, baseline):
+    trace = trace_of(*(Replica(f"s{n}", {0: (used, 0.25)}, submit=n, end=3600) for n in range(4)), nodes=4)
+    keys = {key: value for key, value in KEYS.items() if key != "baseline"}
+    result = ksched.evaluate({"mine": "FirstFit"}, trace, **keys)
+    assert result.answer.baseline == baseline
+    assert result.comparison.mean(baseline, result.comparison.workloads[0], "unserved_cpu") == 0
+
+
+def test_a_barred_answer_is_short_and_names_its_victim_once():
+    small = Replica("small", {0: (0.05, 0.25)}, cpu=0.05, submit=9, end=20_000)
+    trace = trace_of(*services(), small, nodes=6)
+    result = ksched.evaluate({"mine": StarvesOne}, trace, **KEYS)
+    printed = io.StringIO()
+    Console(width=80, file=printed).print(one_screen(result.comparison, 80))
+    text = printed.getvalue()
+    assert len(text.split()) <= 122 and len(text.splitlines()) <= 19, text  # the command adds two paths
+    assert text.count("small") == 1 and "job" not in text.lower(), text
 
 
 def test_keys_change_and_lift_limits():

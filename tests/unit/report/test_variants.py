@@ -15,6 +15,7 @@ from ksched.framework import BestOnlyNormalizer
 from ksched.report.analysis.advantages import ignored_preferences
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import Work
+from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.record import Assumptions
 from ksched.report.answer.sentences import headline
 from ksched.report.charts.by_policy import change
@@ -158,6 +159,19 @@ def test_the_chart_of_changes_has_each_replicate_and_the_interval():
     assert drawn["dot"].dropna().tolist() == pytest.approx(100 * WOBBLE - 20)
     row = comparison.row("mine", "demo", NODES)
     assert drawn.loc[0, ["lo", "hi"]].tolist() == pytest.approx([row["typical_lo"], row["typical_hi"]], rel=1e-4)
+
+
+def test_a_zero_under_one_policy_puts_all_changes_into_the_metrics_unit():
+    comparison = compared({"base": BASE, "none": 0 * BASE, "half": BASE / 2})
+    assert data_of(change(comparison, "demo")[0])["panel"].nunique() == 1
+    typical = from_baseline(comparison, "half", "demo", comparison.answer.column).evidence.typical
+    assert (typical.size, typical.is_relative) == (pytest.approx(-BASE.mean() / 2), False)
+    assert comparison.row("half", "demo", NODES)["typical"] == pytest.approx(-50)
+
+
+def test_a_negligible_share_is_no_named_cost():
+    (finding,) = compared({"base": BASE, "mine": BASE / 2}, {"waiting_jobs": [0, 0.00004]}).answer.findings
+    assert len(finding.costs) == 1 and not finding.named_costs
 
 
 def test_the_trade_off_is_with_the_cost_that_differs_most():
