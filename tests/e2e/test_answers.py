@@ -68,6 +68,7 @@ def test_the_answer_of_the_quickstart_fits_in_twenty_lines(cli):
     assert done.code == 0, done.err
     lines = done.out.splitlines()
     assert lines[0].startswith("best-fit is better than default")
+    assert len(done.out.split()) <= 130 and done.out.count("free-memory") == 1  # in the header of the only table
     *answer, path = lines
     assert len(lines) <= 20 and max(map(len, answer)) <= 80 and path.startswith("report: ")
 

@@ -80,7 +80,7 @@ def requested_cores(run: RunTables) -> float:
 
 @metric("requested_gib", title="Requested GiB", unit="", better="none", needs=(TIMED,))
 def requested_gib(run: RunTables) -> float:
-    """Likewise for memory."""
+    """The memory that the pods on nodes request, averaged over the measured time. Requires `usage`."""
     return _requested(run, MEMORY)
 
 

@@ -7,6 +7,7 @@ from functools import cache
 import pytest
 
 from ksched import question
+from ksched.features.traffic import report as traffic
 from ksched.report import RunTables, all_metrics
 from ksched.report.answer import columns
 
@@ -120,7 +121,23 @@ def overloaded():
     )
 
 
+@cache
+def restarted():
+    """In three days, a service of two replicas is resized twice and descheduled once."""
+    reasons = ["Resized", "Resized", "Descheduled"]
+    pods = [pod("web", "a", at, at + 1, stopped=("evicted", why), incarnation=at) for at, why in enumerate(reasons)]
+    pods += [pod("web", "a", 3, None, incarnation=3), pod("web", "a", 0, None, index=1)]
+    wanted = {"job": ["web"], "t_from_us": [0], "t_to_us": [72 * HOUR], "wanted": [2], "ready": [2]}
+    run = small_run(pods, [{"node": "a"}], end_us=72 * HOUR, availability=wanted)
+    return changed(run, facts={"sets_requests": True})
+
+
 BY_HAND = [
+    (restarted, "resized_pods", 2),
+    (restarted, "other_evictions", 1),
+    (restarted, "restarts_worst", 3 / 2 / 3),
+    (overloaded, "kills_worst", 3),
+    (overloaded, "service_degraded_worst", 3600),
     (overloaded, "unserved_cpu", 5),
     (overloaded, "unserved_cpu_worst", 20),
     (overloaded, "memory_evictions", 1),
@@ -192,4 +209,6 @@ def test_every_metric_of_a_headline_or_cost_has_a_value_by_hand():
     assert {"cost_provisioned", "evicted_pods", "energy", "stranded_mean"} <= needed
     # A zero or a missing value would survive a wrong factor.
     tested = {row[1].partition(".")[0] for row in (*BY_HAND, *EXPECTED) if row[-1] > 0}
+    # These need the tables of their features: see tests/unit/features/traffic and test_costs.py.
+    tested |= {"startup_mean", *(metric.name for metric in traffic.METRICS)}
     assert needed - tested == set()

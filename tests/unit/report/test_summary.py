@@ -408,7 +408,9 @@ def test_an_interval_whose_ends_round_alike_is_one_number(low, text):
 @pytest.mark.parametrize(("sizes", "median"), [((-90, -8, -80, -20), "−50.0%"), ((5, -90, -8, -80, -20), "−20.0%")])
 def test_the_median_of_an_even_number_of_workloads_lies_between_two(sizes, median):
     differences = [
-        SimpleNamespace(change=Change(size, is_relative=True), unit="s", value=100 + size, other_value=100)
+        SimpleNamespace(
+            change=Change(size, is_relative=True), unit="s", value=100 + size, other_value=100, is_negligible=False
+        )
         for size in sizes
     ]
     assert _median(differences) == f" (median {median})"
