@@ -108,11 +108,16 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
         if self.options is not None:
-            self._rollout = Rollout(
-                cluster, recorder.ledger, self._sizer, self.options.after - self.options.replayed_from
-            )
+            time = self.options.after - self.options.replayed_from
+            self._rollout = Rollout(cluster, recorder.ledger, self._sizer, time, self._past_at_rollout)
         if any(map(replaces_pods, self._plugins.values())):
             Replacements(cluster, recorder.ledger, self._sizer)
+
+    def _past_at_rollout(self) -> UsageHistory | None:
+        assert self.options is not None
+        if self._history is not None and self._history.recorded and self.options.replayed_from:
+            return self._history.unsplit()
+        return self._history
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         warnings = list(self._unmatched_rows()) or list(self._idle_plugins())

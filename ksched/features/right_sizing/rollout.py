@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ksched.cluster.priorities import PERIODIC
@@ -11,6 +12,7 @@ from ksched.objects.job_identity import job_name
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.ledger import Attempt, JobLedger
 from ksched.tables import PodView
+from ksched.tables.usage_history import History, showing
 from ksched.units import SECOND
 
 if TYPE_CHECKING:
@@ -21,23 +23,32 @@ _PAUSE = 30 * SECOND
 
 
 class Rollout:
-    """Begins at a ``time`` (ns). As in Kubernetes, no disruption budget holds up the change of a template.
+    """Begins at a ``time`` (ns), when plugins are shown the ``past``.
+
+    As in Kubernetes, no disruption budget holds up the change of a template.
 
     Attributes:
         replicas: The pods that each job had then.
         outdated: Those of them that have yet to be replaced.
     """
 
-    def __init__(self, cluster: Cluster, ledger: JobLedger, sizer: Sizer, time: int) -> None:
+    def __init__(
+        self, cluster: Cluster, ledger: JobLedger, sizer: Sizer, time: int, past: Callable[[], History | None]
+    ) -> None:
         self.replicas: Counter[str] = Counter()
         self.outdated: defaultdict[str, list[Attempt]] = defaultdict(list)
         self._kernel = cluster.kernel
         self._port = cluster.connect_scaler("rollout")
         self._ledger = ledger
         self._sizer = sizer
-        self._kernel.call_background(max(time, self._kernel.now), self._begin, priority=PERIODIC)
+        self._kernel.call_background(max(time, self._kernel.now), self._begin, past, priority=PERIODIC)
 
-    def _begin(self) -> None:
+    def _begin(self, past: Callable[[], History | None]) -> None:
+        with showing(past()):
+            self._size_all()
+        self._step()
+
+    def _size_all(self) -> None:
         sizer = self._sizer
         sizer.is_active = True
         sizer.templates = {}
@@ -49,7 +60,6 @@ class Rollout:
                 continue
             if not sizer.is_unmeasured(pod) and sizer.sizes(pod):
                 self.outdated[pod.job].append(attempt)
-        self._step()
 
     def _is_live(self, attempt: Attempt) -> bool:
         is_leaving = attempt.interruption is not None or attempt.pod.metadata.deletion_timestamp is not None

@@ -299,6 +299,12 @@ class UsageHistory:
         history.add_recorded_pods(kernel.now)
         return history
 
+    def unsplit(self) -> UsageHistory:
+        """Return the past of the trace's own pods until now. A replay that begins late splits each one's in two."""
+        history = UsageHistory(Usage(self._usage.kernel, self._demands), self._demands)
+        history.add_recorded_pods(self._usage.kernel.now)
+        return history
+
     def add_recorded_pods(self, until: int) -> None:
         """Let the trace's pods give the samples before a time (ns)."""
         for resource, sampler in self._samplers.items():
