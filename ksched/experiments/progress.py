@@ -150,8 +150,8 @@ class ConsoleWatcher(Watcher):
             if later_runs:
                 parts.append(count(later_runs, "later run"))
         elif unknown := self.total - self._finished + later_runs - estimate.runs:
-            parts.append(f"at least {_rounded_time(estimate.seconds)} left")
-            parts.append(f"no estimate for {count(unknown, 'run')}")
+            parts.append(f"roughly {_rounded_time(estimate.seconds)} for {count(estimate.runs, 'run')}")
+            parts.append(f"no estimate for {unknown} more")
         else:
             parts.append(f"about {_rounded_time(estimate.seconds)} left")
         return ", ".join(parts)

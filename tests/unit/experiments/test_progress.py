@@ -44,7 +44,7 @@ def test_no_time_is_promised_for_a_policy_that_has_not_finished_a_run(sweep):
     lines = sweep(("fast", 0, 10), ("slow", 10, 110), ("fast", 110, 120), ("slow", 120, 220))
     assert "25%" in lines[5]
     assert "left" not in lines[5]
-    assert lines[50] == Mentions("at least 10 s left", "2 runs")
+    assert lines[50] == Mentions("10 s for 1 run", "2 more")
     assert not any("about" in lines[now] for now in range(110))
     assert all(f"about {220 - now} s left" in lines[now] for now in range(110, 220))
 
@@ -69,7 +69,7 @@ def test_an_estimate_is_withdrawn_when_a_run_outlasts_it(sweep):
 def test_the_later_runs_of_a_comparison_are_counted(sweep):
     lines = sweep(("a", 0, 10), ("a", 10, 20), later=7)
     assert "7 later runs" in lines[5]
-    assert lines[15] == Mentions("at least 5 s left", "7 runs")
+    assert lines[15] == Mentions("5 s for 1 run", "7 more")
 
 
 def test_a_log_gets_ever_fewer_lines(sweep):
