@@ -139,3 +139,10 @@ def test_a_late_beginning_changes_neither_the_requests_nor_the_measured_usage():
         usage = result.table("usage")
         seen.append(usage["demand_core_s"][usage["t_us"] > (4 - skipped_h) * 3.6e9].sum())
     assert seen[1] == pytest.approx(seen[0], rel=0.01)
+
+
+def test_the_warm_up_does_not_count_as_a_pod_of_its_own():
+    # The last hour before the rollout is busy, but it is less than 5% of the pod's life.
+    history = History(48).pod(cpu=[100] * 23 * 12 + [900] * 12 + [100] * 24 * 12)
+    result = replay(history.trace(), {"profile": "KRR"}, right_sizing={"after": "24h", "warm_up": "1h"})
+    assert result.table("requests")["cpu_milli"].tolist() == [100]
