@@ -38,6 +38,7 @@ _TITLES = {
     "packing": "Packing",
     "right_sizing": "Setting requests",
     "usage": "Load-aware placement",
+    "network": "Network-aware placement",
 }
 """Headings of folders whose name does not say enough."""
 

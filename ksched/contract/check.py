@@ -21,6 +21,7 @@ from typing import Any, TextIO
 
 from ksched.contract.clauses import CLAUSES, Clause, Subject
 from ksched.contract.clusters import complete_node
+from ksched.contract.network import InventedNetwork
 from ksched.contract.snapshots import kept_state
 from ksched.errors import InputError, KschedError
 from ksched.framework.configure.private_copy import PrivateCopy
@@ -31,6 +32,7 @@ from ksched.framework.protocols import POINTS
 from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undeclared_filter
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
+from ksched.tables.network import showing_network
 
 
 class PluginContractError(InputError):
@@ -63,7 +65,7 @@ class PluginCheck:
 
     def violation(self) -> str | None:
         """Return the first violation found, None if the clause holds."""
-        with self.subject.copy.resumed():
+        with self.subject.copy.resumed(), showing_network(InventedNetwork()):
             return next(self.clause(self.subject), None)
 
     def __call__(self) -> None:
@@ -79,11 +81,12 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
     """List likely mistakes that violate no clause; with ``names``, include unknown resources and labels."""
     subject = checks[0].subject
     unknown = subject.unknown_names.values() if names and not subject.endless else ()
-    return [
-        *(f"in the clusters of this check {sentence}" for sentence in unknown),
-        *(found for detect in WARNING_CHECKS if not subject.endless for found in detect(subject)),
-        *subject.run_warnings,
-    ]
+    with showing_network(InventedNetwork()):
+        return [
+            *(f"in the clusters of this check {sentence}" for sentence in unknown),
+            *(found for detect in WARNING_CHECKS if not subject.endless for found in detect(subject)),
+            *subject.run_warnings,
+        ]
 
 
 def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> list[PluginCheck]:

@@ -7,11 +7,12 @@ Where a plugin raises, only the clause "answers" reports it: the others have not
 from __future__ import annotations
 
 import json
+import math
 import pickle
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import zip_longest
 from typing import Any
@@ -216,8 +217,19 @@ def permutation(subject: Subject) -> Iterator[str]:
         permuted = scenario.world.table(names[len(names) // 2 :][::-1] + names[: len(names) // 2])
         original = subject.answer(subject.probe(), table, pod)
         reordered = subject.answer(subject.probe(), permuted, pod)
-        if original is not None and reordered is not None and original != reordered:
+        if original is not None and reordered is not None and not _equal_but_for_rounding(original, reordered):
             yield f"{_difference(original, reordered)} when the nodes come in another order"
+
+
+def _equal_but_for_rounding(first: Answer, second: Answer) -> bool:
+    """Compare two answers. The last bits of a matrix product depend on a node's position in it."""
+    if not (first.raw and second.raw) or first.raw.keys() != second.raw.keys():
+        return first == second
+    rounded = dict(second.raw)
+    for name, score in first.raw.items():
+        if isinstance(score, float) and math.isclose(score, rounded[name], rel_tol=1e-14):
+            rounded[name] = score
+    return first == replace(second, raw=rounded)
 
 
 def subset(subject: Subject) -> Iterator[str]:

@@ -16,6 +16,7 @@ from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import NO_DEVICE, WHOLE, DeviceState
 from ksched.tables.fork import Fork
 from ksched.tables.memo import Memo
+from ksched.tables.network import Peers
 from ksched.tables.node_columns import Domains, ImageState, Interner
 from ksched.tables.node_table import ALL_GROUPS, COUNTED, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, PlacedPod
 from ksched.tables.node_view import DeviceView, NodeView
@@ -59,6 +60,7 @@ __all__ = [
     "Namespaces",
     "NodeTable",
     "NodeView",
+    "Peers",
     "PlacedPod",
     "PodSelector",
     "PodTerms",

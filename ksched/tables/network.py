@@ -98,26 +98,33 @@ class Network:
         wanted: Callable[[Sequence[JobKey]], int],
         distances: Distances,
     ) -> None:
-        self.links = links
+        self._links = links
         self.wanted = wanted
         self.distances = distances
-        self._among: dict[tuple[Site, ...], FloatArray] = {}
+        self._among: dict[tuple[Site, ...], Int64Array] = {}
 
-    def sites(self, table: NodeTable) -> tuple[tuple[Site, ...], IntArray, FloatArray]:
-        """Return a table's sites, that of each row, and the seconds between them."""
-        regions = table.domains(REGION_LABEL)
-        zones = table.domains(ZONE_LABEL)
-        _, examples, numbers = np.unique(regions.ids * zones.size + zones.ids, return_index=True, return_inverse=True)
+    def links(self, table: NodeTable, pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:
+        """Return the jobs of a pod's service, and its present links."""
+        return self._links(pod)
+
+    def sites(self, table: NodeTable) -> tuple[tuple[Site, ...], IntArray, Int64Array]:
+        """Return a table's sites, that of each row, and the round trips (ns) between them."""
+        codes = np.zeros(table.n, np.int64)
+        for key in (REGION_LABEL, ZONE_LABEL):
+            if key in table.labels:  # reading a label that no node has would warn the plugin's author
+                domains = table.domains(key)
+                codes = codes * domains.size + domains.ids
+        _, examples, numbers = np.unique(codes, return_index=True, return_inverse=True)
         sites = tuple(Site.of(table.nodes[row].metadata.labels) for row in examples.tolist())
         if sites not in self._among:
-            self._among[sites] = self.distances.among(sites) / SECOND
+            self._among[sites] = self.distances.among(sites)
         return sites, numbers, self._among[sites]
 
     def latency(self, table: NodeTable, callers: IntArray, called: IntArray) -> FloatArray:
         """Return the seconds of a round trip between some rows."""
-        _, numbers, seconds = self.sites(table)
-        between = seconds[np.ix_(numbers[callers], numbers[called])]
-        return np.where(callers[:, None] == called, self.distances.node / SECOND, between)
+        _, numbers, of_sites = self.sites(table)
+        between = of_sites[np.ix_(numbers[callers], numbers[called])]
+        return np.where(callers[:, None] == called, self.distances.node, between) / SECOND
 
 
 class Peers:
@@ -136,7 +143,7 @@ class Peers:
         self._network = network
         self._table = table
         self._rows = rows
-        self._jobs, self._links = network.links(pod)
+        self._jobs, self._links = network.links(table, pod)
 
     def __len__(self) -> int:
         return len(self._links)
@@ -195,16 +202,17 @@ class Peers:
     @property
     def latency(self) -> FloatArray:
         """The mean round trip in seconds from each node to a peer's replicas anywhere, float64[k, n]; 0 without any."""
-        sites, numbers, seconds = self._network.sites(self._table)
-        weights = self._placed[1:].astype(np.float64)
+        sites, numbers, between = self._network.sites(self._table)
+        counts = self._placed[1:].copy()
         for row, link in enumerate(self._links):
             if link.zone:
-                weights[row] = np.array([link.zone in site for site in sites])[numbers]
-        weights /= weights.sum(axis=1, keepdims=True).clip(min=1)
-        by_site = weights @ (numbers[:, None] == np.arange(len(sites)))
+                counts[row] = np.array([link.zone in site for site in sites])[numbers]
+        # Sums of integers do not depend on the order of the nodes, so equal nodes tie.
+        by_site = counts @ (numbers[:, None] == np.arange(len(sites)))
         own = numbers[self._rows]
-        saved_on_node = seconds[own, own] - self._network.distances.node / SECOND
-        return np.asarray(by_site @ seconds[own].T - weights[:, self._rows] * saved_on_node)
+        saved_on_node = between[own, own] - self._network.distances.node
+        total = (by_site @ between.T)[:, own] - counts[:, self._rows] * saved_on_node
+        return np.asarray(total / (SECOND * counts.sum(axis=1, keepdims=True).clip(min=1)))
 
 
 def _no_links(pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:

@@ -497,6 +497,11 @@ class NodeView:
         self.reads |= ELSEWHERE
         return readonly(self._table._replica_counts().of_groups([[(pod.namespace, pod.job)]])[0, self._select])
 
+    def subset(self, chosen: IntArray | BoolArray) -> NodeView:
+        """Return a view of some of these nodes, by their positions or by a mask. This is not node-local."""
+        self.reads |= ELSEWHERE
+        return NodeView(self._table, self.rows[chosen])
+
     def peers(self, pod: PodView) -> Peers:
         """Return the services that ``pod`` calls or is called by, with their traffic, replicas and latency."""
         self.reads |= ELSEWHERE

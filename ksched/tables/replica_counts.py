@@ -33,6 +33,10 @@ class ReplicaCounts(NodeTableColumn):
         if not by_node:
             del self._by_job[key]
 
+    def jobs(self) -> list[tuple[str, str]]:
+        """List the jobs that have a pod on some node."""
+        return sorted(self._by_job)
+
     def of_groups(self, groups: Sequence[Sequence[tuple[str, str]]]) -> Int64Array:
         """Count the pods of each group of jobs, which have a namespace and a name, int64[groups, rows]."""
         counts = np.zeros((len(groups), len(self._index)), np.int64)

@@ -7,9 +7,10 @@ so they are right in every stored trace, and after every edit.
 from __future__ import annotations
 
 import json
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
+import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.objects import KubeObject, Namespace, OwnerReference
@@ -23,6 +24,8 @@ from ksched.traces.trace import Array, Trace, per_trace
 
 IDENTITY = "identity"
 """The key of a :class:`ServiceId` in ``workloads.source_meta``."""
+CALLS = "calls_per_second"
+"""The key there of a service's request rates, by the name of the service that it calls."""
 
 
 class ServiceId(NamedTuple):
@@ -36,13 +39,27 @@ class ServiceId(NamedTuple):
 @per_trace
 def table_identities(trace: Trace) -> dict[int, ServiceId]:
     """Return the identities that an imported table gave, by row of ``workloads``."""
-    meta = trace.workloads["source_meta"].combine_chunks()
-    is_marked = pc.match_substring(meta.dictionary, f'"{IDENTITY}"').take(meta.indices).fill_null(False)
-    identities = {}
+    return {row: ServiceId(**given) for row, given in source_facts(trace.workloads, IDENTITY).items()}
+
+
+def recorded_calls(trace: Trace) -> list[dict[str, Any]]:
+    """Return the calls that come with a trace, as the key ``traffic.calls`` lists them."""
+    calls = []
+    for row, rates in source_facts(trace.workloads, CALLS).items():
+        caller = trace.workloads["name"][row].as_py()
+        calls += [{"caller": caller, "called": called, "rate": rate} for called, rate in rates.items() if rate]
+    return calls
+
+
+def source_facts(workloads: pa.Table, key: str) -> dict[int, Any]:
+    """Return one key of ``source_meta``, for the rows that have it."""
+    meta = workloads["source_meta"].combine_chunks()
+    is_marked = pc.match_substring(meta.dictionary, f'"{key}"').take(meta.indices).fill_null(False)
+    facts = {}
     for row in np.flatnonzero(is_marked).tolist():
-        if given := json.loads(meta[row].as_py()).get(IDENTITY):
-            identities[row] = ServiceId(**given)
-    return identities
+        if given := json.loads(meta[row].as_py()).get(key):
+            facts[row] = given
+    return facts
 
 
 class DerivedOwners:

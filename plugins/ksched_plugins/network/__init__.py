@@ -1,0 +1,1 @@
+"""Policies that place services by the calls between them."""
