@@ -138,6 +138,22 @@ Baseline = Annotated[
         show_default="the default profile; MostAllocated for the placement of a job table",
     ),
 ]
+Calls = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="For a trace: a table of the calls between its services, with caller, called and rate per second. "
+        "Their traffic becomes the question.",
+    ),
+]
+RoundTrips = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="With --calls: the milliseconds between zones or regions, as from, to and rtt, or as a square. "
+        "Latency becomes the question.",
+    ),
+]
 Until = Annotated[
     str | None,
     typer.Option(
@@ -206,6 +222,8 @@ def compare(
     price: Prices = None,
     baseline: Baseline = None,
     arg: Arguments = None,
+    calls: Calls = None,
+    round_trips: RoundTrips = None,
 ) -> None:
     """Compare policies in an experiment or on a trace, print a table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
@@ -230,6 +248,8 @@ def compare(
         prices=parse_prices(price or ()),
         baseline=baseline or "",
         arguments=tuple(arg or ()),
+        calls=calls,
+        round_trips=round_trips,
     )
     path = _one_path(experiment, output, dry_run=dry_run)
     planner = _planner(path, study, data, yes, Purpose.VERDICT if until is None else Purpose.PRECISION)
@@ -253,7 +273,7 @@ def compare(
             figures = (plan.experiment.figures or None) if figures is None else figures
             jobs = jobs or min(default_jobs(), len(plan.selected))
             report_if_changed(sweep, figures=figures, jobs=jobs, verbose=verbose)
-    if policy or load or quota or autoscale or metric or price or baseline:
+    if policy or load or quota or autoscale or metric or price or baseline or calls:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:
         print_timing(sweep)

@@ -47,9 +47,8 @@ def scheduler(
     as kube-scheduler does.
     """
     from ksched.inspection.chosen_policy import choose_policy
-    from ksched.live.without_history import RefusingHistory, refuse_history
+    from ksched.live.missing_inputs import failing_on_missing_inputs, refuse_missing_inputs
     from ksched.policies import ANY_CLUSTER, complete
-    from ksched.tables.usage_history import showing
 
     try:
         from ksched.live.scheduler import Lease, schedule
@@ -62,7 +61,7 @@ def scheduler(
         return complete(policy, ANY_CLUSTER, kubernetes).load_scheduler().named(scheduler_name)
 
     names = [one.scheduler_name for one in configure(None).profiles]
-    refuse_history(lambda: configure(None), "ksched scheduler")
+    refuse_missing_inputs(lambda: configure(None), "ksched scheduler")
     if bind and scheduler_name is None and "default-scheduler" in names:
         raise InputError(
             "the cluster's own scheduler already binds the pods of default-scheduler",
@@ -70,7 +69,7 @@ def scheduler(
             hint="choose another name with --scheduler-name, or pass default-scheduler explicitly",
         )
     place = Lease(*_parts(lease or f"kube-system/ksched-{names[0]}")) if bind else None
-    with showing(RefusingHistory()), suppress(asyncio.CancelledError):  # by SIGTERM
+    with failing_on_missing_inputs(), suppress(asyncio.CancelledError):  # by SIGTERM
         asyncio.run(schedule(kubeconfig, configure, place, typer.echo, warn))
 
 
@@ -121,9 +120,8 @@ def extender(
     import yaml
 
     from ksched.inspection.chosen_policy import choose_policy
-    from ksched.live.without_history import RefusingHistory, refuse_history
+    from ksched.live.missing_inputs import failing_on_missing_inputs, refuse_missing_inputs
     from ksched.policies import ClusterTraits, complete
-    from ksched.tables.usage_history import showing
 
     try:
         from ksched.live.extender import caller, serve
@@ -137,7 +135,7 @@ def extender(
         return complete(policy, cluster, kubernetes).load_scheduler()
 
     answering = configure(None).profiles[0]
-    refuse_history(lambda: configure(None), "ksched extender")
+    refuse_missing_inputs(lambda: configure(None), "ksched extender")
     with listen(host, port) as listening:
         url = f"http://{f'[{host}]' if ':' in host else host}:{listening.getsockname()[1]}"
         credentials = scheduler_kubeconfig or kubeconfig
@@ -146,5 +144,5 @@ def extender(
         )
         if credentials is None:
             text += "# For a kube-scheduler inside a pod. For any other, pass --scheduler-kubeconfig FILE.\n"
-        with showing(RefusingHistory()), suppress(asyncio.CancelledError):  # by SIGTERM
+        with failing_on_missing_inputs(), suppress(asyncio.CancelledError):  # by SIGTERM
             asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn))

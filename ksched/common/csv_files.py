@@ -50,6 +50,9 @@ END = "\x03"
 
 _NOT_A_TABLE = "if this is a log or a report rather than a table, convert it to CSV with a header"
 
+ROW_NAMES = "(rows)"
+"""If this is among the usual columns, a first column without a header is kept under this name."""
+
 
 class Repair(NamedTuple):
     """Functions that mend a ``|``-separated table whose writer escapes nothing. Both get the column keys first."""
@@ -146,6 +149,8 @@ def read_lines(
     for _ in range(above):
         next(reader)
     header = next(reader)
+    if ROW_NAMES in usual and header and not column_key(header[0]):
+        header[0] = ROW_NAMES
     keys = _header(header, required, f"{path}:{reader.line_num}")
     if header == [END]:
         raise InputError("has no rows", where=str(path))

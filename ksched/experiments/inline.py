@@ -13,6 +13,7 @@ from typing import Any
 import yaml
 
 from ksched import traces
+from ksched.common.csv_files import ROW_NAMES
 from ksched.documents import Document, load_documents
 from ksched.experiments.file import Experiment, is_trace_name, read_experiment
 from ksched.experiments.identity import sha256
@@ -72,16 +73,24 @@ class Inputs(PolicyInputs):
         """Convert a value, at any depth, to what YAML can hold. A trace is stored, and becomes its path."""
         if isinstance(value, Trace):
             return self._store_trace(value)
+        if isinstance(value, Mapping):
+            value = dict(value)
+            for key in ("calls", "round_trips"):
+                if hasattr(value.get(key), "columns"):
+                    value[key] = self._store_table(_with_row_names(value[key]), key)
         return super().plain(value)
 
     def _nodes(self, nodes: Any) -> str:
         """Return the ``nodes`` edit for a count, a share, a file or a table."""
         if isinstance(nodes, str | int | os.PathLike):
             return str(nodes)
+        return self._store_table(nodes, "nodes")
+
+    def _store_table(self, table: Any, name: str) -> str:
         from ksched.traces.jobs.table_files import as_parquet
 
-        content = as_parquet(nodes, called="nodes")
-        return str(self._store(f"nodes-{sha256(content)[:DIGEST_LENGTH]}.parquet", content))
+        content = as_parquet(table, called=name)
+        return str(self._store(f"{name}-{sha256(content)[:DIGEST_LENGTH]}.parquet", content))
 
     def _store_trace(self, trace: Trace) -> str:
         digest = sha256(trace.content_hash + trace.manifest.model_dump_json())[:DIGEST_LENGTH]
@@ -89,6 +98,14 @@ class Inputs(PolicyInputs):
         if not folder.exists():
             traces.write_trace(trace, folder)
         return str(folder)
+
+
+def _with_row_names(table: Any) -> Any:
+    """Name a pandas index of texts, such as the zones of a square, so that it is stored."""
+    index = getattr(table, "index", None)
+    if index is not None and index.name is None and index.inferred_type == "string":
+        return table.rename_axis(ROW_NAMES)
+    return table
 
 
 def _policy_layers(keys: Mapping[str, Any]) -> list[list[Any]]:

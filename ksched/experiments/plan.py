@@ -330,6 +330,8 @@ class _Resolver:
                 cell = replace(cell, cluster=cell.cluster.with_keys({"usage": {"warm_start": True}}))
             else:
                 self.ignores_usage = True
+        if trace.calls and replay["mode"] == "timestamp":
+            cell, replay = _with_recorded_calls(cell, trace, replay)
         self.most_pods = max(self.most_pods, trace.pods)
         self.traits.add(trace.question_traits)
         traits = trace.traits.in_replay(replay)
@@ -468,6 +470,14 @@ class _Resolver:
             where=cell.policy.where(),
         )
         return _Cluster(stored, references, source_hashes(setup, features))
+
+
+def _with_recorded_calls(cell: Cell, trace: TraceSummary, replay: dict[str, Any]) -> tuple[Cell, dict[str, Any]]:
+    """Replay a trace's own calls from its own placement, whatever the defaults, unless the experiment has others."""
+    traffic = {"calls": trace.calls, "interval": "1h", **cell.cluster.data.get("traffic", {})}
+    if trace.has_recorded_nodes and "start" not in cell.trace.data.get("replay", {}):
+        replay = replay | {"start": "recorded"}
+    return replace(cell, cluster=cell.cluster.with_keys({"traffic": traffic})), replay
 
 
 def _with_true_run_times(replay: dict[str, Any], cell: Cell) -> dict[str, Any]:

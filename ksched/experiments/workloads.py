@@ -40,6 +40,7 @@ from ksched.traces.load import requests
 from ksched.traces.named_workloads import named_workload_of, origin_of
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.service_identity import recorded_calls
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
 from ksched.traces.traits import question_traits
@@ -90,6 +91,8 @@ class TraceSummary:
     """Whether even a single replay leaves its beginning unmeasured."""
     has_usage: bool = False
     """Whether it has the measured usage of pods."""
+    calls: list[dict[str, Any]] = field(default_factory=list, compare=False)
+    """The calls that come with it."""
 
 
 @dataclass(frozen=True)
@@ -278,6 +281,7 @@ class Workloads:
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),
             question_traits=study_traits(trace),
+            calls=recorded_calls(trace),
             has_recorded_nodes=trace.pods["node_id"].null_count < trace.pods.num_rows,
             origin=origin_of(trace),
             has_usage=has_pod_usage(trace),

@@ -14,7 +14,9 @@ A feature's package has:
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``SUMMARY_METRICS`` (those that the full terminal summary shows) and ``explanation(comparison)`` (sentences
   below the answer).
-  ``figures(comparison, workload)`` draws what may explain an answer. Each metric declares its own needs and wording.
+  ``figures(comparison, workload)`` draws what may explain an answer, and
+  ``with_assumptions(comparison, assumptions)`` adds what it takes for granted.
+  Each metric declares its own needs and wording.
 """
 
 from __future__ import annotations

@@ -33,11 +33,11 @@ from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference
 from ksched.report.analysis.risks import has_limits
 from ksched.report.analysis.rules import (
     DIFFERENT_MOVES,
-    USAGE_ADVICE,
+    INPUT_ADVICE,
     combined,
     difference_in_rules,
     has_rule_tables,
-    lacked_usage,
+    lacked_inputs,
     rules_of,
 )
 from ksched.report.analysis.work import Gap, Shortfall, did_all_work, rules_by_seed
@@ -155,8 +155,9 @@ class Judge:
             keys = self._keys_with(_CANDIDATE, fragment)
         plan = self._plan(self._inputs.experiment(keys, _CANDIDATE))
         grid = self._measured(plan, _CANDIDATE)
-        if baseline is not None and any(map(lacked_usage, _runs_of(grid))):
-            raise InputError("the candidate needs usage, which this replay lacks", hint=USAGE_ADVICE)
+        for name, advice in INPUT_ADVICE.items():
+            if baseline is not None and any(name in lacked_inputs(run) for run in _runs_of(grid)):
+                raise InputError(f"the candidate needs {name}, which this replay lacks", hint=advice)
         if has_baseline_scores and plan.experiment.defaults is None and unscored_policies(plan):
             self._warnings[warning_of([default_scores(["a candidate without a score"])])] = None
         return grid
@@ -246,7 +247,7 @@ class Judge:
                 continue
             own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
             where = workload if len(grid.workloads) > 1 else None
-            note = difference_in_rules(own._replace(lacked_usage=False), other._replace(lacked_usage=False))
+            note = difference_in_rules(own._replace(lacked=frozenset()), other._replace(lacked=frozenset()))
             if note == DIFFERENT_MOVES:  # a search that sets only one of the two keys keeps its values
                 self._warnings[f"a candidate and the baseline {note}"] = None
             elif note:

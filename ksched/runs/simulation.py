@@ -182,6 +182,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "lacked_usage": lacks_usage,
+        "lacked_calls": ("traffic", "calls") in simulation.unknown_names,
         "sets_requests": simulation.sets_requests,
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),

@@ -44,6 +44,8 @@ class TraceStudy:
         prices: The hourly price of a node, by pool or instance type, or the path of a price table.
         baseline: The policy to compare with.
         arguments: Arguments of the policies under study, as for ``--arg``.
+        calls: The table of calls between services.
+        round_trips: The table of round trips between zones or regions.
     """
 
     policies: tuple[str, ...] = ()
@@ -57,6 +59,8 @@ class TraceStudy:
     prices: dict[str, float] | str = ""
     baseline: str = ""
     arguments: tuple[str, ...] = ()
+    calls: Path | None = None
+    round_trips: Path | None = None
 
     def as_keys(self) -> dict[str, str]:
         """Return the options that are set, and how an experiment file says the same."""
@@ -81,6 +85,10 @@ class TraceStudy:
             hints["--autoscale"] = "write 'autoscaling: {recorded: true}'"
         if self.arguments:
             hints["--arg"] = "write 'args: {PLUGIN: {NAME: VALUE}}' in the policy"
+        if self.calls:
+            hints["--calls"] = "write 'traffic: {calls: FILE}'"
+        if self.round_trips:
+            hints["--round-trips"] = "write 'traffic: {round_trips: FILE}'"
         return hints
 
 
@@ -144,6 +152,7 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._") or "trace"
     keys = _Options({"name": name, "defaults": "auto", "axes": {}, "trace": fragment}, str(path))
     _set_policies(keys, study)
+    _set_traffic(keys, study)
     if study.metrics:
         keys.set("--metric", ("primary",), list(study.metrics))
     if study.draws is not None:
@@ -151,6 +160,15 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
     if study.loads or study.autoscales or study.prices or study.quotas:
         _set_timed_options(keys, study, load_trace(path, data=data))
     return read_experiment(keys, folder / FILE)
+
+
+def _set_traffic(keys: _Options, study: TraceStudy) -> None:
+    if study.calls:
+        keys.set("--calls", ("traffic",), {"calls": str(study.calls.resolve())})
+    if study.round_trips:
+        if not study.calls:
+            raise InputError("round trips matter only to calls", where="--round-trips", hint="add --calls FILE")
+        keys.set("--round-trips", ("traffic", "round_trips"), str(study.round_trips.resolve()))
 
 
 def _set_policies(keys: _Options, study: TraceStudy) -> None:

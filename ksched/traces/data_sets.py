@@ -18,6 +18,7 @@ SOURCES = {
     "azure-vm": "https://github.com/Azure/AzurePublicDataset",
     "batsim": "https://github.com/oar-team/batsim",
     "bitbrains-vms": "https://atlarge-research.com/gwa-t-12/",
+    "bytedance-m3": "https://github.com/bytedance/Service-Affinity-Scheduling (dataset)",
     "chronus": "https://github.com/S-Lab-System-Group/ChronusArtifact",
     "elasticflow": "https://github.com/pkusys/ElasticFlow",
     "gavel": "https://github.com/stanford-futuredata/gavel",
@@ -190,6 +191,13 @@ _GOOGLE_JOBS_FILES = (
         "3df5170967bd936b7d29d0d7e3b2459911dfde93e9dd1ac694f0ac7355090f73",
     ),
 )
+_BYTEDANCE_FILES = (
+    PinnedFile(
+        "bytedance/Service-Affinity-Scheduling/ccfc68931ab32fa301f759817c7db92ddc77d5f9/dataset/M3.json",
+        288_663,
+        "c28fb4d27abd788f0decc24144c712982a1c20ac831d49ade8a848cee9ab712c",
+    ),
+)
 
 DATA_SETS = {
     data_set.name: data_set
@@ -202,6 +210,7 @@ DATA_SETS = {
         DataSet("azure-batches", "azure-batches", "vms", _AZURE_FILES),
         DataSet("bitbrains-vms", "bitbrains-vms", "2013-7", _BITBRAINS_FILES, archive="2013-7.zip"),
         DataSet("google-2011-jobs", "google-2011-jobs", "usage", _GOOGLE_JOBS_FILES),
+        DataSet("bytedance-m3", "bytedance-m3", "cluster", _BYTEDANCE_FILES),
     )
 }
 

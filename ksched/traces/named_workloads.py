@@ -1,8 +1,8 @@
 """Named workloads: fixed periods of public traces, each of which answers one question.
 
 The ``azure`` and ``huawei`` workloads have spare nodes, and ask how many a placement keeps in use. The ``bitbrains``
-and ``google`` workloads are services with measured usage (:class:`ServiceWorkload`). The others have so
-few nodes that jobs wait, and have run time estimates.
+and ``google`` workloads are services with measured usage (:class:`ServiceWorkload`), and ``bytedance`` has their calls.
+The others have so few nodes that jobs wait, and have run time estimates.
 
 Their periods and node counts follow from the load alone. The large ones keep every job of their period, at an offered
 load of about 0.7. The small ones, named ``*-busy``, leave out long jobs. Their period has the most work among those
@@ -177,6 +177,26 @@ class ServiceWorkload(NamedWorkload):
         return f"{super().edit_note}; invented: {self.invented}"
 
 
+@dataclass(frozen=True)
+class TrafficWorkload(NamedWorkload):
+    """Services with their calls, which start on their real nodes and are rolled out once a day."""
+
+    @property
+    def description(self) -> str:
+        """One line for lists of traces."""
+        return f"{self.job_count} services of {self.data_set.name} with their traffic, on {self._nodes_text}"
+
+    @property
+    def invented(self) -> str:
+        """What every answer names as invented."""
+        return "daily rollouts, absolute sizes, latencies and the calls' directions"
+
+    @property
+    def edit_note(self) -> str:
+        """The edit, as one sentence for reports."""
+        return f"the named workload {self.name} is {self.description}; invented: {self.invented}"
+
+
 _BITBRAINS = ServiceWorkload(
     name="bitbrains",
     source="bitbrains-vms:2013-7",
@@ -304,6 +324,21 @@ NAMED_WORKLOADS = {
         replace(_BITBRAINS, name="bitbrains-overcommitted", node_count=36, overcommitment=3, metric="unserved_cpu"),
         _GOOGLE,
         replace(_GOOGLE, name="google-overcommitted", node_count=14, overcommitment=4, metric="memory_evictions"),
+        TrafficWorkload(
+            name="bytedance",
+            source="bytedance-m3:cluster",
+            where=_EVERY_JOB,
+            jobs_text="ByteDance's cluster M3",
+            first_day=0,
+            days=7,
+            job_count=547,
+            node_kind="",
+            node_count=96,
+            node_text="ten sizes",
+            estimates="none",
+            metric="colocated_traffic",
+            warm_up_days=6,
+        ),
     )
 }
 

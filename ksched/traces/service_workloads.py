@@ -1,4 +1,4 @@
-"""Build the named workloads of services with measured usage."""
+"""Build the named workloads of services with measured usage or traffic."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S, table_of
 from ksched.traces.edit.jobs import chosen
 from ksched.traces.edit.requests import scaled_requests
-from ksched.traces.edit.rollouts import with_rollouts
+from ksched.traces.edit.rollouts import with_rolling_updates, with_rollouts
 from ksched.traces.edit.tables import window
-from ksched.traces.named_workloads import DAY_S, ServiceWorkload, unusable_source, workload_manifest
+from ksched.traces.named_workloads import DAY_S, ServiceWorkload, TrafficWorkload, unusable_source, workload_manifest
 from ksched.traces.schema import NODES
 from ksched.traces.trace import Trace
 
@@ -44,6 +44,13 @@ def build_services(workload: ServiceWorkload, read_source: Callable[[], Trace]) 
     }
     manifest = workload_manifest(workload, manifest.model_copy(update=changed), tables)
     return Trace.from_tables(manifest, tables, workload.name)
+
+
+def build_with_traffic(workload: TrafficWorkload, source: Trace) -> Trace:
+    """Build a workload from a cluster whose pods never change."""
+    tables = with_rolling_updates(source.tables())
+    manifest = source.manifest.model_copy(update={"edits": (f"invented: {workload.invented}",), "content_hash": None})
+    return Trace.from_tables(workload_manifest(workload, manifest, tables), tables, workload.name)
 
 
 def _nodes(workload: ServiceWorkload) -> pa.Table:

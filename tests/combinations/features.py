@@ -6,6 +6,7 @@ others unchanged.
 
 from __future__ import annotations
 
+import itertools
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
@@ -785,9 +786,33 @@ def scaling(s, rng):
     s.speeds = (s.speeds[0], s.speeds[1] * 2 * max(job.size if 1 < job.gang_min < job.size else 1 for job in s.jobs))
 
 
-@feature(0.3, needs="services", full_model=True)
+@feature(0.3, needs="services")
 def traffic(s, rng):
     s.configure(traffic={"calls": [{"called": "web", "rate": 5}, {"caller": "web", "called": "db", "rate": 9}]})
+
+
+@feature(0.5, needs="traffic")
+def near_routing(s, rng):
+    rule = rng.choice(["PreferClose", "PreferSameNode"])
+    s.configure(traffic={"service": {"trafficDistribution": rule}, "timeout": rng.choice(["500us", "1s"])})
+
+
+@feature(0.4, needs="traffic")
+def round_trips(s, rng):
+    pairs = itertools.combinations(sorted({f"zone-{node.rack}" for node in s.nodes}), 2)
+    trips = [{"source": source, "target": target, "time": rng.choice(["2ms", "80ms"])} for source, target in pairs]
+    calls = [{"called": "web", "rate": 5, "zone": "zone-r0"}, {"caller": "web", "called": "db", "rate": 9}]
+    s.configure(traffic={"round_trips": trips, "calls": calls})
+
+
+@feature(0.3, needs="traffic", full_model=True)
+def stale_endpoints(s, rng):
+    s.configure(proxy={"enabled": True})
+
+
+@feature(0.6, needs="traffic")
+def traffic_score(s, rng):
+    s.policy = merged(s.policy, {"score": {rng.choice(["TrafficLocality", "NetworkOverhead"]): 1}})
 
 
 # Autoscaling

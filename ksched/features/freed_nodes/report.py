@@ -10,16 +10,21 @@ import pandas as pd
 from ksched.features.freed_nodes.reasons import Reason, explain_reasons
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.nodes_in_use import mean_and_peak
-from ksched.report.data.redundancy import concentrated_services
+from ksched.report.data.redundancy import concentrated_services, final_node_share
 from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import described_nodes, has_prices
-from ksched.report.metrics.needs import feature_need, trace_need
+from ksched.report.metrics.needs import Need, feature_need, trace_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, means_table
 
 _MOST_SERVICES = 10
 _NEED = feature_need("freed_nodes", "a snapshot of a Kubernetes cluster", "compare on the output of `ksched snapshot`")
+_SNAPSHOT_OR_CALLS = Need(
+    "a snapshot of a Kubernetes cluster, or calls",
+    "compare on the output of `ksched snapshot`",
+    lambda setting: "freed_nodes" in setting.features or "traffic" in setting.features,
+)
 _SERVICES = trace_need("services", "compare on a snapshot or a history of a Kubernetes cluster", "services")
 
 
@@ -93,12 +98,14 @@ def pending_replicas(run: RunTables) -> float:
     unit="%",
     better="lower",
     term="share of a service on one node",
-    needs=(_NEED,),
+    needs=(_SNAPSHOT_OR_CALLS,),
     recorded=lambda run: _share(run, "node", "recorded_"),
 )
 def service_node_share(run: RunTables) -> float:
     """The share of its placed replicas that a service loses with its fullest node, as a mean over the services with
-    several."""
+    several. In a replay with times and calls, it is taken after the last arrival."""
+    if "locality" in run.run.counts and "node_replicas" not in run.run.counts:
+        return final_node_share(run)
     return _share(run, "node")
 
 

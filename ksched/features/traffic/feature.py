@@ -36,10 +36,15 @@ class TrafficFeature(Feature[TrafficOptions]):
     def is_enabled(self) -> bool:
         return bool(self.options.calls)
 
+    @property
+    def _is_snapshot(self) -> bool:
+        return self.setup.replay is not None and self.setup.replay["mode"] == "snapshot"
+
     def check(self, replay: Mapping[str, Any]) -> None:
         from ksched.features.traffic.members import Members
 
-        self.require_timed_replay(replay)
+        if not self._is_snapshot or self._why_proxies():
+            self.require_timed_replay(replay)
         members = Members(self.setup.trace(), self.options.listed)
         if self._why_proxies():
             members.services(self.options.service)
@@ -95,7 +100,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         wanted = members.wanted_replicas()
         self._network = Network(
             lambda pod: members.links((pod.namespace, pod.job), kernel.now),
-            lambda jobs: wanted.at(kernel.now, jobs),
+            wanted.in_all if self._is_snapshot else lambda jobs: wanted.at(kernel.now, jobs),
             self.options.distances,
         )
         self._sites: dict[str, Site] = {}
@@ -136,9 +141,12 @@ class TrafficFeature(Feature[TrafficOptions]):
         return {} if self._flows is None else {"traffic": self._flows.finish().to_arrow()}
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
-        from ksched.features.traffic.matrices import PlacedTraffic, Stays
+        from ksched.features.traffic.matrices import PlacedTraffic, Stays, held_placement
 
         end_us = end_ns // 1000
+        if self._is_snapshot:
+            end_us = self.options.interval // 1000
+            pods = held_placement(pods)
         stays = []
         for node, times in enumerate(self._lives.values()):
             stays += [(node, begin, begin, end) for begin, end in zip(times[::2], [*times, end_us][1::2], strict=False)]

@@ -157,6 +157,18 @@ class _Stretches:
                     yield CallResult(FAR, 1, source, target), own, far * replicas[:, None]
 
 
+def held_placement(pods: pa.Table) -> pa.Table:
+    """Let the final placement of a replay without times hold from time 0 on. A pod that lost its node waits."""
+    zeros = np.zeros(pods.num_rows, np.int64)
+    has_left = np.asarray(pods["t_end_us"].is_valid()) | (np.array(pods["outcome"].to_pylist()) == "preempted")
+    times = {
+        "t_create_us": zeros,
+        "t_running_us": pa.array(zeros, mask=has_left),
+        "t_end_us": pa.nulls(pods.num_rows, pa.int64()),
+    }
+    return pa.table({"job": pods["job"], "node": pods["node"], **times})
+
+
 class PlacedTraffic:
     """The calls of a finished run, given its table ``pods``, and the ``sites`` and stays of its ``nodes``."""
 

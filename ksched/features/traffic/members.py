@@ -120,7 +120,7 @@ class Members:
         by_id = dict(zip(column(self._trace.workloads, "workload_id").tolist(), self._keys, strict=True))
 
         def mark(arrival: Arrival) -> Arrival:
-            added = labels.get(by_id[arrival.workload_id])
+            added = labels.get(by_id[arrival.workload_id]) if arrival.workload_id in by_id else None
             if added is None:
                 return arrival
 
@@ -221,3 +221,7 @@ class WantedReplicas:
         """Count the replicas of some jobs at a time (ns)."""
         changes = (self._changes[job] for job in jobs)
         return sum(bisect_right(begins, now) - bisect_right(ends, now) for begins, ends in changes)
+
+    def in_all(self, jobs: Iterable[JobKey]) -> int:
+        """Count all their replicas, as a snapshot submits them."""
+        return sum(len(self._changes[job][0]) for job in jobs)

@@ -83,7 +83,8 @@ class TrafficOptions(Options):
     """The calls between workloads and the network that carries them."""
 
     calls: tuple[Call, ...] | str = Field(
-        (), description="the calls; or a file of Alibaba's microservice traces, MSCallGraph_*.csv"
+        (),
+        description="the calls, a [table](../guides/traffic.md#your-own-calls) of them, or Alibaba's MSCallGraph_*.csv",
     )
     sampled: float = Field(1.0, gt=0, le=1, description="sampling rate of the call graph file")
     request: Bytes = Field(0, description="request size in bytes for calls from a file")
@@ -92,7 +93,9 @@ class TrafficOptions(Options):
         {}, description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`"
     )
     latency: Latencies = Field(Latencies(), description="round-trip times between pods")
-    round_trips: tuple[RoundTrip, ...] = Field((), description="between zones or regions, instead of `latency.far`")
+    round_trips: tuple[RoundTrip, ...] | str = Field(
+        (), description="between zones or regions, instead of `latency.far`: a list, or a table of pairs or a square"
+    )
     timeout: Duration = Field(1 * SECOND, description="request timeout; a later answer is lost")
     retries: NonNegativeInt = Field(0, description="number of retries before a request is lost")
     interval: Annotated[Duration, Field(gt=0)] = Field(
@@ -137,21 +140,26 @@ class TrafficOptions(Options):
     @property
     def distances(self) -> Distances:
         """All round trips."""
+        assert not isinstance(self.round_trips, str)
         pairs = {(trip.source, trip.target): trip.time for trip in self.round_trips}
         return Distances(self.latency.node, self.latency.zone, self.latency.far, pairs)
 
     def located(self, folder: Path) -> TrafficOptions:
-        """Return a copy with the calls read from their file in ``folder``."""
-        if not isinstance(self.calls, str):
+        """Return a copy with the calls and round trips read from their files in ``folder``."""
+        if not (isinstance(self.calls, str) or isinstance(self.round_trips, str)):
             return self
-        from ksched.traces.call_graph import read_call_graph  # workers, which read no such file, do without pandas
+        # Workers, which read no such file, do without pandas.
+        from ksched.traces.network_tables import read_calls, read_round_trips
 
-        calls = tuple(
-            Call(**found, request=self.request, answer=self.answer)
-            for found in read_call_graph(folder / self.calls, sampled=self.sampled)
-        )
-        unread = {"sampled": 1.0, "request": 0, "answer": 0}
-        return self.model_copy(update={"calls": calls, **unread})
+        changed: dict[str, Any] = {}
+        if isinstance(self.calls, str):
+            sizes = {"request": self.request, "answer": self.answer}
+            calls = tuple(Call(**sizes | keys) for keys in read_calls(folder / self.calls, sampled=self.sampled))
+            changed = {"calls": calls, "sampled": 1.0, "request": 0, "answer": 0}
+        if isinstance(self.round_trips, str):
+            trips = read_round_trips(folder / self.round_trips).items()
+            changed["round_trips"] = tuple(RoundTrip(source=pair[0], target=pair[1], time=time) for pair, time in trips)
+        return self.model_copy(update=changed)
 
 
 def traffic_of(calls: Sequence[Call]) -> list[float]:

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from functools import partial
 
 import numpy as np
 import pandas as pd
 
+from ksched.features.traffic.routing import routing_of
+from ksched.question import TRAFFIC
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.record import Assumptions
 from ksched.report.charts.curves import time_figures
+from ksched.report.charts.figure import Figure
+from ksched.report.charts.spec import category, chart, mapped, mark, number, tooltip
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
@@ -178,6 +184,18 @@ COSTS = (
 )
 
 
+def with_assumptions(comparison: Comparison, assumptions: Assumptions) -> Assumptions:
+    """Add kube-proxy's rules to an answer about traffic, since they decide the winner."""
+    if comparison.question.topic is not TRAFFIC:
+        return assumptions
+    rules = set()
+    for run in comparison.results.finished:
+        traffic = (run.config.get("cluster") or {}).get("traffic") or {}
+        for is_outside in {call.get("caller") is None for call in traffic.get("calls", ())}:
+            rules.add(routing_of(traffic.get("service", {}), outside=is_outside).value)
+    return replace(assumptions, routing=tuple(sorted(rules)))
+
+
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")
 """Panels of the chart of traffic."""
 
@@ -207,9 +225,53 @@ def _calls(calls: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 
 def section(comparison: Comparison, workload: str) -> Section:
     """Compare lost requests, latency and cross-zone traffic."""
-    frame = time_series(comparison, workload)
+    frame = time_series(comparison, workload) if comparison.timed else pd.DataFrame()
     return Section(
         "Traffic",
         tables=metric_table(comparison, workload, ("lost_requests", "request_latency_p99", "traffic_between_zones")),
         figures=time_figures(comparison, workload, frame, "traffic", "Requests between workloads"),
     )
+
+
+_DISTANCES = {"same node": "#0072b2", "same zone": "#56b4e9", "other zone": "#e69f00", "lost": "#d64545"}
+_MAX_ROUTES = 12
+
+
+def figures(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw where the requests flow, with a panel for each policy."""
+    parts = []
+    for policy, runs in comparison.runs[workload].items():
+        flows = [_flows(comparison.tables(run)) for run in runs if run.counts.get("locality")]
+        if flows:
+            requests = pd.concat(flows).groupby(["route", "distance"])["requests"].sum()
+            parts.append((100 * requests / requests.sum()).reset_index(name="share").assign(policy=policy))
+    if not any(map(len, parts)):
+        return []
+    frame = pd.concat(parts, ignore_index=True)
+    busiest = frame.groupby("route")["share"].sum().nlargest(_MAX_ROUTES).index
+    frame["route"] = frame["route"].where(frame["route"].isin(busiest), "others")
+    frame = frame.groupby(["policy", "route", "distance"], sort=False, as_index=False).sum()
+    bars = mark(
+        "bar",
+        x=number("share", "Requests (%)"),
+        y=category("route", [*busiest, "others"]),
+        color=mapped("distance", _DISTANCES, "square"),
+        tooltip=tooltip("policy", "route", "distance", share="requests (%)"),
+    )
+    spec = chart(frame, [bars], max(48, 20 * frame["route"].nunique()), panels="policy")
+    caption = "Requests between zones or, without several, between services. Colour: where the answering pod ran."
+    return [Figure("traffic_flows", "Where the traffic flows", caption, spec)]
+
+
+def _flows(run: RunTables) -> pd.DataFrame:
+    """Sum a run's requests by route and distance."""
+    rows = _measured(run)
+    assert rows is not None
+    has_zones = run.nodes["zone"].nunique() > 1
+    ends = ["from_zone", "to_zone"] if has_zones else ["caller", "called"]
+    sums = rows.groupby([*ends, "reached"], observed=True, dropna=False)["requests"].sum().reset_index()
+    source, target = (sums[end].astype("string").fillna("none" if has_zones else "clients") for end in ends)
+    names = dict(zip(("node", "zone", "far", ""), _DISTANCES, strict=True))
+    distance = sums["reached"].astype("string").fillna("").map(names)
+    route = (source + " \N{RIGHTWARDS ARROW} " + target).mask(has_zones & (distance == "lost"), "lost")
+    return sums.assign(route=route, distance=distance)

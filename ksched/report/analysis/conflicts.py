@@ -8,8 +8,8 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.rules import (
     EVICTION_KEY,
     HANDOVER,
+    INPUT_ADVICE,
     KEY,
-    USAGE_ADVICE,
     Rules,
     move_differently,
     preempt_differently,
@@ -22,18 +22,19 @@ _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart",
 
 def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
     """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
-    if blind := _without_usage(comparison, workloads):
-        return f"this replay has no usage for {listed(blind)} to read or to be judged by: {USAGE_ADVICE}."
+    for name, advice in INPUT_ADVICE.items():
+        if blind := _without_input(comparison, workloads, name):
+            return f"this replay has no {name} for {listed(blind)} to read or to be judged by: {advice}."
     if conflict := _preemption_conflict(comparison, workloads):
         return f"{conflict}. Set {KEY}."
     return _move_conflict(comparison, workloads) or _handover_conflict(comparison, workloads)
 
 
-def _without_usage(comparison: Comparison, workloads: Sequence[str]) -> list[str]:
-    """List the policies that lacked usage, unless the answer is about others."""
+def _without_input(comparison: Comparison, workloads: Sequence[str], name: str) -> list[str]:
+    """List the policies that lacked an input, unless the answer is about others."""
     focus = comparison.results.plan.get("focus", ())
     for workload in workloads or comparison.workloads:
-        blind = [policy for policy, rules in _rules(comparison, workload).items() if rules.lacked_usage]
+        blind = [policy for policy, rules in _rules(comparison, workload).items() if name in rules.lacked]
         is_studied = any(comparison.cells[policy, workload].get("policy") in focus for policy in blind)
         if blind and (is_studied or comparison.baseline in blind or len(blind) == len(comparison.policies) - 1):
             return blind

@@ -23,6 +23,8 @@ Floats = npt.NDArray[np.float64]
 
 KEY = "on_preemption"
 USAGE_ADVICE = "take a workload with measured usage, such as google-overcommitted, or set the key `usage`"
+INPUT_ADVICE = {"usage": USAGE_ADVICE, "calls": "take the workload bytedance, or give --calls or the key `traffic`"}
+"""How to get each input without which a policy that reads it has no verdict."""
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
 """The note of a comparison that this makes incomparable."""
 EVICTION_KEY = "on_eviction"
@@ -112,7 +114,7 @@ class Rules(NamedTuple):
         handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
         violations: The rules that it broke, except those that the experiment studies.
         moves: What became of moved jobs. Empty if the experiment has one rule for all moves.
-        lacked_usage: Whether it read usage that the replay did not have.
+        lacked: The inputs that it read, and that the replay did not have.
     """
 
     settings: str = ""
@@ -121,7 +123,7 @@ class Rules(NamedTuple):
     handover_s: float | None = None
     violations: tuple[Violation, ...] = ()
     moves: Moves = Moves()
-    lacked_usage: bool = False
+    lacked: frozenset[str] = frozenset()
 
 
 def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
@@ -138,13 +140,13 @@ def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
         _handover_s(run),
         _violations(run, quotas),
         _moves(run),
-        lacked_usage(run.run),
+        lacked_inputs(run.run),
     )
 
 
-def lacked_usage(run: Run) -> bool:
-    """Return whether a run's policy read usage, and got none."""
-    return bool(run.facts.get("lacked_usage"))
+def lacked_inputs(run: Run) -> frozenset[str]:
+    """Return the keys of :data:`INPUT_ADVICE` that a run's policy read, and did not get."""
+    return frozenset(name for name in INPUT_ADVICE if run.facts.get(f"lacked_{name}"))
 
 
 def combined(runs: Iterable[Rules]) -> Rules:
@@ -159,7 +161,7 @@ def combined(runs: Iterable[Rules]) -> Rules:
             rules.handover_s,
             merged.violations + rules.violations,
             merged.moves.merged(rules.moves),
-            merged.lacked_usage or rules.lacked_usage,
+            merged.lacked | rules.lacked,
         )
     return merged
 
@@ -178,8 +180,8 @@ def move_differently(a: Rules, b: Rules) -> bool:
 
 def difference_in_rules(a: Rules, b: Rules) -> str:
     """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
-    if a.lacked_usage or b.lacked_usage:
-        return "one side reads usage that the replay lacks"
+    if lacked := a.lacked | b.lacked:
+        return f"one side reads {' and '.join(sorted(lacked))} that the replay lacks"
     if preempt_differently(a, b):
         return DIFFERENT_RULES
     if move_differently(a, b):

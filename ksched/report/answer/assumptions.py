@@ -8,7 +8,8 @@ from dataclasses import replace
 from statistics import fmean
 from typing import Any
 
-from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, autoscaling_of, has_node_groups
+from ksched import features
+from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
@@ -39,7 +40,11 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     assumptions = _about_traces(comparison, assumptions)
     assumptions = _about_node_pools(comparison, assumptions)
     assumptions = _about_purchases(comparison, assumptions)
-    if comparison.question.topic is SNAPSHOT:
+    for module in features.modules("report"):
+        if hasattr(module, "with_assumptions"):
+            assumptions = module.with_assumptions(comparison, assumptions)
+    topic = comparison.question.topic
+    if topic is SNAPSHOT or (topic is TRAFFIC and not comparison.timed):
         assumptions = _about_snapshot(comparison, assumptions)
     runs = [own[0] for by_policy in comparison.runs.values() for own in list(by_policy.values())[:1]]
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):

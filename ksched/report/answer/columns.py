@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 import pandas as pd
 
 from ksched import features
-from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, WAITS, has_node_groups
+from ksched.question import FILL, IDLE, IN_USE, MEAN_WAIT, PROVISIONED, SNAPSHOT, TRAFFIC, WAITS, has_node_groups
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.analysis.risks import risk_metrics
@@ -208,7 +208,7 @@ def main_columns(comparison: Comparison, answer: MetricColumn, costs: Sequence[M
     """List the metrics of the main table: the key ones, those that belong beside the answer, and those of the topic."""
     topic = comparison.question.topic
     texts = topic.columns
-    if not comparison.timed and topic not in (FILL, SNAPSHOT):
+    if not comparison.timed and topic not in (FILL, SNAPSHOT, TRAFFIC):
         texts = _UNTIMED
     tested = {name.rpartition("_")[0] for name, _ in comparison.primary}
     if "pending" in tested and "job_wait" not in tested:

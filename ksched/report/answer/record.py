@@ -285,6 +285,7 @@ class Assumptions:
         redraws_rollouts: Whether the replicates differ only in the invented times at which pods are replaced.
         request_factors: The factors of CPU and memory requests, for each edit that scaled them.
         rollout: The rollout of new requests, if all workloads have the same.
+        routing: Where kube-proxy sends a request, by each rule of the runs, if the question is traffic.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -317,6 +318,7 @@ class Assumptions:
     redraws_rollouts: bool = False
     request_factors: tuple[tuple[float, float], ...] = ()
     rollout: Rollout | None = None
+    routing: tuple[str, ...] = ()
 
 
 class Obstacle(Enum):

@@ -635,6 +635,8 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         yield Advised(
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
+    if answer.assumptions.routing:
+        yield f"kube-proxy sends requests to {', or to '.join(answer.assumptions.routing)} (`traffic.service`)."
     yield from _traces(answer)
     yield from _guessed_bounds(answer)
     yield from _node_pools(answer)

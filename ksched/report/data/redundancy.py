@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
+
 import numpy as np
 import pandas as pd
 
-from ksched.report.data.nodes_in_use import Steps, sum_steps, workload_stays
+from ksched.report.data.nodes_in_use import Steps, last_arrival_us, sum_steps, workload_stays
 from ksched.report.data.results import RunTables, is_among, once_a_run
 
 
@@ -42,3 +44,17 @@ def concentrated_services(replay: RunTables, domain: str) -> Steps | None:
     # A service's last state has no replicas, so each of these is followed by another of the same service.
     rows = np.flatnonzero((states["replicas"] > 1) & (states["places"] == 1))
     return sum_steps(times[rows], times[rows + 1], np.ones(len(rows), dtype=np.int64))
+
+
+def final_node_share(run: RunTables) -> float:
+    """Return the mean percentage of a replicated service on its fullest node, after the last measured arrival."""
+    replay = run.replay
+    stays = workload_stays(replay)
+    jobs = replay.job_records
+    # The last pod may be placed a moment after its arrival.
+    time_us = min(max(last_arrival_us(replay) - 1, stays["begin"].max()), run.interval_us[1] - 1)
+    is_service = is_among(stays["job"], jobs["job"][jobs["nominal_s"].isna()])
+    placed = stays[is_service & (stays["begin"] <= time_us) & (stays["end"] > time_us)]
+    replicas = placed.groupby(["job", "node"], observed=True).size().groupby("job", observed=True)
+    shares = (replicas.max() / replicas.sum())[replicas.sum() > 1]
+    return 100 * float(shares.mean()) if len(shares) else math.nan

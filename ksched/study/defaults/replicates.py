@@ -9,7 +9,7 @@ from ksched.common.nouns import rounded
 from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.features.faults import node_failures
-from ksched.question import OUTAGES, WAITS, Question
+from ksched.question import OUTAGES, TRAFFIC, WAITS, Question
 from ksched.study.draft import Setting, Step
 from ksched.study.facts import Fact, Facts, Purpose
 from ksched.study.flags import advice
@@ -155,7 +155,7 @@ def _anyone_waits(facts: Facts) -> bool:
 def _seeds(request: Request, question: Question, rival_count: int) -> Setting:
     modes = {given.mode for given in request.traces}
     reason = "a seed breaks ties between equally good nodes"
-    if request.purpose is Purpose.TABLES or modes == {"snapshot"}:
+    if request.purpose is Purpose.TABLES or (modes == {"snapshot"} and question.topic is not TRAFFIC):
         count = _FEW_SEEDS
     elif modes == {"inflate"}:
         count = fewest_replicates(max(len(question.metrics), rival_count if request.studied else 1))

@@ -17,7 +17,7 @@ from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.price_table import price_table
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.scaled_pools import recorded_autoscaler
-from ksched.traces.times import services
+from ksched.traces.times import first_submission, last_time, services
 from ksched.traces.trace import valid
 from ksched.traces.traits import has_services, has_virtual_machines
 from ksched.traces.usage_windows import has_pod_usage
@@ -139,6 +139,19 @@ def choose_rollout(request: Request) -> Iterator[Step]:
             where=request.traces[0].name,
             hint="import two days or, better, two weeks; the key `right_sizing: {after: 1h}` overrides this",
         )
+
+
+def choose_traffic_interval(request: Request) -> Iterator[Step]:
+    """Keep the tables of traffic small, which have rows for each call and interval."""
+    if not (request.is_timed and request.cluster_values("traffic.calls")) or request.cluster_values("traffic.interval"):
+        return
+    if any(given.values("replay.horizon") for given in request.traces):
+        return
+    ends = {given: given.trace.manifest.t_end_us or last_time(given.trace.pods) for given in request.traces}
+    hours = min(end_us - first_submission(given.trace) for given, end_us in ends.items()) / 3.6e9
+    if hours > 12:
+        interval = "1h" if hours > 72 else "10m"
+        yield Setting(f"{request.feature_key('traffic')}.interval", interval, "the trace is long")
 
 
 def choose_risk_limits(request: Request) -> Iterator[Step]:

@@ -1,4 +1,4 @@
-"""Invent a daily rollout for services that have one pod at a time, so that a policy keeps placing them."""
+"""Invent a daily rollout for services, so that a policy keeps placing them."""
 
 from __future__ import annotations
 
@@ -12,11 +12,14 @@ from ksched.common import randomness
 from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.traces.edit.tables import ENDLESS, Change, Tables
+from ksched.traces.service_identity import source_facts
 from ksched.traces.trace import Array, column, with_column, workload_rows
 from ksched.traces.usage_windows import pod_rows
 
 _MARK = "invented_rollouts"
 """The key in ``source_meta`` of a service whose rollouts may be drawn again."""
+_REPLICAS = "rolled_replicas"
+"""The key there of the number of replicas. A service without it has one pod at a time."""
 _DAY_US = 86_400_000_000
 _STEP_US = 300_000_000
 
@@ -26,6 +29,16 @@ def with_rollouts(tables: Tables) -> Tables:
     workloads = tables["workloads"]
     marked = with_column(workloads, "source_meta", [json.dumps({_MARK: "daily"})] * workloads.num_rows)
     return _replaced_daily(tables | {"workloads": marked}, 0, ENDLESS)
+
+
+def with_rolling_updates(tables: Tables) -> Tables:
+    """Replace the replicas of every service once a day, one after the other. The first keep their recorded nodes."""
+    workloads = tables["workloads"]
+    marks = []
+    for row in workloads.select(["source_meta", "n_pods"]).to_pylist():
+        facts = json.loads(row["source_meta"] or "{}")
+        marks.append(json.dumps(facts | {_MARK: "daily", _REPLICAS: row["n_pods"]}))
+    return _replaced_daily(tables | {"workloads": with_column(workloads, "source_meta", marks)}, 0, ENDLESS)
 
 
 def has_rollouts(workloads: pa.Table) -> Array:
@@ -83,13 +96,48 @@ def _replaced_daily(tables: Tables, draw: int, last_us: int) -> Tables:
         daily = with_column(daily, name, values)
     ranks = randomness.draw(randomness.key("rollouts", "order", draw), ids)
     daily = daily.take(np.lexsort((ranks[service], columns["t_submit"])))
+    counts = sizes
+    if given := source_facts(workloads, _REPLICAS):
+        replicas = np.array([given.get(row, 1) for row in range(len(sizes))])
+        daily = _with_replicas(daily, tables, replicas, ends)
+        counts = sizes * replicas
     result = tables | {
         "pods": pa.concat_tables([daily, others]),
-        "workloads": with_column(workloads, "n_pods", np.where(is_marked, sizes, column(workloads, "n_pods"))),
+        "workloads": with_column(workloads, "n_pods", np.where(is_marked, counts, column(workloads, "n_pods"))),
     }
     if "usage" in tables:
         result["usage"] = _dealt(tables["usage"], pods, origins[owners], sizes[owners], first_id + firsts[owners])
     return result
+
+
+def _with_replicas(daily: pa.Table, former: Tables, replicas: Array, ends: Array) -> pa.Table:
+    """Turn each daily pod into its service's replicas, which take turns within one step. The arrays are by service."""
+    owners = workload_rows(former | {"pods": daily})
+    rows = np.repeat(np.arange(len(owners)), replicas[owners])
+    replica = np.arange(len(rows)) - rows.searchsorted(rows)
+    service = owners[rows]
+    day = column(daily, "index")[rows]
+    # No two pods are replaced at once, so each can at least return to the node that it left.
+    delay_us = replica * (_STEP_US // 2 // replicas[service]) + 1000 * service
+    delay_us[~np.isin(service, list(source_facts(former["workloads"], _REPLICAS)))] = 0
+
+    former_owners = workload_rows(former)
+    by_index = np.lexsort((column(former["pods"], "index"), former_owners))
+    first = former_owners[by_index].searchsorted(service)
+    last = former_owners[by_index].searchsorted(service, "right") - 1
+    pods = former["pods"].take(by_index[np.minimum(first + replica, last)])
+    columns = {
+        "pod_id": column(daily, "pod_id")[rows] + replica * daily.num_rows,
+        "index": day * replicas[service] + replica,
+        "t_submit": np.minimum(column(daily, "t_submit")[rows] + delay_us * (day > 0), ends[service]),
+        "t_end": np.minimum(column(daily, "t_end")[rows] + delay_us, ends[service]),
+        "censor_left": column(pods, "censor_left").astype(bool) & (day == 0),
+        "node_id": pc.if_else(day == 0, pods["node_id"], None),
+        "t_sched": pc.if_else(day == 0, pods["t_sched"], None),
+    }
+    for name, values in columns.items():
+        pods = with_column(pods, name, values)
+    return pods.take(np.argsort(columns["t_submit"], kind="stable"))
 
 
 def _dealt(usage: pa.Table, pods: pa.Table, origins: Array, sizes: Array, first_ids: Array) -> pa.Table:

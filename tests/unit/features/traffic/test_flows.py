@@ -15,6 +15,7 @@ from tests.unit.experiments.small import S, columns, experiment_file, make_trace
 from tests.unit.messages import Mentions
 
 ZONES = ("a", "a", "b", "b")
+PROXIES = {"proxy": {"enabled": True}}
 MINUTES = 5 * 60 * S
 
 
@@ -51,7 +52,8 @@ def test_requests_are_spread_evenly_and_told_by_distance(tmp_path):
     pairs = [(one, other) for w, one in placed for v, other in placed if (w, v) == ("w0", "w1")]
     near = Counter("node" if a == b else "zone" if zone[a] == zone[b] else "far" for a, b in pairs)
     rows = output.tables["traffic"].to_pandas()
-    settled = rows[rows["t_us"] == 60 * S].set_index("reached")
+    settled = rows[rows["t_us"] == 60 * S].groupby("reached", observed=True)
+    settled = settled.agg({"requests": "sum", "latency_us": "mean", "bytes": "sum"})
     assert settled["requests"].to_dict() == pytest.approx({key: 600 * n / len(pairs) for key, n in near.items()})
     assert settled["latency_us"].to_dict() == {key: 2000 + {"node": 50, "zone": 250, "far": 1000}[key] for key in near}
     assert settled["bytes"].sum() == pytest.approx(600 * 4096)
@@ -62,7 +64,7 @@ def test_requests_are_spread_evenly_and_told_by_distance(tmp_path):
 @pytest.mark.slow
 def test_requests_before_the_first_rules_are_lost(tmp_path):
     trace(tmp_path)
-    output = run_one(tmp_path, {"mode": "timestamp"}, traffic=traffic(interval="1s"))
+    output = run_one(tmp_path, {"mode": "timestamp"}, traffic=traffic(interval="1s"), cluster=PROXIES)
     lost = output.tables["traffic"].to_pandas().query("reached.isna()")
     # The Service is there at time 0, and the proxies write rules again a second later.
     assert lost["t_us"].tolist() == [0]
@@ -95,7 +97,7 @@ def test_jobs_and_bare_pods_can_be_called_as_well(tmp_path, expand):
     requests = ended(output.tables["traffic"])
     # Nobody calls a workload that is over.
     assert sum(requests.values()) == pytest.approx(300, rel=0.01)
-    assert requests[None, 1] == pytest.approx(10)
+    assert requests[None, 1] == 0
 
 
 @pytest.mark.slow
@@ -119,8 +121,8 @@ def test_names_the_trace_does_not_have_are_told(tmp_path):
     assert "".join(map(str, simulation.warnings())) == Mentions("trace", "none", "db")
     with pytest.raises(InputError, match="no workload or app called 'wo'"):
         run_one(tmp_path, {"mode": "timestamp"}, traffic={"calls": [{"caller": "wo", "called": "v1", "rate": 1}]})
-    with pytest.raises(InputError, match="snapshot"):
-        run_one(tmp_path, {"mode": "snapshot"}, traffic=traffic())
+    with pytest.raises(InputError, match="inflate"):
+        run_one(tmp_path, {"mode": "inflate"}, traffic=traffic())
 
 
 STICKY = {"sessionAffinity": "ClientIP"}
@@ -145,7 +147,10 @@ def test_single_connections_end_as_often_so_as_the_table_says(tmp_path, case):
     proxy, service = CASES[case]
     replayed = {"path": "trace", "replay": {"mode": "timestamp", "horizon": "300s"}}
     protocol = "UDP" if case == "UDP" else "TCP"
-    keys = {"traffic": traffic(20.0, service=service, protocol=protocol), "cluster": {"proxy": proxy}}
+    keys = {
+        "traffic": traffic(20.0, service=service, protocol=protocol),
+        "cluster": {"proxy": {"enabled": True, **proxy}},
+    }
     experiment = experiment_file(tmp_path, trace=replayed, **keys)
     simulation = Simulation(make_plan(load_experiment(experiment)).selected[0], lambda done, total: None)
     cluster, zone = simulation.cluster, {f"n{i}": name for i, name in enumerate(ZONES)}
@@ -192,7 +197,7 @@ def test_calls_may_come_from_a_file_of_alibabas_traces(tmp_path):
 def test_a_request_is_tried_again_before_it_is_lost(tmp_path):
     trace(tmp_path)
     replayed = {"path": "trace", "replay": {"mode": "timestamp", "horizon": "70s"}}
-    keys = {"trace": replayed, "traffic": traffic(retries=2, begin="60s", timeout="2s")}
+    keys = {"trace": replayed, "traffic": traffic(retries=2, begin="60s", timeout="2s"), "cluster": PROXIES}
     simulation = Simulation(make_plan(load_experiment(experiment_file(tmp_path, **keys))).selected[0], lambda *_: None)
     cluster = simulation.cluster
     cluster.kernel.call_at(59 * SECOND, cluster.kubelets.fail, "n0")

@@ -1,0 +1,53 @@
+"""Tables of calls and of round trips, as people write them."""
+
+import pytest
+
+from ksched.errors import InputError
+from ksched.traces.network_tables import read_calls, read_round_trips
+
+
+def written(folder, text):
+    (folder / "t.csv").write_text(text)
+    return folder / "t.csv"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "caller,called,rate,answer\ns/web,s/db,2.5,2Ki\ns/web,s/idle,0,\n",
+        "From;To;RPS;Response (KiB)\ns/web;s/db;2,5;2\n",
+        "source_workload,source_namespace,destination_workload,destination_namespace,rpm,bytes\nweb,s,db,s,150,2048\n",
+    ],
+)
+def test_calls(tmp_path, text):
+    assert read_calls(written(tmp_path, text)) == [{"caller": "s/web", "called": "s/db", "rate": 2.5, "answer": 2048}]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "from,to,rtt\neu-1,us-1,80\n",
+        "src_region,dst_region,latency_s\neu-1,us-1,0.08\n",
+        "from,to,ping\neu-1,us-1,80000us\n",
+        ",eu-1,us-1\neu-1,,80\nus-1,,\n",
+        "from,eu-1,us-1\neu-1,-,80 ms\n",
+    ],
+)
+def test_round_trips(tmp_path, text):
+    assert read_round_trips(written(tmp_path, text)) == {("eu-1", "us-1"): 80_000_000}
+
+
+@pytest.mark.parametrize(
+    ("read", "text", "message"),
+    [
+        (read_calls, "who,called,rate\na,b,1\n", "caller is missing"),
+        (read_calls, "caller,called,rate\na,b,1\na,c,\n", "t.csv:3.*not a rate"),
+        (read_calls, "caller,called,rate,zone\na,b,1,eu\n", "t.csv:2.*only clients"),
+        (read_round_trips, "from,to,rtt\na,b,1\na,b,2\n", "t.csv:3.*another round trip"),
+        (read_round_trips, "from,to,rtt\na,b,-1\n", "t.csv:2.*negative"),
+        (read_round_trips, "from,to,km\na,b,1\n", "neither"),
+    ],
+)
+def test_mistakes(tmp_path, read, text, message):
+    with pytest.raises(InputError, match=message):
+        read(written(tmp_path, text))
