@@ -28,7 +28,7 @@ _SCHEMA = pa.schema(
     | dict.fromkeys(("is_sidecar", "loses_guaranteed"), pa.bool_())
     | dict.fromkeys(("current_replicas", "advised_cpu_milli", "advised_memory_b"), pa.int64())
     | dict.fromkeys(("written_requests", "objections"), pa.string())
-    | {"has_bursts": pa.bool_()}
+    | dict.fromkeys(("has_bursts", "had_other_resources"), pa.bool_())
 )
 _KEPT_FOR = {"pod-level": "pod-level resources", "unmeasured": "no measured usage"}
 """The values that the column ``kept_for`` has for these objections."""
@@ -60,7 +60,8 @@ def _rows(sizer: Sizer, safeguards: Safeguards, pod: PodView) -> Iterator[dict[s
         spec = pod.spec.replaced(containers=template.spec.containers, init_containers=template.spec.init_containers)
         pod = PodView(pod.pod.replaced(spec=spec))
     by_resources = (sizer.templates or {}).get(owner.identity, {})
-    tested = by_resources.get(frozenset(resources_by_container(pod.spec).items()), {})
+    current = frozenset(resources_by_container(pod.spec).items())
+    tested = by_resources.get(current, {})
     advised, objections = sizer.ask(pod, safeguards, Counter())
     if template is None:
         objections.append(Objection("job", Effect.NO_PATCH, "no patch for a job"))
@@ -80,6 +81,7 @@ def _rows(sizer: Sizer, safeguards: Safeguards, pod: PodView) -> Iterator[dict[s
             "current_replicas": 0 if template is None or template.is_gone else template.replicas,
             "written_requests": _written_requests(template, name),
             "has_bursts": safeguards.has_bursts,
+            "had_other_resources": bool(by_resources.keys() - {current}),
         }
         for resource, unit in _UNITS.items():
             given = pod.container_requests[name].get(resource, 0)

@@ -23,13 +23,14 @@ from ksched.features.right_sizing.objections import Effect
 from ksched.features.right_sizing.replacements import Replacements, replaces_pods
 from ksched.features.right_sizing.rollout import Rollout
 from ksched.features.right_sizing.safeguards import Safeguards
+from ksched.features.right_sizing.templates import current_templates
 from ksched.features.usage.history import UsageHistory
 from ksched.framework.protocols import REQUESTS
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.delays import Duration
 from ksched.tables.usage_history import showing
-from ksched.traces.recorded_sizing import recorded_owners
+from ksched.traces.recorded_sizing import recorded_owners, service_names
 
 _MOST_NAMED = 5
 _KEEPING = {
@@ -127,7 +128,26 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             jobs = first_of(list(self._rollout.outdated), _MOST_NAMED)
             text = f"the rollout of {jobs} never ended, since new pods stayed pending"
             warnings.append(WarningRecord("stuck-rollout", text, rank=Rank.DECISIVE))
+        if self._rollout is not None:
+            warnings += self._unsized_cron_jobs()
         return warnings
+
+    def _unsized_cron_jobs(self) -> Iterator[WarningRecord]:
+        assert self._rollout is not None
+        trace = self.setup.trace()
+        sized = {
+            self._sizer.owner(pod).identity
+            for job, pod in self._sizer.examples.items()
+            if job in self._rollout.replicas
+        }
+        sized.update(self._sizer.templates or ())
+        names = []
+        for service, template in current_templates(trace).items():
+            if service.kind == "CronJob" and service not in sized and not template.is_gone:
+                names.append(service_names(trace)[service])
+        if names:
+            text = f"CronJobs without a measured run after the rollout get no requests: {first_of(names, _MOST_NAMED)}"
+            yield WarningRecord("unsized-cron-jobs", text)
 
     def _kept_requests(self) -> Iterator[WarningRecord]:
         by_reason: defaultdict[str, list[str]] = defaultdict(list)

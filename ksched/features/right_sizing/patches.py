@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from ksched.features.right_sizing.review import UNITS, Advice, Row, changes
+from ksched.features.right_sizing.review import Advice, Row, changes, todays_requests
 from ksched.objects.resources import shown
 
 _USAGE = "kubectl patch -f FILE --patch-file FILE"
@@ -41,7 +41,7 @@ def _former_requests(row: Row) -> dict[str, str | None] | None:
     if row["written_requests"] is not None:
         written = json.loads(row["written_requests"])
         return {resource: written.get(resource) for resource in changes(row)} if written else None
-    given = {resource: row[f"given_{UNITS[resource]}"] for resource in changes(row)}
+    given = todays_requests(row)
     return {resource: shown(resource, amount) if amount else None for resource, amount in given.items()}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import starmap
 from statistics import fmean
 from typing import Any
@@ -23,7 +23,7 @@ from ksched.objects.resources import CPU, MEMORY, shown
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import Difference, Patches
 from ksched.report.data.occupancy import mean_capacity, measured_us
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import Run, RunTables
 from ksched.report.data.services import measured_days
 from ksched.report.export.load_curves import to_csv
 from ksched.report.metrics.interruptions import is_interrupted
@@ -39,7 +39,7 @@ _SCALES = {CPU: 1000, MEMORY: 1 << 30}
 _US_PER_DAY = 86_400e6
 _UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
 """The objections that show new requests to be unsafe. The table, which people copy from, then keeps today's."""
-_NAMED_KINDS = ("downtime", "slow-start", "above-limit", "only-replica")
+_NAMED_KINDS = ("downtime", "young", "slow-start", "above-limit", "only-replica")
 """The objections that the answer names although the patch is offered, the most important first."""
 
 
@@ -225,7 +225,6 @@ def patches(comparison: Comparison, result: Difference) -> Patches | None:
     reviewed = _review(comparison, result.policy, result.workload)
     if reviewed is None:
         return None
-    values = [result.metric(RunTables(run)).get(result.part, math.nan) for run in reviewed.replays]
     held_back: dict[str, str] = {}
     for advice in reviewed.advice:
         is_lasting = advice.containers[0]["kind"] != "Job" and advice.containers[0]["current_replicas"]
@@ -244,12 +243,18 @@ def patches(comparison: Comparison, result: Difference) -> Patches | None:
     return Patches(
         _folder(comparison, result.policy, result.workload),
         len(reviewed.offered),
-        fmean(values) if values else math.nan,
+        _mean_value(result, reviewed.replays),
         reviewed.refusal,
         held_back,
         notes,
         tuple(_unchecked(reviewed)),
+        _mean_value(result, reviewed.today),
     )
+
+
+def _mean_value(result: Difference, runs: Sequence[Run]) -> float:
+    values = [result.metric(RunTables(run)).get(result.part, math.nan) for run in runs]
+    return fmean(values) if values else math.nan
 
 
 def _unchecked(reviewed: Review) -> Iterator[str]:

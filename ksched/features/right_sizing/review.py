@@ -6,8 +6,8 @@ A review reads only stored runs. The planner asks it which runs are missing, and
 from __future__ import annotations
 
 import json
-from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
@@ -24,7 +24,10 @@ from ksched.result_directory.layout import FOLLOW_UPS, ROUND, FollowUp
 
 UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _MAX_ROUNDS = 3
+_ROUND_OF_TODAY = 0
 _SEED = "seed"
+_MAX_PENDING_US = 900_000_000
+"""As long as cluster-autoscaler waits for a new node."""
 _CAUSES = {"unserved_cpu_worst": {CPU}, "kills_worst": {MEMORY}, "service_outage_worst": {CPU, MEMORY}}
 """The requests whose cut can cause each harm. Restarts follow from the scheduler and the autoscaler."""
 _OF_EARLIER_RELEASE = Objection("half-history", Effect.CHECK, "computed from half of the history; compare again")
@@ -63,11 +66,21 @@ class Advice:
             lowered |= {name for name, amount in changes(row).items() if amount < row[f"given_{UNITS[name]}"]}
         return lowered
 
+    @property
+    def grows(self) -> bool:
+        """Whether some container is to request more."""
+        return any(row[f"advised_{unit}"] > row[f"given_{unit}"] for row in self.containers for unit in UNITS.values())
+
 
 def changes(row: Row) -> dict[str, int]:
     """Return the advised requests that differ from today's."""
     advised = {name: int(row[f"advised_{unit}"]) for name, unit in UNITS.items()}
     return {name: amount for name, amount in advised.items() if amount != row[f"given_{UNITS[name]}"]}
+
+
+def todays_requests(row: Row) -> dict[str, int]:
+    """Return the requests that the :func:`changes` replace."""
+    return {name: int(row[f"given_{UNITS[name]}"]) for name in changes(row)}
 
 
 @dataclass
@@ -79,12 +92,14 @@ class Review:
         replays: The runs of the offered patches; none if there is no offer.
         refusal: Why no patch is offered, although some workloads have one.
         due: The runs that are needed next.
+        today: The runs with today's requests, if the baseline's had others for a while.
     """
 
     advice: list[Advice]
     replays: Sequence[Run] = ()
     refusal: str = ""
     due: Sequence[FollowUp] = ()
+    today: Sequence[Run] = ()
 
     @property
     def offered(self) -> list[Advice]:
@@ -114,7 +129,10 @@ def review(results: Results, tested: Sequence[Run]) -> Review:
 
     # The rule's own runs show what it risks on days that it has not seen.
     work = _measure(tables, tested)
-    if gap := _gap_of_cluster(*work):
+    stuck_anyway = _stuck_pods(baselines)
+    has_outgrown = _hold_back_outgrown(advice, _stuck_pods(tested) - stuck_anyway, "on unseen days")
+    # Pods that fit nowhere spoil the cluster's totals too, so only a replay without their patch can judge the others.
+    if not has_outgrown and (gap := _gap_of_cluster(*work)):
         return Review(advice, refusal=f"the policy {gap.fault}")
     _hold_back(advice, harmed_services(work[0]), "on unseen days")
 
@@ -126,16 +144,27 @@ def review(results: Results, tested: Sequence[Run]) -> Review:
             return Review(advice, refusal=f"each of {_MAX_ROUNDS} replays harmed further services")
         replays = _runs_beside(tested, finished, {ROUND: str(number)})
         if not replays:
-            due = [FollowUp(run.axes, number, _policy_keys(advice)) for run in tested]
-            return Review(advice, refusal="they have not been replayed", due=due)
+            return _awaiting(advice, tested, number, _policy_keys(advice, changes))
         work = _measure(tables, replays)
+        if _hold_back_outgrown(advice, _stuck_pods(replays) - stuck_anyway, "under the patches"):
+            continue
         if not _gap_of_cluster(*work) and _hold_back(advice, harmed_services(work[0]), "under the patches"):
             continue
         if gap := check_win(*work).bar:
             evidence = gap.evidence if isinstance(gap, Risk) else gap
             return Review(advice, refusal=f"their replay {gap.fault} ({evidence})")
-        return Review(advice, replays)
+        # What a release has saved already is no saving of its patch.
+        revised = [own for own in advice if own.is_cleared and own.containers[0].get("had_other_resources")]
+        today = _runs_beside(tested, finished, {ROUND: str(_ROUND_OF_TODAY)})
+        if revised and not today:
+            return _awaiting(advice, tested, _ROUND_OF_TODAY, _policy_keys(revised, todays_requests))
+        return Review(advice, replays, today=today)
     return Review(advice)
+
+
+def _awaiting(advice: list[Advice], tested: Sequence[Run], number: int, keys: dict[str, Any]) -> Review:
+    due = [FollowUp(run.axes, number, keys) for run in tested]
+    return Review(advice, refusal="they have not been replayed", due=due)
 
 
 def _read_advice(run: Run) -> list[Advice]:
@@ -214,13 +243,33 @@ def _hold_back(advice: Sequence[Advice], harms: Sequence[Harm], when: str) -> bo
     return has_objected
 
 
-def _policy_keys(advice: Sequence[Advice]) -> dict[str, Any]:
-    """Express the cleared patches as the keys of a policy."""
+def _hold_back_outgrown(advice: Sequence[Advice], stuck: Counter[str], when: str) -> bool:
+    """Object to the larger requests of the services whose pods were ``stuck``, and return whether there were any."""
+    outgrown = [own for own in advice if own.grows and own.is_cleared and own.service in stuck]
+    for own in outgrown:
+        own.objections.append(Objection("harmed", Effect.CHECK, f"{when}, its larger pods find no node"))
+    return bool(outgrown)
+
+
+def _stuck_pods(runs: Sequence[Run]) -> Counter[str]:
+    """Count each service's pods that waited long and never got a node. No risk covers DaemonSets and CronJobs."""
+    stuck: Counter[str] = Counter()
+    for run in runs:
+        names = run.facts.get("service_names", {})
+        pods = run.table("pods")
+        lives_us = pods["t_end_us"].fillna(run.t_end_us) - pods["t_create_us"]
+        jobs = pods["job"][pods["t_scheduled_us"].isna() & (lives_us > _MAX_PENDING_US)]
+        stuck.update(names.get(job, job) for job in jobs)
+    return stuck
+
+
+def _policy_keys(advice: Sequence[Advice], requests_of: Callable[[Row], dict[str, int]]) -> dict[str, Any]:
+    """Express some requests of the cleared workloads as the keys of a policy."""
     rows = []
     for own in advice:
         if not own.is_cleared:
             continue
         for row in filter(changes, own.containers):
             names = {key: row[key] for key in ("namespace", "kind", "name", "container")}
-            rows.append(names | changes(row))
+            rows.append(names | requests_of(row))
     return {"requests": ["RequestTable"], "args": {"RequestTable": {"rows": rows}}}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import NamedTuple
 
 from ksched.cluster.apiserver.pod_resources import qos_class
@@ -32,6 +33,7 @@ PATCHED_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 _NEAR_LIMIT = 0.95
 """A sample covers five minutes, and a scrape misses peaks, so a capped container stays a little below its limit."""
 _MIN_HOURS_OF_RELEASE = 1
+_HOURS_A_DAY = 24
 _FAR_MORE = 4
 _MIN_START_MILLI = 250
 """A start is named if it needs this many times the new CPU request, and at least these millicores."""
@@ -203,13 +205,29 @@ class Safeguards:
 
     # -- evidence -------------------------------------------------------------------------------------------
 
+    def _hours(self, rows: tuple[int, ...]) -> float:
+        return max((usage.hours for usage in self.observed(rows).values()), default=0)
+
+    @cached_property
+    def _hours_of_history(self) -> float:
+        return max(self._hours(template.owner.pod_rows) for template in self.templates.values())
+
+    def _is_young(self, owner: RecordedOwner) -> bool:
+        """Return whether a service has less than a day of usage, although the history is much longer."""
+        hours = self._hours(owner.pod_rows)
+        return hours < _HOURS_A_DAY and hours < self._hours_of_history / 2
+
     def _against_amounts(self, template: Template, sizes: Sizes) -> Iterator[Objection]:
         """Compare new requests with the current release's usage. This changes no request, so no replay foresees it."""
         observed = self.observed(template.release)
-        hours = max((usage.hours for usage in observed.values()), default=0)
-        is_new = len(template.release) < len(template.owner.pod_rows) and template.owner.kind != "CronJob"
-        if not hours or (is_new and hours < _MIN_HOURS_OF_RELEASE):
+        hours = self._hours(template.release)
+        is_lasting = template.owner.kind != "CronJob"
+        is_young = self._is_young(template.owner)
+        is_new = is_young or len(template.release) < len(template.owner.pod_rows)
+        if not hours or (is_lasting and is_new and hours < _MIN_HOURS_OF_RELEASE):
             yield Objection("too-new", Effect.CHECK, "its current release has too little measured usage")
+        elif is_lasting and is_young:
+            yield Objection("young", Effect.NOTE, "sized from less than a day")
         changed = {name for name, _ in sizes}
         for container in lasting_containers(template.spec):
             name = container.name or ""

@@ -28,3 +28,4 @@ recorded:
       written_requests: [text, "JSON of the requests in the template, before defaults; null without a snapshot."]
       objections: [text, "JSON of the reasons against the advised requests, each with `kind`, `effect` and `text`."]
       has_bursts: [yes or no, "Whether the trace has the peaks of CPU within its samples."]
+      had_other_resources: [yes or no, "Whether a release had other requests or limits than today's, from the rollout on."]

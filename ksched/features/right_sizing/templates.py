@@ -167,7 +167,8 @@ class _Today:
     def _last_pods(self, rows: Array) -> list[int]:
         """List the pods that a service had last, the newest at the end."""
         if self._is_lasting[rows[0]]:
-            rows = rows[self._ends[rows] >= self._ends[rows].max() - self._step_us // 2]
+            # Replicas may be sampled at different times within a step.
+            rows = rows[self._ends[rows] > self._ends[rows].max() - max(self._step_us, 1)]
         else:
             rows = rows[self._submit[rows] == self._submit[rows].max()]
         return sorted(rows.tolist(), key=self._submit.item)

@@ -155,6 +155,7 @@ class Patches(NamedTuple):
         held_back: The reason for each service that has no offered patch, the largest saving first.
         notes: What to know before a service's patch is applied, the most important first.
         unchecked: What the trace could not show.
+        today: The metric with today's requests, if patched workloads had others in the baseline's replay; else NaN.
     """
 
     folder: str
@@ -164,6 +165,7 @@ class Patches(NamedTuple):
     held_back: Mapping[str, str]
     notes: Mapping[str, str]
     unchecked: tuple[str, ...]
+    today: float
 
 
 @dataclass(frozen=True)

@@ -184,7 +184,7 @@ def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> list[
 def _money(finding: Finding) -> list[str]:
     """Give the saving of the patches, which is what an operator gets, or else the policy's own in a month."""
     sentences = list(saving_of_patches(finding))
-    money = monthly(finding.result, finding.result.value)
+    money = monthly(finding.result, finding.result.value - finding.result.other_value)
     if money and finding.result.is_comparable and not sentences:
         sentences.append(f"The difference is {money}.")
     return sentences

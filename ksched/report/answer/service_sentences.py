@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from ksched.common.nouns import count
 from ksched.report.analysis.risks import Harm, risk_metrics
-from ksched.report.answer.record import Difference, Finding
+from ksched.report.answer.record import Difference, Finding, Patches
 from ksched.report.page.numbers import FEW, listed, pair_scale
 
 _HOURS_A_MONTH = 730
@@ -20,11 +20,12 @@ _HARMS = {
     "restarts_worst": "restarts each replica {} times a day",
 }
 _MAX_NAMED = 3
+_LEAST_SAVING = 0.001
 
 
-def monthly(result: Difference, value: float) -> str:
-    """Give the money between an hourly cost and the baseline's: "about 670 a month"; "" for any other metric."""
-    amount = abs(value - result.other_value) * _HOURS_A_MONTH
+def monthly(result: Difference, change: float) -> str:
+    """Give the money for a change of an hourly cost: "about 670 a month"; "" for any other metric."""
+    amount = abs(change) * _HOURS_A_MONTH
     if result.metric.name not in _HOURLY_COSTS or amount < 1:
         return ""
     return f"about {float(f'{amount:.2g}'):,.0f} a month"
@@ -60,12 +61,25 @@ def saving_of_patches(finding: Finding) -> Iterator[str]:
         yield f"No patches: {patches.refusal}."
     if math.isnan(patches.value):
         return
-    value = pair_scale(result.unit, result.value, result.other_value).value(patches.value)
+    shown = pair_scale(result.unit, result.value, result.other_value)
+    value = shown.value(patches.value)
+    if not math.isnan(patches.today):
+        value += f" against {shown.value(patches.today)} with today's requests"
+    change = _change_by(patches, result)
     opening = "Its patch alone gives" if patches.offered == 1 else f"Its {patches.offered:,} patches alone give"
-    if money := monthly(result, patches.value):
-        yield f"{opening} {value}, {'saving' if patches.value < result.other_value else 'adding'} {money}."
+    if money := monthly(result, change):
+        yield f"{opening} {value}, {'saving' if change < 0 else 'adding'} {money}."
     else:
         yield f"{opening} {value}."
+
+
+def _change_by(patches: Patches, result: Difference) -> float:
+    before = result.other_value if math.isnan(patches.today) else patches.today
+    return patches.value - before
+
+
+def _saves_nothing(patches: Patches, result: Difference) -> bool:
+    return result.metric.better == "lower" and _change_by(patches, result) >= -_LEAST_SAVING * patches.value
 
 
 def next_steps(finding: Finding) -> Iterator[str]:
@@ -73,7 +87,9 @@ def next_steps(finding: Finding) -> Iterator[str]:
     patches = finding.patches
     if patches is None:
         return
-    if patches.offered:
+    if patches.offered and _saves_nothing(patches, finding.result):
+        yield f"Patches, which save nothing: report/{patches.folder}/patches"
+    elif patches.offered:
         yield f"Patches to apply: report/{patches.folder}/patches"
     else:
         yield f"New requests: report/{patches.folder}/requests.csv"

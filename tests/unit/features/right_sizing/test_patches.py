@@ -9,6 +9,7 @@ import ksched
 from ksched.features.right_sizing.patches import patch_text, undo_text
 from ksched.features.right_sizing.report import section
 from ksched.features.right_sizing.review import Advice, review
+from ksched.report.answer.service_sentences import next_steps
 from ksched.report.data.opening import further_runs
 from ksched.result_directory.layout import FOLLOW_UPS
 from tests.unit.features.right_sizing.histories import MIB, History, container
@@ -66,10 +67,21 @@ class CutsAndAvoids(Cuts):
         return nodes.free("cpu") > 1000
 
 
+class AbovePeak:
+    name = "AbovePeak"
+
+    def set_requests(self, pod):
+        return {"memory": 1.15 * pod.usage_by_pod("memory", "app").value.max()}
+
+
 def compare(policy, **keys):
     history = History().pod("Deployment/hog", container(cpu=7000), cpu=7000)
     history.pod("Deployment/bursty", container(cpu=3000), node="b", cpu=[100, 100, 3000])
     history.pod("Deployment/calm", container(cpu=6000), node="c")
+    return compare_on(history, policy, **keys)
+
+
+def compare_on(history, policy, **keys):
     keys |= {"defaults": "auto", "baseline": "FirstFit", "rivals": [], "seed": 1, "jobs": 1, "progress": False}
     results = ksched.evaluate({"new": policy}, history.trace(), right_sizing={"after": "2h"}, **keys).results
     comparison = ksched.compare(results)
@@ -100,7 +112,53 @@ def test_a_harmed_service_is_held_back_and_the_saving_is_that_of_the_other_patch
     assert pod_of(files["patches/001-calm.yaml"])["containers"][0]["resources"] == {"requests": {"cpu": "1500m"}}
     assert "bursty,app,1,3000m,3000m," in files["requests.csv"]
 
-    (replay,) = review(results, [run for run in results.finished if run.axes["policy"] == "new"]).replays
-    pods = replay.table("pods").query("t_create_us > 0")
+    (patched,) = review(results, [run for run in results.finished if run.axes["policy"] == "new"]).replays
+    pods = patched.table("pods").query("t_create_us > 0")
     assert pods[["cpu_milli", "node"]].to_numpy().tolist() == [[1500, "b"]]
     assert (patches.offered, patches.value) == pytest.approx((1, 2), abs=0.01)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("earlier", "today", "nodes"), [(5000, 200, 1), (5000, 0, 1), (200, 5000, 3)])
+def test_the_saving_is_counted_from_todays_requests(earlier, today, nodes):
+    history = History(6)
+    for node in "abc":
+        history.pod("Deployment/web", container(cpu=earlier), node=node, end=4)
+        history.pod("Deployment/web", container(cpu=today), node=node, begin=4)
+    results, patches, _ = compare_on(history, "KRR")
+    assert (patches.value, patches.today) == pytest.approx((1, nodes), abs=0.05)
+    step = next(next_steps(ksched.compare(results).answer.findings[0]))
+    assert ("save nothing" in step) == (nodes == 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("memory", "when"), [(30_000, "on unseen"), ([20_000] * 40 + [30_000] * 8, "under the")])
+def test_a_request_that_fits_no_node_costs_only_its_own_patch(memory, when):
+    history = History().replicas().pod("StatefulSet/db", container(cpu=100, memory=31_000), node="b", memory=memory)
+    _, patches, files = compare_on(history, AbovePeak)
+    assert patches.held_back["shop/db"].startswith(when)
+    assert "patches/001-web.yaml" in files
+    assert "db,app,1,100m,100m,31000Mi,31000Mi," in files["requests.csv"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["DaemonSet", "CronJob"])
+def test_a_workload_without_an_outage_is_held_back_if_its_new_pods_stay_pending(kind):
+    history = History().replicas()
+    lives = [{"node": node} for node in "abc"]
+    if kind == "CronJob":
+        lives = [{"begin": hour, "end": hour + 0.5} for hour in (0, 3)]
+    for life in lives:
+        history.pod(f"{kind}/large", container(memory=29_000), memory=29_000, **life)
+    _, patches, _ = compare_on(history, AbovePeak)
+    assert patches.held_back["shop/large"].endswith("find no node")
+    assert patches.offered == 1
+
+
+@pytest.mark.slow
+def test_a_cron_job_that_ran_only_before_the_rollout_is_named():
+    history = History().replicas().pod("CronJob/rare", end=0.5).pod("CronJob/recent", begin=3, end=3.5)
+    results, _, _ = compare_on(history, "KRR")
+    warnings = " ".join(text for run in results.finished for text in run.facts.get("warnings", ()))
+    assert "get no requests: shop/rare" in warnings
+    assert "shop/recent" not in warnings

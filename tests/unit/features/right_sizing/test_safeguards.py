@@ -6,6 +6,7 @@ from ksched.features.right_sizing.safeguards import Safeguards
 from ksched.features.right_sizing.templates import current_templates
 from ksched.features.usage.recorded import recorded_series
 from ksched.objects.resources import container_requests
+from ksched.traces import from_jobs
 from tests.unit.features.right_sizing.histories import MIB, History, container
 
 WEB = "Deployment/web"
@@ -53,6 +54,8 @@ OPPOSED = [
     ("below-peak", "check", lambda: web(memory=[100] * 47 + [201])),
     ("below-median", "check", lambda: web(cpu=[100, 201, 201])),
     ("too-new", "check", lambda: released_at(3.5)),
+    ("too-new", "check", lambda: web(begin=3.5).pod("Deployment/older")),
+    ("young", "note", lambda: web(begin=2.5).pod("Deployment/older")),
     ("unseen", "check", lambda: web().template(WEB, container(cpu=1500))),
     ("oom-killed", "check", lambda: web(oom_kills=["app"])),
     ("slow-start", "note", lambda: released_at(2, cpu=[900] + [100] * 50)),
@@ -137,3 +140,12 @@ def test_a_release_that_was_rolled_back_is_not_today():
     (template,) = current_templates(web().pod(WEB, container(cpu=3000), begin=2, end=3).trace()).values()
     assert container_requests(template.spec)["app"]["cpu"] == 1000
     assert (template.replicas, template.release) == (2, (0, 1))
+
+
+def test_replicas_of_a_table_that_are_sampled_at_different_times_all_count(tmp_path):
+    lines = ["time,pod,deployment,cpu_request,cpu_usage"]
+    for pod, minute, hours in (("a", 0, 4), ("b", 50, 4), ("deleted", 50, 3)):
+        lines += [f"2026-03-02 {hour:02}:{minute:02},{pod},web,1,200m" for hour in range(hours)]
+    (tmp_path / "pods.csv").write_text("\n".join(lines))
+    (template,) = current_templates(from_jobs(tmp_path / "pods.csv")).values()
+    assert template.replicas == 2
