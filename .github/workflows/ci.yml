@@ -15,6 +15,10 @@ concurrency:
 
 jobs:
   check:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [lint, quick, compatibility, slow-unit, slow-other]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -29,7 +33,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.stage }}
 
   other-systems:
     strategy:

@@ -31,6 +31,7 @@ from ksched.study.planner import Planner
 from measuring import cpu_seconds
 
 ROOT = Path(__file__).resolve().parents[2]
+WORKLOAD = "azure-ssd"
 POLICY = Path("ssd.py")
 MOST_AFTER_EDIT = 1.4
 MOST_WITH_EFFECTS = 1.05
@@ -46,7 +47,7 @@ def command_seconds(arguments: str) -> float:
 
 
 def compare() -> bool:
-    command = f"compare azure-ssd --policy {POLICY} -j 1 -o results"
+    command = f"compare {WORKLOAD} --policy {POLICY} -j 1 -o results"
     command_seconds(command)
     return max(after_edit(command), after_edit(f"{command} --no-figures")) <= MOST_AFTER_EDIT
 
@@ -65,7 +66,7 @@ def after_edit(command: str) -> float:
 
 
 def check() -> bool:
-    command = f"plugins check {POLICY} --trace azure-ssd"
+    command = f"plugins check {POLICY} --trace {WORKLOAD}"
     command_seconds(command)
     print(f"with a cached workload: {median(command_seconds(command) for _ in range(3)):.1f} s")
     return True
@@ -82,7 +83,7 @@ def effects() -> bool:
     reference = f"{POLICY}:Ssd"
     plugin = registry.find(reference, base=Path.cwd()).record
     specs = {
-        "azure-ssd": trial_run(reference, plugin, {}, Path("azure-ssd"), data=None, prices={}),
+        WORKLOAD: trial_run(reference, plugin, {}, Path(WORKLOAD), data=None, prices={}),
         "quickstart": Planner(load_experiment(ROOT / "experiments/quickstart/experiment.yaml")).plan().selected[0],
     }
     medians = []

@@ -33,9 +33,9 @@ class Coin:
 
 def main(workload, coins=3):
     policies = {f"coin{salt}": {"plugins": [Coin(salt)]} for salt in range(int(coins))}
-    trace = {"name": workload, "replay": {"expand": "pods", "decisions": "none"}, "replicates": {"draws": DRAWS}}
+    keys = {"replay": {"expand": "pods", "decisions": "none"}, "replicates": {"draws": DRAWS}}
     by_draw = {}
-    for run in ksched.evaluate(policies, trace, defaults="fixed", jobs=1, progress=False).results.finished:
+    for run in ksched.evaluate(policies, workload, defaults="fixed", jobs=1, progress=False, **keys).results.finished:
         by_draw.setdefault(run.seed, []).append(RunTables(run))
     pairs = [[compared(*pair) for pair in permutations(runs, 2)] for runs in by_draw.values()]
     rng = np.random.default_rng(0)

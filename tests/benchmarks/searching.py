@@ -17,6 +17,8 @@ import ksched
 import ksched.gym
 
 SIX_NODES = {"generate": {"nodes": 6, "pods": 200}}
+EPISODES = 24
+CANDIDATES = 100
 CANDIDATE = """
 class Packs:
     name = "Packs"
@@ -35,13 +37,13 @@ def search_seconds(candidates: int, *, isolate: bool) -> float:
     return sum(os.times()[:4]) - started
 
 
-def steps_per_second(envs: list, episodes: int = 24) -> float:
+def steps_per_second(envs: list) -> float:
     """Take random valid actions. Resets count, except for the first of each environment."""
     random, steps = np.random.default_rng(0), 0
     for env in envs:
         env.reset()
     started = time.process_time()
-    for seed in range(episodes):
+    for seed in range(EPISODES):
         env, ends = envs[seed % len(envs)], ()
         _, info = env.reset(seed=seed)
         while not any(ends):
@@ -64,7 +66,7 @@ def main() -> None:
         print(f"action={action}: {on_pool:,.0f} steps/s on the log, {on_nodes:,.0f} on six nodes")
     search_seconds(1, isolate=True)  # imports
     for isolate in (True, False):
-        seconds = (search_seconds(101, isolate=isolate) - search_seconds(1, isolate=isolate)) / 100
+        seconds = (search_seconds(CANDIDATES + 1, isolate=isolate) - search_seconds(1, isolate=isolate)) / CANDIDATES
         print(f"isolate={isolate}: {1 / seconds:.1f} candidates/s")
 
 

@@ -18,8 +18,8 @@ BASELINE = "MostAllocated"
 def cpu_seconds(workload: str, policy: str, **replay: str) -> float:
     """Time one replay."""
     began = time.process_time()
-    trace = {"name": workload, "replay": {"decisions": "none", "expand": "pods", **replay}}
-    ksched.evaluate({"timed": policy}, trace, seed=1, defaults="fixed", jobs=1, progress=False)
+    replay = {"decisions": "none", "expand": "pods", **replay}
+    ksched.evaluate({"timed": policy}, workload, replay=replay, seed=1, defaults="fixed", jobs=1, progress=False)
     return time.process_time() - began
 
 
