@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal, NamedTuple, Protocol
 
-from ksched import features
+from ksched.common import features
 
 IDLE: Final = "idle_final"
 NODES_IN_USE: Final = "nodes_in_use_mean"

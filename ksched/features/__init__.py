@@ -1,4 +1,4 @@
-"""Optional features of a cluster. To add one, create a package here and name it in :data:`NAMES`.
+"""Optional features of a cluster. To add one, create a package here and name it in ``ksched/common/features.py``.
 
 A feature's package has:
 
@@ -18,38 +18,3 @@ A feature's package has:
   ``with_assumptions(comparison, assumptions)`` adds what it takes for granted.
   Each metric declares its own needs and wording.
 """
-
-from __future__ import annotations
-
-from collections.abc import Iterable
-from importlib import import_module
-from types import ModuleType
-
-NAMES = (
-    "faults",
-    "outages",
-    "traffic",
-    "autoscaling",
-    "run_time",
-    "usage",
-    "right_sizing",
-    "gangs",
-    "topology",
-    "job_policy",
-    "preemption",
-    "control_plane",
-    "freed_nodes",
-    "rules",
-)
-"""The features, in the order in which they attach to a cluster."""
-
-
-def modules(part: str = "") -> list[ModuleType]:
-    """Import the module ``part`` of every feature; by default the package itself."""
-    return [import_module(f"{__name__}.{name}.{part}".rstrip(".")) for name in NAMES]
-
-
-def advisers(names: Iterable[str] = NAMES) -> list[ModuleType]:
-    """Import the reports of those among some features whose runs give advice."""
-    packages = [import_module(f"{__name__}.{name}") for name in sorted(names)]
-    return [import_module(f"{package.__name__}.report") for package in packages if hasattr(package, "GIVES_ADVICE")]

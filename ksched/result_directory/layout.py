@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-from ksched import features
+from ksched.common import features
 
 SCHEMA_VERSION = 1
 """Version of the result tables and of run.json. A change of a column's name, type or meaning raises it."""

@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
+from ksched.common.features import modules
 from ksched.common.warning_record import WarningRecord
 from ksched.documents import KeyPath
 from ksched.errors import InputError
-from ksched.features import modules
 from ksched.framework.configure.private_copy import PrivateCopy
 
 if TYPE_CHECKING:
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from ksched.runs.recording.recorder import Recorder
     from ksched.runs.source import Source
     from ksched.tables import SpecInfo
+    from ksched.tables.unknown_names import UnknownNames
     from ksched.traces import Trace
 
 OptionsT = TypeVar("OptionsT")
@@ -116,7 +117,7 @@ class Feature(Generic[OptionsT]):
 
     @property
     def is_enabled(self) -> bool:
-        """Whether the feature takes part. No hook is called otherwise."""
+        """Whether the feature takes part. Otherwise only :meth:`run_facts` is called."""
         return bool(self.options != self.default)
 
     @property
@@ -196,6 +197,11 @@ class Feature(Generic[OptionsT]):
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
         """Build the result tables that follow from the table ``pods``. The cluster may be closed by then."""
+        return {}
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
+        """Return facts for ``run.json``, given what plugins read in vain. A disabled feature is asked too."""
         return {}
 
     def shown_to_plugins(self) -> AbstractContextManager[None]:

@@ -35,7 +35,7 @@ from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, OmittedFieldRead, watching_for_handovers
 from ksched.runs.disclosures import disclosures_of
 from ksched.runs.drivers import MODES
-from ksched.runs.feature import Setup
+from ksched.runs.feature import Setup, feature_classes
 from ksched.runs.input_names import trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.plugin_effects import count_effects, effects_table, sampled_share
@@ -173,7 +173,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     if not meters:
         warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
-    lacks_usage = simulation.lacks_usage
+    feature_facts = simulation.feature_facts()
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
     records = (*watch.warnings(output.tables["nodes"].num_rows), *warnings, *output.records)
@@ -181,9 +181,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
-        "lacked_usage": lacks_usage,
-        "lacked_calls": ("traffic", "calls") in simulation.unknown_names,
-        "sets_requests": simulation.sets_requests,
+        **feature_facts,
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),
     }
@@ -220,7 +218,6 @@ class Simulation:
         self.trace = setup.trace()
         options = spec.config["replay"]
         assert setup.scheduler is not None
-        self.sets_requests = setup.scheduler.sets_requests
         cluster_type = DirectCluster if direct else AssembledCluster
         self.cluster = cluster = cluster_type(setup, kernel)
         if spec.plugin_hashes:
@@ -294,12 +291,12 @@ class Simulation:
         """The number of pods that the replay creates."""
         return self._driver.replay.pods
 
-    @property
-    def lacks_usage(self) -> bool:
-        """Whether the replay has no usage, although a plugin has read it or has set requests at no risk."""
-        if self.sets_requests and self.cluster.processes.usage is None:
-            return True
-        return any(("usage", resource) in self.unknown_names for resource in ("cpu", "memory"))
+    def feature_facts(self) -> dict[str, bool]:
+        """Collect what the features disclose about this run."""
+        facts = {}
+        for feature in feature_classes():
+            facts.update(feature.run_facts(self._setup, self.cluster, self.unknown_names))
+        return facts
 
     @property
     def is_over(self) -> bool:

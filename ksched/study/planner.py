@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ksched import features
+from ksched.common import features
 from ksched.common.files import scratch_folder
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import is_about_plugin

@@ -29,6 +29,7 @@ from ksched.framework.protocols import REQUESTS
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.delays import Duration
+from ksched.tables.unknown_names import UnknownNames
 from ksched.tables.usage_history import showing
 from ksched.traces.recorded_sizing import recorded_owners, service_names
 
@@ -209,6 +210,11 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             counts = {effect: self._sizer.counts[name, effect] for effect in ("decisions", *REQUEST_EFFECTS)}
             rows.append({"plugin": name, "point": REQUESTS, **counts})
         return rows
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
+        assert setup.scheduler is not None
+        return {"sets_requests": setup.scheduler.sets_requests}
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         if self._rollout is None:

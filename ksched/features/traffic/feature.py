@@ -16,10 +16,11 @@ from ksched.errors import InputError
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.objects import Node
 from ksched.objects.wellknown import APP_LABEL, RUNNING
-from ksched.runs.feature import Feature
+from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables.network import Network, Site, showing_network
+from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
     from ksched.cluster.proxy.connections import Connection
@@ -136,6 +137,10 @@ class TrafficFeature(Feature[TrafficOptions]):
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         return of_kind("unknown-callers", self._members.warnings(), Rank.DECISIVE)
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
+        return {"lacked_calls": ("traffic", "calls") in missing}
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {} if self._flows is None else {"traffic": self._flows.finish().to_arrow()}

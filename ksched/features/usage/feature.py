@@ -22,9 +22,10 @@ from ksched.features.usage.options import UsageOptions
 from ksched.objects import CPU, MEMORY, Node, allocatable_amounts
 from ksched.objects.job_identity import job_name
 from ksched.objects.resources import lasting_containers
-from ksched.runs.feature import Feature
+from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
+from ksched.tables.unknown_names import UnknownNames
 from ksched.tables.usage_history import showing
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
@@ -82,6 +83,13 @@ class UsageFeature(Feature[UsageOptions]):
             return source
         self._demands.predecessors = source.predecessors
         return source._replace(replay=source.replay.changed(self._demands.expect))
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
+        assert setup.scheduler is not None
+        sized_without_risk = setup.scheduler.sets_requests and cluster.processes.usage is None
+        read_in_vain = any(("usage", resource) in missing for resource in ("cpu", "memory"))
+        return {"lacked_usage": sized_without_risk or read_in_vain}
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         recorder.on_sample.append(lambda t_us: self._samples.append(cluster.kernel.now))

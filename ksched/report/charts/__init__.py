@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import pandas as pd
 
-from ksched import features
+from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import answers, by_policy, curves, heat_maps
 from ksched.report.charts.curves import published_curves

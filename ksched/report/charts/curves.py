@@ -7,7 +7,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched import features
+from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, Figure
 from ksched.report.charts.spec import (

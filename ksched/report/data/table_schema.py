@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ksched import features
+from ksched.common import features
 from ksched.report.data.columns import Table, read_tables
 from ksched.report.metrics.fragmentation import FRAGMENTATION
 

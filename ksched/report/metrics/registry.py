@@ -30,7 +30,7 @@ from typing import Any, Literal, NamedTuple, TypeVar, get_args
 
 import numpy as np
 
-from ksched import features
+from ksched.common import features
 from ksched.common.entry_points import installed
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, PluginError

@@ -9,7 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from ksched import features
+from ksched.common import features
 from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences

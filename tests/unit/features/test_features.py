@@ -38,9 +38,10 @@ def section(comparison, workload):
 """,
     "experiment.yaml": "{name: toys, toy: {n: 41}, seed: 1, axes: {policy: {default: {}}}, trace: {path: trace}}",
     "main.py": """
-from ksched import features
+import ksched.features
+from ksched.common import features
 
-features.__path__.append(".")
+ksched.features.__path__.append(".")
 features.NAMES += ("toy",)
 if __name__ == "__main__":
     from ksched.cli import main

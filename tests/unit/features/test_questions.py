@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 import ksched
-from ksched import features
+from ksched.common import features
 from ksched.report import all_metrics
 from ksched.report.page.validity import ranked_warnings
 from tests.unit.features.usage.traces import Replica, trace_of

@@ -39,7 +39,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ksched import features
+from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.sections import costs, explanation, fairness, placement, plugins, times
 from ksched.report.page.tables import Section

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 import pandas as pd
 
-from ksched import features
+from ksched.common import features
 from ksched.report.analysis.causes import SPLIT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined

@@ -1,0 +1,36 @@
+"""The registry of optional features. The layers below :mod:`ksched.features` reach them only through it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from importlib import import_module
+from types import ModuleType
+
+NAMES = (
+    "faults",
+    "outages",
+    "traffic",
+    "autoscaling",
+    "run_time",
+    "usage",
+    "right_sizing",
+    "gangs",
+    "topology",
+    "job_policy",
+    "preemption",
+    "control_plane",
+    "freed_nodes",
+    "rules",
+)
+"""The features, in the order in which they attach to a cluster."""
+
+
+def modules(part: str = "") -> list[ModuleType]:
+    """Import the module ``part`` of every feature; by default the package itself."""
+    return [import_module(f"ksched.features.{name}.{part}".rstrip(".")) for name in NAMES]
+
+
+def advisers(names: Iterable[str] = NAMES) -> list[ModuleType]:
+    """Import the reports of those among some features whose runs give advice."""
+    packages = [import_module(f"ksched.features.{name}") for name in sorted(names)]
+    return [import_module(f"{package.__name__}.report") for package in packages if hasattr(package, "GIVES_ADVICE")]
