@@ -20,8 +20,10 @@ from ksched._compat.deprecation import deprecated, warn
 from ksched._compat.deprecation import renamed_argument as renamed_argument
 
 _MOVED = json.loads(Path(__file__).with_name("moved.json").read_bytes())
+ALIASES: dict[str, str] = _MOVED["aliases"]
+"""Module or package that has moved as it was -> its new path. Both paths give the same objects, for all its modules."""
 MOVED_MODULES: dict[str, str] = _MOVED["modules"]
-"""Module or package that no longer exists -> its successor. Each module of a moved package needs its own line."""
+"""Module or package that was merged or split -> its successor. Each module of such a package needs its own line."""
 MOVED_NAMES: dict[str, dict[str, str]] = _MOVED["names"]
 """Module, existing or moved -> new module -> the names that went there, with ``old=new`` for a renamed one."""
 _METHODS: dict[str, dict[str, str]] = _MOVED["methods"]
@@ -30,6 +32,7 @@ _ADVICE: dict[str, str] = _MOVED["advice"]
 """A target that exists only for compatibility -> what to use instead."""
 _SINCE: dict[str, str] = _MOVED["since"]
 """A target -> the release that deprecated its old names, unless that is 0.4.0."""
+_ALIASED_SINCE = "0.12.0"
 
 EXTENSIONS = {
     "framework.framework": "_compat.framework",
@@ -42,12 +45,20 @@ EXTENSIONS = {
 }
 """Module -> the module that is imported right after it, and adds the former methods to its classes."""
 
-_PARENTS = {old.rpartition(".")[0] for old in MOVED_MODULES} - {""}
+_PARENTS = {old.rpartition(".")[0] for old in (*MOVED_MODULES, *ALIASES)} - {""}
 
 
 def absolute(path: str) -> str:
     """Return the full module name of a path in the tables."""
     return path if path.startswith("ksched_plugins.") else f"ksched.{path}"
+
+
+def _alias_target(old: str) -> str | None:
+    """Return the full name of the module for which a path is an alias, if there is one."""
+    prefix = old
+    while prefix and prefix not in ALIASES:
+        prefix = prefix.rpartition(".")[0]
+    return absolute(ALIASES[prefix] + old.removeprefix(prefix)) if prefix else None
 
 
 def _warn_moved(old: str, module: str, name: str = "") -> None:
@@ -70,7 +81,7 @@ def _forward_missing_names(module: ModuleType) -> None:
             target, new_name = moved[name]
             _warn_moved(f"{module.__name__}.{name}", target, new_name)
             return getattr(import_module(absolute(target)), new_name)
-        if f"{path}.{name}" in MOVED_MODULES:
+        if f"{path}.{name}" in MOVED_MODULES or f"{path}.{name}" in ALIASES:
             return import_module(f"{module.__name__}.{name}")
         if path in MOVED_MODULES and (name == "__all__" or not name.startswith("__")):
             successor = import_module(absolute(MOVED_MODULES[path]))
@@ -101,6 +112,31 @@ class _ExistingModuleLoader(SourceFileLoader):
             import_module(absolute(extension))
 
 
+class _AliasLoader:
+    """Enters a module in ``sys.modules`` under its old name too."""
+
+    def __init__(self, target: ModuleSpec) -> None:
+        self._target = target
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Use a placeholder, since the import system would overwrite the target's ``__spec__``."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        warn(module.__name__, self._target.name, _ALIASED_SINCE)
+        sys.modules[module.__name__] = import_module(self._target.name)
+
+    def get_code(self, name: str) -> CodeType:
+        """Return the target's code, for ``python -m``."""
+        warn(name, self._target.name, _ALIASED_SINCE)
+        return _code_of(self._target.name)
+
+
+def _code_of(module: str) -> CodeType:
+    spec: Any = find_spec(module)
+    code: CodeType = spec.loader.get_code(spec.name)
+    return code
+
+
 class _MovedModuleImporter:
     """Finds the modules in the tables, and loads those that no longer exist as proxies."""
 
@@ -108,6 +144,9 @@ class _MovedModuleImporter:
         old = name.removeprefix("ksched.")
         if absolute(old) != name:
             return None
+        if (new := _alias_target(old)) and (found := find_spec(new)):
+            is_package = found.submodule_search_locations is not None
+            return ModuleSpec(name, _AliasLoader(found), origin=found.origin, is_package=is_package)  # type: ignore[arg-type]
         is_parent = old in _PARENTS
         if old in MOVED_MODULES:
             return ModuleSpec(name, self, origin=name, is_package=is_parent)  # type: ignore[arg-type]
@@ -128,9 +167,7 @@ class _MovedModuleImporter:
         """Return the successor's code, for ``python -m``."""
         successor = MOVED_MODULES[name.removeprefix("ksched.")]
         _warn_moved(name, successor)
-        spec: Any = find_spec(absolute(successor))
-        code: CodeType = spec.loader.get_code(spec.name)
-        return code
+        return _code_of(absolute(successor))
 
 
 def install() -> None:

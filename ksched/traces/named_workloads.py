@@ -28,6 +28,8 @@ from ksched.traces.schema import Manifest
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, with_column, workload_rows
 
+_IMPORTER = "ksched.traces.named_workloads"
+"""Stored traces have this name, wherever the module is."""
 DAY_S = 86_400
 MAX_OVERESTIMATE = 3
 _SECOND_US = 1_000_000
@@ -345,7 +347,7 @@ NAMED_WORKLOADS = {
 
 def is_named_workload(trace: Trace) -> bool:
     """Return whether a trace is a named workload, or a copy, edit or draw of one."""
-    return trace.manifest.importer == __name__
+    return trace.manifest.importer == _IMPORTER
 
 
 def named_workload_of(trace: Trace) -> NamedWorkload | None:
@@ -462,7 +464,7 @@ def workload_manifest(workload: NamedWorkload, period: Manifest, tables: dict[st
         notes.append(WarningRecord("other-files", text, workload.source, Rank.DECISIVE))
     changed = {
         "name": workload.name,
-        "importer": __name__,
+        "importer": _IMPORTER,
         "replay_mode": "timestamp",
         "t_end_us": last_time(tables["pods"]),
         "edits": tuple(edits),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pkgutil
 import runpy
 import subprocess
 import sys
@@ -31,6 +32,19 @@ def test_moved_modules_give_the_objects_of_their_successors() -> None:
         for name in names:  # the modules of a moved package are proxies themselves
             assert f"{old}.{name}" in _compat.MOVED_MODULES or getattr(proxy, name) is getattr(successor, name), old
         assert not hasattr(proxy, "no_such_name")
+
+
+@pytest.mark.slow
+def test_an_alias_is_the_module_itself_and_serves_a_whole_package() -> None:
+    for old, new in _compat.ALIASES.items():
+        target = import_module(f"ksched.{new}")
+        within = pkgutil.walk_packages(getattr(target, "__path__", []), f"ksched.{new}.")
+        for name in (target.__name__, *(module.name for module in within)):
+            module = import_module(name.replace(new, old, 1))
+            assert module is import_module(name)
+            assert module.__spec__.name == name
+        with pytest.raises(ModuleNotFoundError):
+            import_module(f"ksched.{old}.no_such_module")
 
 
 def test_moved_names_resolve() -> None:
