@@ -87,7 +87,9 @@ def _members(cls: type) -> Iterator[str]:
     entries = {pkgutil.resolve_name(name): name for name in documented_names()}
     seen: set[str] = set()
     for base in cls.__mro__:
-        if not base.__module__.startswith(("ksched.", "ksched_plugins.")) or "compat" in base.__module__:
+        if not base.__module__.startswith(("ksched.", "ksched_plugins.")):
+            continue
+        if base is not cls and "compat" in base.__module__:
             continue
         if base is not cls and base in entries:
             yield f"It also has the members of `{entries[base]}`."

@@ -9,7 +9,6 @@ Modules:
     intervals: Confidence intervals of a mean.
     effect_sizes: Standardized, rank-based and relative effects.
     power: Required seeds, detectable differences and the sequential stopping rule.
-    resampling: Block and job bootstraps for a single trace.
     ranks: Rankings over many workloads.
     coverage: A command that measures the intervals' coverage.
 
@@ -23,6 +22,9 @@ Where to change what:
 """
 
 from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
 
 from ksched.common.randomness import resampling_generator as generator
 from ksched.report.statistics.effect_sizes import cliffs_delta, hedges_g, rank_biserial, relative_difference
@@ -59,8 +61,10 @@ from ksched.report.statistics.power import (
     power_note,
 )
 from ksched.report.statistics.ranks import RankComparison, average_ranks, compare_ranks, friedman, nemenyi_difference
-from ksched.report.statistics.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
 from ksched.report.statistics.samples import skewness
+
+if TYPE_CHECKING:
+    from ksched._compat.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
 
 __all__ = [
     "BOOTSTRAP_FROM",
@@ -105,3 +109,10 @@ __all__ = [
     "t_test_p",
     "wilcoxon_p",
 ]
+
+
+def __getattr__(name: str) -> Any:
+    """Import the bootstraps that no report uses on demand, since their module imports this package."""
+    if name in ("Resampled", "block_bootstrap", "block_length", "job_bootstrap"):
+        return getattr(import_module("ksched._compat.resampling"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
