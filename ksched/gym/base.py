@@ -14,10 +14,9 @@ import numpy.typing as npt
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.warning_record import print_warning
 from ksched.errors import InputError
-from ksched.evaluation.run import inline_experiment
+from ksched.evaluation.search import plan_search, search_experiment
 from ksched.experiments.file import FILE, Experiment
 from ksched.experiments.identity import canonical_json
-from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -29,9 +28,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
-from ksched.study.facts import Purpose
 from ksched.study.loading import load_experiment
-from ksched.study.planner import Planner, run_in_scratch
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 from ksched.units import SECOND
@@ -99,18 +96,10 @@ class Episodes:
 def _workload_experiment(
     workload: Any, nodes: Any, policy: Any, keys: dict[str, Any], data: Path | str | None
 ) -> Experiment:
-    keys = keys | {"name": "gym"}
+    given = search_experiment(_AGENT, policy, workload, nodes, keys | {"name": "gym"}, CALLER)
     if keys.get("defaults") != "auto":
-        return inline_experiment({_AGENT: policy}, workload, nodes, (), Inputs(), keys, CALLER)
-    # Defaults are resolved as for a search, with the agent's policy as the baseline.
-    policies = None
-    if policy is not None:
-        policies = {_AGENT: policy}
-        keys["baseline"] = _AGENT
-    given = inline_experiment(policies, workload, nodes, (), Inputs(), keys, CALLER)
-    planner = Planner(given, data=data, purpose=Purpose.SEARCH)
-    planner.settle(run_in_scratch)
-    return planner.experiment
+        return given
+    return plan_search(given, data).experiment
 
 
 class PausedRun:

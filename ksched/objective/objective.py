@@ -21,7 +21,7 @@ from pydantic import TypeAdapter, ValidationError
 from ksched.common.warning_record import warning_line
 from ksched.documents import merge
 from ksched.errors import InputError
-from ksched.evaluation.run import inline_experiment
+from ksched.evaluation.search import plan_search, search_experiment
 from ksched.experiments.dask_cluster import connect
 from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
@@ -36,9 +36,8 @@ from ksched.question import MEAN_WAIT, TraceTraits, usual_metrics, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.study.defaults import Study
-from ksched.study.facts import Purpose
 from ksched.study.metrics import experiment_metrics, goal_of
-from ksched.study.planner import Planner, run_in_scratch, to_stderr
+from ksched.study.planner import to_stderr
 from ksched.traces import load_trace
 from ksched.traces.edit import edit_trace
 from ksched.traces.replicates import RECORDED_SEED
@@ -121,14 +120,16 @@ class Objective:
         completer = None
         with_rollout = None
         if is_auto:
+            if "rivals" in keys:
+                raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
             keys |= {} if metric is None else {"primary": texts[:1]}
-            unresolved = _unresolved(baseline, workload, nodes, keys)
+            unresolved = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
             experiment, study = _resolved(unresolved, functions, data, holds_out=bool(holdout))
             completer = study.baseline
             if study.unused_rollout:
                 with_rollout = plain_keys(unresolved) | {"right_sizing": study.unused_rollout}
         else:
-            experiment = inline_experiment({BASELINE: baseline}, workload, nodes, (), Inputs(), keys, CALLER)
+            experiment = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
         written = experiment.document.data
         has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, [*texts, *limits]))
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
@@ -333,23 +334,11 @@ class Objective:
         return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
 
 
-def _unresolved(baseline: Any, workload: Any, nodes: Any, keys: dict[str, Any]) -> Experiment:
-    """Build the experiment of an objective with automatic defaults."""
-    if "rivals" in keys:
-        raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
-    policies = None
-    if baseline is not None:
-        policies = {BASELINE: baseline}
-        keys = keys | {"baseline": BASELINE}
-    return inline_experiment(policies, workload, nodes, (), Inputs(), keys, CALLER)
-
-
 def _resolved(
     given: Experiment, metrics: list[Metric], data: Path | str | None, *, holds_out: bool
 ) -> tuple[Experiment, Study]:
     """Choose the defaults as for a comparison. The experiment's only policy is the baseline."""
-    planner = Planner(given, data=data, purpose=Purpose.SEARCH, metrics=metrics, notify=to_stderr)
-    planner.settle(run_in_scratch)
+    planner = plan_search(given, data, metrics, notify=to_stderr)
     resolved = plain_keys(planner.experiment)
     axes = dict(resolved["axes"])
     axes["policy"] = {BASELINE: axes["policy"][resolved.pop("baseline")["policy"]]}
