@@ -1,10 +1,13 @@
-"""Match the header of a job or node table to the known columns."""
+"""Match headers to the names of known columns, in tables of jobs, nodes, prices and requests.
+
+The headers of usage and limits have too many forms for a list of names: ``usage_headers`` parses those left over.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import product
 
 from ksched.common.csv_files import column_key
@@ -118,10 +121,15 @@ def match_header(headers: Iterable[str], meaning: Meaning) -> Taken | None:
     for spelling in _SPELLINGS:
         if found := _find(names, meaning, names, spelling):
             key, unit = found
-            if meaning.name == "cpu" and unit is None and _MILLICORES.search(key):
-                unit = "millicores"
-            return Taken(meaning, names[key], unit)
+            return _with_millicores(Taken(meaning, names[key], unit))
     return None
+
+
+def _with_millicores(taken: Taken) -> Taken:
+    """Give a column of CPU the unit that a header such as ``mcpu`` states without a suffix."""
+    if taken.meaning.name == "cpu" and taken.unit is None and _MILLICORES.search(column_key(taken.column)):
+        return replace(taken, unit="millicores")
+    return taken
 
 
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:
@@ -163,8 +171,8 @@ def assign(
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
     for one in taken.values():
         rows.check_unique(one.column)
-    if (cpu := taken.get("cpu")) and cpu.unit is None and _MILLICORES.search(column_key(cpu.column)):
-        taken["cpu"] = Taken(cpu.meaning, cpu.column, "millicores")
+    if "cpu" in taken:
+        taken["cpu"] = _with_millicores(taken["cpu"])
     if (memory := taken.get("memory")) and memory.unit is None and "_byte_req" in words_of(memory.column):
         taken["memory"] = Taken(memory.meaning, memory.column, "bytes")
     for name, text in units.items():

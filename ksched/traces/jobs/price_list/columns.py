@@ -1,4 +1,4 @@
-"""Match the headers of a price list to their meanings."""
+"""Sort the columns of a price list, as ``usual_columns`` matches them, into machines, prices and labels."""
 
 from __future__ import annotations
 
