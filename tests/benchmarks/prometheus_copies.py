@@ -19,6 +19,8 @@ _UID_START = re.compile(r"(^|pod)[0-9a-f]{4}(?=[0-9a-f]{4}[-_])")
 def renamed(labels, copy):
     changed = {key: f"c{copy}-{labels[key]}" for key in ("namespace", "node") if key in labels}
     changed |= {key: _UID_START.sub(rf"\g<1>{copy:04}", labels[key]) for key in ("uid", "id") if key in labels}
+    if "uid" in labels and not _UID_START.search(labels["uid"]):  # as those that prometheus.py writes
+        changed["uid"] = f"c{copy}-{labels['uid']}"
     return labels | changed
 
 
