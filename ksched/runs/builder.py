@@ -100,7 +100,10 @@ class AssembledCluster(Cluster):
         self.features = setup.features()
         scheduler = None if setup.scheduler is None else kube_scheduler(setup.scheduler, setup.options.scheduler)
         counts_load = any(feature.counts_load for feature in self.features)
-        super().__init__(setup.options, scheduler, seed=setup.seed, kernel=kernel, counts_load=counts_load)
+        options = setup.options
+        if any(feature.needs_proxies() for feature in self.features):
+            options = options.model_copy(update={"proxy": options.proxy.model_copy(update={"enabled": True})})
+        super().__init__(options, scheduler, seed=setup.seed, kernel=kernel, counts_load=counts_load)
         for feature in self.features:
             feature.attach(self)
 

@@ -79,11 +79,6 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
         return {key: value for key, value in dumped.items() if value is not None or key not in FEATURE_KEYS}
 
     @property
-    def has_services(self) -> bool:
-        """Whether Services route to pods."""
-        return super().has_services or any(getattr(part, "needs_services", False) for _, part in self)
-
-    @property
     def measured_from(self) -> int:
         """The time before which a feature lets nothing be measured (ns)."""
         return max(getattr(part, "measured_from", 0) for _, part in self)

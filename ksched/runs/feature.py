@@ -93,8 +93,8 @@ class Setup:
 class Feature(Generic[OptionsT]):
     """One optional part of a cluster. Every hook has a default; the core calls them in the order listed here.
 
-    If its options model has ``located(folder)``, that resolves the files it names. If the model's ``needs_services``
-    is true, the cluster runs kube-proxies. If it has ``measured_from``, metrics begin at that time (ns),
+    If its options model has ``located(folder)``, that resolves the files it names.
+    If it has ``measured_from``, metrics begin at that time (ns),
     and with ``replayed_from`` the replay does.
     """
 
@@ -159,6 +159,10 @@ class Feature(Generic[OptionsT]):
     def observes_writes(self) -> str | None:
         """Return why results could depend on how many writes an otherwise ideal control plane gets; else None."""
         return None
+
+    def needs_proxies(self) -> bool:
+        """Return whether the cluster has to keep endpoints and run kube-proxies."""
+        return False
 
     def attach(self, cluster: Cluster) -> None:
         """Connect to a cluster that has no objects yet; raise InputError if it cannot honour the options."""

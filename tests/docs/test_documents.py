@@ -2,7 +2,7 @@
 
 The blocks of one document run in order in one empty directory. What a block is follows from its language:
 
-``python`` or ``yaml`` with a first line ``# file: NAME``
+``python``, ``yaml`` or ``csv`` with a first line ``# file: NAME``
     is written to that file.
 ``python``
     is executed; the blocks of a document share their names. A ``text`` block right behind it is what it prints.
@@ -99,7 +99,7 @@ def blocks(text: str, name: str) -> Iterator[Block]:
 def run(block: Block, folder: Path, names: dict[str, Any]) -> None:
     """Run a block in ``folder``; AssertionError that names its place if it does not do what it says."""
     written = _FILE.match(block.body)
-    if written and block.language in ("python", "yaml"):
+    if written and block.language in ("python", "yaml", "csv"):
         target = folder / written[1]
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(block.body, encoding="utf-8")

@@ -72,6 +72,8 @@ class TrafficFeature(Feature[TrafficOptions]):
         """Say why requests have to follow each kube-proxy's own rules; None if these are never stale."""
         from ksched.runs.direct.cluster import COMPONENTS, changed_options
 
+        if self.setup.options.proxy.enabled:
+            return "cluster.proxy.enabled is set"
         if self.setup.options.has_faults:
             return "failures leave stale endpoints"
         if self.options.service.get("sessionAffinity") == "ClientIP" or any(
@@ -82,6 +84,10 @@ class TrafficFeature(Feature[TrafficOptions]):
 
     def needs_full_model(self) -> str | None:
         return self._why_proxies()
+
+    def needs_proxies(self) -> bool:
+        is_scenario = self.setup.on_request is not None or self.setup.replay is None
+        return is_scenario or self._why_proxies() is not None
 
     def attach(self, cluster: Cluster) -> None:
         from ksched.features.traffic.flows import Traffic

@@ -211,7 +211,8 @@ class PlacedTraffic:
             own[:] = self._of_service(numbers, weights, log if with_requests else None)
         interval, service = np.nonzero(sums[:, 0].T)
         columns = {"t_us": self._bins[interval], "called": texts(list(by_called), service)}
-        columns |= {name: sums[service, row, interval] for row, name in enumerate(_SUMS)}
+        for name, values in zip(_SUMS, sums[service, :, interval].T, strict=True):
+            columns[name] = pa.array(values, mask=np.isnan(values))
         return {"locality": pa.table(columns)} | ({"traffic": log.to_arrow()} if with_requests else {})
 
     def _of_service(self, numbers: Sequence[int], weights: Sequence[float], log: TrafficLog | None) -> list[FloatArray]:

@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.common.nouns import first_of
+from ksched.common.nouns import count, first_of
 from ksched.errors import InputError, nearest
 from ksched.features.traffic.options import Call, traffic_of
 from ksched.objects import Pod
@@ -80,7 +80,8 @@ class Members:
             return ()
         names = ", ".join(self.unknown[:3]) + (", ..." if len(self.unknown) > 3 else "")
         return (
-            f"traffic: calls of {len(self.unknown):,} workloads are left out, the trace has none of that name: {names}",
+            f"traffic: calls of {count(len(self.unknown), 'workload', ',')} are left out, "
+            f"the trace has none of that name: {names}",
         )
 
     # -- what plugins read ----------------------------------------------------------------------------------

@@ -127,11 +127,6 @@ class TrafficOptions(Options):
         return value
 
     @property
-    def needs_services(self) -> bool:
-        """Whether the cluster has to run kube-proxies."""
-        return bool(self.calls)
-
-    @property
     def listed(self) -> tuple[Call, ...]:
         """The calls, once a file that lists them has been read."""
         assert not isinstance(self.calls, str)

@@ -1,6 +1,6 @@
 recorded:
   traffic:
-    row: "One row per interval, caller, callee and outcome, with expected values. Requires `traffic`."
+    row: "One row per interval, caller, callee, outcome and pair of zones, with expected values. Requires `traffic`."
     columns:
       t_us: [time, "When the interval began."]
       caller: [text, "The caller; null: clients outside the cluster."]
@@ -23,4 +23,4 @@ recorded:
       colocated: [number, "The part that could stay on a node with evenly loaded replicas."]
       on_node: [number, "The part that kube-proxy keeps on the caller's node."]
       in_zone: [number, "The part that it keeps in the caller's zone, including that."]
-      peak_load: [number, "The requests of the busiest replica, as a multiple of the mean; NaN under random routing."]
+      peak_load: [number, "The requests of the busiest replica, as a multiple of the mean; null under random routing."]
