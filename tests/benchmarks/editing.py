@@ -32,6 +32,7 @@ from measuring import cpu_seconds
 
 ROOT = Path(__file__).resolve().parents[2]
 WORKLOAD = "azure-ssd"
+REPLICATES = 8
 POLICY = Path("ssd.py")
 MOST_AFTER_EDIT = 1.4
 MOST_WITH_EFFECTS = 1.05
@@ -60,7 +61,7 @@ def after_edit(command: str) -> float:
     POLICY.write_text(re.sub(r"memory=[\d.]+", f"memory={0.3 + len(earlier) / 1000}", POLICY.read_text()))
     total = command_seconds(command)
     replays = [results.timing(run_id)["cpu_s"] for run_id in set(results.run_ids()) - earlier]
-    assert len(replays) == 8
+    assert len(replays) == REPLICATES
     print(f"{command}: {total:.1f} s, {total / sum(replays):.2f} times the {sum(replays):.1f} s of its replays")
     return total / sum(replays)
 

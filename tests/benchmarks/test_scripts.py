@@ -92,7 +92,9 @@ def test_churn():
     ("measurement", "result"), [("compare", "of its replays"), ("check", "cached workload"), ("effects", "quickstart:")]
 )
 def test_editing(job_trace, measurement, result):
-    overrides = [f"WORKLOAD = '../{job_trace.name}'", "PAIRS = 1", "MOST_AFTER_EDIT = 1e9", "MOST_WITH_EFFECTS = 1e9"]
+    overrides = [f"WORKLOAD = '../{job_trace.name}'", "REPLICATES = 9", "PAIRS = 1"]
+    # The limits hold only for long replays.
+    overrides += ["MOST_AFTER_EDIT = 1e9", "MOST_WITH_EFFECTS = 1e9"]
     assert result in run_script("editing", measurement, "runs", overrides=overrides)
 
 
