@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from typing import NamedTuple
 
+import numpy as np
+
 from ksched.cluster.clock import Clock
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.features.autoscaling.cloud import Cloud
@@ -28,6 +30,7 @@ from ksched.objects.protection import (
 )
 from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
 from ksched.tables import PodView
+from ksched.tables.arrays import BoolArray, FloatArray
 
 _SYSTEM = "kube-system"
 _HONOURED = (
@@ -181,46 +184,47 @@ class ScaleDown:
 
     def _candidates(self, before: dict[str, Unneeded]) -> list[str]:
         """List underutilized group nodes: empty ones first, then those already unneeded."""
+        is_underutilized = self._underutilized().tolist()
         found = [
-            name
-            for name in self._snapshot.table.index
-            if self._is_here(name)
-            and self._cloud.group_of(name) is not None
-            and name not in self.going
-            and name not in self._recheck
-            and self._may_go(name)
+            name for name, row in self._snapshot.table.index.items() if is_underutilized[row] and self._may_go(name)
         ]
         return sorted(found, key=lambda name: (any(self._movable(name)), name not in before))
 
     def _may_go(self, name: str) -> bool:
-        table = self._snapshot.table
-        row = table.index[name]
-        if table.nodes[row].metadata.annotations.get(SCALE_DOWN_DISABLED) == "true":
+        if name in self.going or name in self._recheck:
             return False
-        options, has_gpus = self._options, bool(self._gpu_resources(row))
-        limit = options.scale_down_gpu_utilization_threshold if has_gpus else options.scale_down_utilization_threshold
-        return self.utilization(name) <= limit
+        if not self._is_here(name) or self._cloud.group_of(name) is None:
+            return False
+        return self._snapshot.node(name).metadata.annotations.get(SCALE_DOWN_DISABLED) != "true"
 
-    def utilization(self, name: str) -> float:
-        """Return the share of a node that is requested: of its GPUs if it has any, else the larger of cpu and
-        memory."""
+    def _underutilized(self) -> BoolArray:
+        """Mark the nodes within their threshold: in GPUs if they have any, and otherwise in both CPU and memory."""
         table = self._snapshot.table
-        row = table.index[name]
-        pods = self._snapshot.pods_on(name) if self._options.ignore_daemonsets_utilization else ()
-        daemons = [pod for pod in pods if is_daemon(pod.pod)]
+        has_gpus = np.zeros(table.n, dtype=np.bool_)
+        gpu_share = np.zeros(table.n)
+        for resource in GPU_RESOURCES:
+            if (number := table.resources.get(resource)) is not None:
+                has_gpus |= table.allocatable[number, : table.n] > 0
+                gpu_share = np.maximum(gpu_share, self._requested_share(resource))
+        share = np.maximum(self._requested_share(CPU), self._requested_share(MEMORY))
+        few_gpus_requested = gpu_share <= self._options.scale_down_gpu_utilization_threshold
+        return np.where(has_gpus, few_gpus_requested, share <= self._options.scale_down_utilization_threshold)
 
-        def share(resource: str) -> float | None:
-            number = table.resources.get(resource)
-            ignored = sum(pod.requests.get(resource, 0) for pod in daemons)
-            offered = 0 if number is None else int(table.allocatable[number, row]) - ignored
-            return (int(table.requested[number, row]) - ignored) / offered if offered > 0 else None
-
-        return max(share(resource) or 0.0 for resource in self._gpu_resources(row) or (CPU, MEMORY))
-
-    def _gpu_resources(self, row: int) -> list[str]:
+    def _requested_share(self, resource: str) -> FloatArray:
+        """Return the share of each node's resource that is requested, or 0 if it has none."""
         table = self._snapshot.table
-        numbers = {name: table.resources.get(name) for name in GPU_RESOURCES}
-        return [name for name, number in numbers.items() if number is not None and table.allocatable[number, row] > 0]
+        shares = np.zeros(table.n)
+        number = table.resources.get(resource)
+        if number is None:
+            return shares
+        ignored = np.zeros(table.n, dtype=np.int64)
+        if self._options.ignore_daemonsets_utilization:
+            for name, row in table.index.items():
+                daemons = [pod for pod in self._snapshot.pods_on(name) if is_daemon(pod.pod)]
+                ignored[row] = sum(pod.requests.get(resource, 0) for pod in daemons)
+        offered = table.allocatable[number, : table.n] - ignored
+        np.divide(table.requested[number, : table.n] - ignored, offered, out=shares, where=offered > 0)
+        return shares
 
     def _with_verdict(self, name: str, *verdicts: Drainability) -> Iterator[PodView]:
         """List a node's pods that are not expendable and have one of these verdicts."""
@@ -242,6 +246,8 @@ class ScaleDown:
     def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
         """Move the node's pods to other nodes; if one cannot move or a rule refuses, return None."""
         pods = tuple(self._movable(name))
+        if not all(self._has_room_elsewhere(pod, name) for pod in pods):
+            return None
         if any(self._verdict(pod) is Drainability.BLOCKS for pod in pods):
             return None
         others = places - {name}
@@ -255,6 +261,11 @@ class ScaleDown:
                 return None
             keep()
         return pods
+
+    def _has_room_elsewhere(self, pod: PodView, name: str) -> bool:
+        has_room = self._snapshot.has_resources(pod)
+        has_room[self._snapshot.table.index[name]] = False
+        return bool(has_room.any())
 
     # -- removal ----------------------------------------------------------------------------------------------
 
