@@ -34,6 +34,7 @@ RiskName = Literal[
     "service_degraded",
     "service_degraded_worst",
     "restarts_worst",
+    "stuck_pods_worst",
     "unplaced_traffic",
 ]
 """The metrics that declare an allowance."""

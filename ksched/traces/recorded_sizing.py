@@ -100,12 +100,13 @@ def service_names(trace: Trace) -> dict[ServiceId, str]:
 
 
 def service_names_by_job(trace: Trace) -> dict[str, str]:
-    """Return the :func:`service_names` of services and CronJobs, where they differ from those of their jobs."""
+    """Return the :func:`service_names` of CronJobs and DaemonSets, and of the services whose jobs have another."""
     names = service_names(trace)
     is_lasting = services(trace)[workload_rows(trace)]
     by_job = {}
     for job, owner in recorded_owners(trace).items():
-        if (owner.kind == "CronJob" or is_lasting[owner.pod_rows[0]]) and names[owner.identity] != job:
+        is_renamed = is_lasting[owner.pod_rows[0]] and names[owner.identity] != job
+        if is_renamed or owner.kind in ("CronJob", "DaemonSet"):
             by_job[job] = names[owner.identity]
     return by_job
 

@@ -18,7 +18,7 @@ from ksched.report.charts.figure import Figure
 from ksched.report.data.nodes_in_use import sum_steps
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import Run, RunTables, once_a_run
-from ksched.report.data.services import measured_days, nonzero, sum_by_service
+from ksched.report.data.services import measured_days, nonzero, stuck_pods, sum_by_service
 from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, means_table, metric_table
@@ -146,7 +146,35 @@ def restarts_worst(run: RunTables) -> float:
     return math.nan if run.optional("availability") is None else max(_restarts_by_service(run).values(), default=0.0)
 
 
-METRICS = (service_outage, service_degraded, service_outage_worst, service_degraded_worst, restarts_worst)
+def _stuck_by_service(run: RunTables) -> dict[str, float]:
+    rows = run.optional("availability")
+    if rows is None:
+        return {}
+    stuck = stuck_pods(run)
+    return nonzero(sum_by_service(run, stuck[~stuck.index.isin(rows["job"])]))
+
+
+@_outage(
+    "stuck_pods_worst",
+    title="Stuck pods of the worst service",
+    unit="pods",
+    allowance=lambda run: 0,
+    by_service=_stuck_by_service,
+)
+def stuck_pods_worst(run: RunTables) -> float:
+    """The most pods of any one DaemonSet, CronJob or unstarted service that waited over 15 minutes and never got a
+    node. These have no outage time."""
+    return math.nan if run.optional("availability") is None else max(_stuck_by_service(run).values(), default=0.0)
+
+
+METRICS = (
+    service_outage,
+    service_degraded,
+    service_outage_worst,
+    service_degraded_worst,
+    restarts_worst,
+    stuck_pods_worst,
+)
 COSTS = ((service_outage.name, service_degraded.name),)
 
 

@@ -20,14 +20,13 @@ from ksched.report.analysis.work import Gap, Work, WorkMeter, harmed_services
 from ksched.report.answer.service_sentences import harm_text
 from ksched.report.data.opening import further_runs
 from ksched.report.data.results import Results, Run, RunTables
+from ksched.report.data.services import stuck_pods, sum_by_service
 from ksched.result_directory.layout import FOLLOW_UPS, ROUND, FollowUp
 
 UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _MAX_ROUNDS = 3
 _ROUND_OF_TODAY = 0
 _SEED = "seed"
-_MAX_PENDING_US = 900_000_000
-"""As long as cluster-autoscaler waits for a new node."""
 _CAUSES = {"unserved_cpu_worst": {CPU}, "kills_worst": {MEMORY}, "service_outage_worst": {CPU, MEMORY}}
 """The requests whose cut can cause each harm. Restarts follow from the scheduler and the autoscaler."""
 _OF_EARLIER_RELEASE = Objection("half-history", Effect.CHECK, "computed from half of the history; compare again")
@@ -252,14 +251,10 @@ def _hold_back_outgrown(advice: Sequence[Advice], stuck: Counter[str], when: str
 
 
 def _stuck_pods(runs: Sequence[Run]) -> Counter[str]:
-    """Count each service's pods that waited long and never got a node. No risk covers DaemonSets and CronJobs."""
     stuck: Counter[str] = Counter()
-    for run in runs:
-        names = run.facts.get("service_names", {})
-        pods = run.table("pods")
-        lives_us = pods["t_end_us"].fillna(run.t_end_us) - pods["t_create_us"]
-        jobs = pods["job"][pods["t_scheduled_us"].isna() & (lives_us > _MAX_PENDING_US)]
-        stuck.update(names.get(job, job) for job in jobs)
+    for run in map(RunTables, runs):
+        for service, pods in sum_by_service(run, stuck_pods(run)).items():
+            stuck[str(service)] += int(pods)
     return stuck
 
 

@@ -25,6 +25,7 @@ _NOTABLE_LOSSES = {
     "service_outage_worst": 1,
     "service_degraded_worst": 1,
     "kills_worst": 0.01,
+    "stuck_pods_worst": 0.01,
 }
 _FALSE_BARS = 0.05
 """The chance that a policy which is as safe as the baseline is barred for what happens to a single service."""

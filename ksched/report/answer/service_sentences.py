@@ -18,6 +18,7 @@ _HARMS = {
     "service_degraded_worst": "lacks a replica for {}",
     "kills_worst": "has {} memory kills",
     "restarts_worst": "restarts each replica {} times a day",
+    "stuck_pods_worst": "finds no node for {} of its pods",
 }
 _MAX_NAMED = 3
 _LEAST_SAVING = 0.001
@@ -91,6 +92,8 @@ def next_steps(finding: Finding) -> Iterator[str]:
         yield f"Patches, which save nothing: report/{patches.folder}/patches"
     elif patches.offered:
         yield f"Patches to apply: report/{patches.folder}/patches"
+    elif patches.refusal:
+        yield f"Requests to edit and test again: report/{patches.folder}/requests.csv"
     else:
         yield f"New requests: report/{patches.folder}/requests.csv"
     if patches.held_back:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import numpy as np
 import pandas as pd
 
+from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 
 _US_PER_DAY = 86_400e6
+_MAX_PENDING_US = 900_000_000
+"""As long as cluster-autoscaler waits for a new node."""
 
 
 def sum_by_service(run: RunTables, by_job: pd.Series[float]) -> pd.Series[float]:
@@ -16,6 +20,15 @@ def sum_by_service(run: RunTables, by_job: pd.Series[float]) -> pd.Series[float]
     # Releases up to 0.11 stored no names.
     names = {job: job for job in lasting} | run.run.facts.get("service_names", {})
     return by_job.groupby(by_job.index.astype(str).map(names.get)).sum().astype(float)
+
+
+def stuck_pods(run: RunTables) -> pd.Series[float]:
+    """Count each job's pods that waited long in the measured time, and never got a node."""
+    pods = run.replay.pods
+    pending = pods[pods["t_scheduled_us"].isna()]
+    ends_us = pending["t_end_us"].to_numpy(np.int64, na_value=run.run.t_end_us)
+    waits_us = measured_us(run, pending["t_create_us"].to_numpy(np.int64), ends_us)
+    return pending["job"][waits_us > _MAX_PENDING_US].astype(str).value_counts().astype(float)
 
 
 def nonzero(by_service: pd.Series[float]) -> dict[str, float]:

@@ -150,7 +150,10 @@ def test_a_workload_without_an_outage_is_held_back_if_its_new_pods_stay_pending(
         lives = [{"begin": hour, "end": hour + 0.5} for hour in (0, 3)]
     for life in lives:
         history.pod(f"{kind}/large", container(memory=29_000), memory=29_000, **life)
-    _, patches, _ = compare_on(history, AbovePeak)
+    results, patches, _ = compare_on(history, AbovePeak)
+    worst = ksched.compare(results).answer.findings[0].harms[0]
+    assert (worst.service, worst.metric, worst.value, worst.baseline) == ("shop/large", "stuck_pods_worst", 1, 0)
+    assert worst.exceeds_limit
     assert patches.held_back["shop/large"].endswith("find no node")
     assert patches.offered == 1
 
