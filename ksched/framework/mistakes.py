@@ -133,7 +133,7 @@ def meant_methods(cls: type) -> str | None:
     """Suggest the intended hook for a class that implements no extension point."""
     if any(hasattr(cls, method) for method in STRATEGY_POINTS.values()):
         return "this is a plugin of the descheduler: name it under autoscaling.descheduler.strategies in an experiment"
-    if hasattr(cls, "replace_pods") and not any(_hook_like(name) == "set_requests" for name in _written(cls)):
+    if "replace_pods" in _written(cls) and not any(_hook_like(name) == "set_requests" for name in _written(cls)):
         return f"replace_pods is called only for a plugin that sets requests: add {definition('set_requests')}"
     for written in _written(cls):
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())

@@ -718,7 +718,7 @@ def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
 @weak_cache
 def has_requests_helper(cls: type) -> bool:
     """Return whether ``set_requests`` has the form of the hook, but may be a helper from before ksched 0.11.0."""
-    method: Any = getattr(cls, "set_requests", None)
+    method: Any = getattr(cls, POINTS[REQUESTS], None)
     if not inspect.isfunction(method) or _parameters(method) != _LATER["set_requests"]:
         return False
     if is_shipped_module(method.__module__) or getattr(cls, "changes_requests", False) is True:

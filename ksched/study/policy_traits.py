@@ -12,7 +12,7 @@ from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.profile import Profile
-from ksched.framework.protocols import REQUESTS, SCALING_POINTS
+from ksched.framework.protocols import REQUESTS, SCALING_POINTS, has_method
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
 from ksched.policies.names import DEFAULT, absolute_reference, expand_profile_name, plugins_of
@@ -112,7 +112,9 @@ def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kube
         _lacks_scores(policy, points),
         is_deployed=not second_schedulers.isdisjoint(cluster.scheduler_names or ()),
         sizing=_sizing_keys(loaded.profiles[0], completed.source.base),
-        replaces_pods=any(hasattr(entry.plugin.cls, "replace_pods") for entry in loaded.profiles[0].listed[REQUESTS]),
+        replaces_pods=any(
+            has_method(entry.plugin.cls, "replace_pods") for entry in loaded.profiles[0].listed[REQUESTS]
+        ),
     )
 
 

@@ -132,7 +132,18 @@ def restarted():
     return changed(run, facts={"sets_requests": True})
 
 
+@cache
+def stuck():
+    """Two runs of a CronJob and a batch job wait for hours. A third run has waited for six minutes at the end."""
+    created = {"run-1": 0, "run-2": HOUR, "run-3": 4 * HOUR - HOUR // 10, "batch": 0}
+    pods = [{"workload": name, "node": None, "t_create_us": at, "t_scheduled_us": None} for name, at in created.items()]
+    wanted = {"job": ["web"], "t_from_us": [0], "t_to_us": [4 * HOUR], "wanted": [1], "ready": [1]}
+    run = small_run([pod("web", "a", 0, None), *pods], [{"node": "a"}], end_us=4 * HOUR, availability=wanted)
+    return changed(run, facts={"service_names": dict.fromkeys(("run-1", "run-2", "run-3"), "report")})
+
+
 BY_HAND = [
+    (stuck, "stuck_pods_worst", 2),
     (restarted, "resized_pods", 2),
     (restarted, "other_evictions", 1),
     (restarted, "restarts_worst", 3 / 2 / 3),
