@@ -42,12 +42,17 @@ _CALL_COLUMNS = (
     _side("called_namespace", _TO, _OF_NAMESPACES),
     _column("rate", "number", "rps qps request_rate requests_per_second calls_per_second requests/s req/s rate_rps"),
     _column("rpm", "number", "requests_per_minute calls_per_minute requests/min req/min rate_per_minute"),
-    _column("request", "memory", "request_size req req_size"),
+    _column("request", "memory", "request_size req req_size payload payload_size bytes_per_request"),
     _column("answer", "memory", "answer_size response response_size resp resp_size reply size bytes"),
     _column("work", "duration", "service_time"),
     _column("zone", "text", "client_zone region"),
+    _side("caller_zone", _FROM, ("_zone", "_region", "_site")),
+    _column("protocol", "text", ""),
+    _column("begin", "duration", "start"),
+    _column("end", "duration", ""),
 )
-_TIME = _column("rtt", "duration", "round_trip round_trip_time latency ping time avg mean avg_rtt rtt_avg ms")
+_TIME = _column("rtt", "duration", "round_trip round_trip_time latency ping avg mean avg_rtt rtt_avg delay ms time")
+"""``time`` comes last, since a log of pings has its timestamps under that name."""
 _PAIR_COLUMNS = (_side("source", _FROM, _OF_SITES), _side("target", _TO, _OF_SITES), _TIME)
 _CALLS_HINT = "expected caller, called and rate (per second), and optionally request_bytes, answer_bytes and zone"
 _TRIPS_HINT = "expected from, to and rtt_ms, or a square with the same zones in its header and its first column"
@@ -70,18 +75,30 @@ def read_calls(path: Path, *, sampled: float = 1.0) -> list[dict[str, Any]]:
 
     _require_cells(rows, taken["called"].column)
     values: dict[str, list[Any]] = {"rate": (_rates(rows, taken) / sampled).tolist()}
-    for name in ("caller", "called", "zone"):
+    for name in ("caller", "called", "zone", "caller_zone", "protocol"):
         if name in taken:
             values[name] = _names(rows, taken[name], taken.get(f"{name}_namespace"))
     for name, unit, factor in (("request", "bytes", 1), ("answer", "bytes", 1), ("work", "ms", SECOND)):
         if name in taken:
             values[name] = _whole_amounts(rows, taken[name], unit, factor)
+    for name in ("begin", "end"):
+        if name in taken:
+            values[name] = _whole_amounts(rows, taken[name], "s", SECOND)
     calls = []
     for row in np.flatnonzero(values["rate"]).tolist():
         call = {name: cells[row] for name, cells in values.items() if cells[row] is not None}
         if "caller" in call and "zone" in call:
             problem = "only clients outside the cluster have a zone"
             raise rows.fault(row, taken["zone"].column, problem, "leave the caller or the zone empty")
+        # A mesh exports the zone of every caller, but that of a pod is for the policy to decide.
+        caller_zone = call.pop("caller_zone", None)
+        if caller_zone and "caller" not in call:
+            call.setdefault("zone", caller_zone)
+        # HTTP, gRPC and the like use TCP, which is the default.
+        if call.pop("protocol", "").upper() == "UDP":
+            call["protocol"] = "UDP"
+        if call.get("end", math.inf) <= call.get("begin", 0):
+            raise rows.fault(row, taken["end"].column, "the call ends before it begins", "write a later time")
         calls.append(call)
     if not calls:
         raise InputError("has no call with a rate above 0", where=rows.where, hint=_CALLS_HINT)
@@ -116,7 +133,8 @@ def read_round_trips(path: Path) -> dict[tuple[str, str], int]:
             raise InputError(problem, where=rows.place(row), hint="keep one, such as their mean")
     if not trips:
         raise InputError("has no round trips", where=rows.where, hint=_TRIPS_HINT)
-    return trips
+    # A triangular matrix has zeros for the direction that it leaves out.
+    return {pair: time for pair, time in trips.items() if time or not trips.get(pair[::-1])}
 
 
 _Cells = Iterator[tuple[int, str, str, int | None]]

@@ -61,6 +61,17 @@ def test_manifests_are_judged_by_their_final_placement(tmp_path):
     assert (difference.metric.name, difference.value, difference.other_value) == ("traffic_leaving_node", 75, 100)
 
 
+def test_a_higher_latency_is_not_repeated_as_a_risk():
+    class Far(Near):
+        def score(self, cycle, pod, nodes):
+            return nodes.peers(pod).latency.sum(axis=0)
+
+    trace = cluster([("camera", 2, 0, 600), ("other", 3, 0, 600), ("model", None, 1, 600)])
+    traffic = {"calls": CALLS, "round_trips": ROUND_TRIPS}
+    answer = str(ksched.evaluate(Far, trace, traffic=traffic, rivals=[], **AUTO).answer)
+    assert "higher call latency" in answer and "mean request latency" not in answer
+
+
 def test_without_calls_there_is_no_verdict():
     answer = str(ksched.evaluate(Near, cluster(FOLLOWER), rivals=[], **AUTO).answer)
     assert answer.startswith("No winner: this replay has no calls") and "bytedance" in answer

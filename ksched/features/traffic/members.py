@@ -53,14 +53,16 @@ class Members:
                 self.jobs[name] = jobs
             else:
                 self.unknown.append(name)
-        if self.unknown and not self.jobs:
-            guess = nearest(self.unknown[0], [*by_app, *by_name])
-            hint = f"did you mean {guess!r}?" if guess else f"it has names such as {first_of(list(by_name), 3)}"
-            problem = f"traffic: the trace has no workload or app called {self.unknown[0]!r}"
-            raise InputError(problem, where=trace.where, hint=hint)
         self.calls = [
             call for call in calls if call.called in self.jobs and (call.caller is None or call.caller in self.jobs)
         ]
+        self._given_rate = sum(call.rate for call in calls)
+        self._spellings = [*by_app, *by_name]
+        if self.unknown and not self.calls:
+            guess = nearest(self.unknown[0], self._spellings)
+            hint = f"did you mean {guess!r}?" if guess else f"it has names such as {first_of(list(by_name), 3)}"
+            problem = f"traffic: the trace has no workload or app called {self.unknown[0]!r}"
+            raise InputError(problem, where=trace.where, hint=hint)
         self._names: defaultdict[str, list[str]] = defaultdict(list)
         for name, own in self.jobs.items():
             for _, job in own:
@@ -79,10 +81,14 @@ class Members:
         if not self.unknown:
             return ()
         names = ", ".join(self.unknown[:3]) + (", ..." if len(self.unknown) > 3 else "")
-        return (
-            f"traffic: calls of {count(len(self.unknown), 'workload', ',')} are left out, "
-            f"the trace has none of that name: {names}",
+        percent = 100 * (1 - sum(call.rate for call in self.calls) / self._given_rate)
+        text = (
+            f"traffic: calls of {count(len(self.unknown), 'workload', ',')} ({percent:.3g}% of the requests) "
+            f"are left out, the trace has none of that name: {names}"
         )
+        if guess := nearest(self.unknown[0], self._spellings):
+            text += f"; the nearest name is {guess}"
+        return (text,)
 
     # -- what plugins read ----------------------------------------------------------------------------------
 

@@ -136,6 +136,9 @@ def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
     has_window = comparison.metrics[answer_column(comparison).metric].covers == "arrivals"
     if not has_window or _restates(comparison, "moved_pods_in_window", "moved_pods"):
         unwanted.add("moved_pods_in_window")
+    # Call latency includes that of the answered requests, and loss is a cost of its own.
+    if answer_column(comparison).metric == "call_latency":
+        unwanted.add("request_latency_mean")
     keys_by_metric: dict[str, list[Key]] = {}
     for key in sorted(comparison.defined):
         if key[0] not in unwanted:
