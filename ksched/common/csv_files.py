@@ -224,6 +224,8 @@ def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tupl
     for separator in marked[1] if marked else SEPARATORS:
         for above, row in enumerate(_reader(head, separator)):
             names = {column_key(cell) for cell in row}
+            if len(row) > 1 and not column_key(row[0]) and all(row[1:]):
+                names.add(ROW_NAMES)
             score = (sum(name in names for name in known), 0 if exact else len(row))
             if score > found:
                 best, found = (separator, above), score

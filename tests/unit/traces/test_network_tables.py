@@ -30,6 +30,7 @@ def test_calls(tmp_path, text):
         "src_region,dst_region,latency_s\neu-1,us-1,0.08\n",
         "from,to,ping\neu-1,us-1,80000us\n",
         ",eu-1,us-1\neu-1,,80\nus-1,,\n",
+        ";us-1;eu-1\neu-1;80,0;\n",
         "from,eu-1,us-1\neu-1,-,80 ms\n",
     ],
 )
