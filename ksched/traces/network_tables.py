@@ -50,10 +50,16 @@ _CALL_COLUMNS = (
     _column("protocol", "text", ""),
     _column("begin", "duration", "start"),
     _column("end", "duration", ""),
+    _column("namespace", "text", "ns"),
+    _column("timestamp", "text", "time date datetime ts"),
 )
 _TIME = _column("rtt", "duration", "round_trip round_trip_time latency ping avg mean avg_rtt rtt_avg delay ms time")
 """``time`` comes last, since a log of pings has its timestamps under that name."""
-_PAIR_COLUMNS = (_side("source", _FROM, _OF_SITES), _side("target", _TO, _OF_SITES), _TIME)
+_PAIR_COLUMNS = (
+    _side("source", f"{_FROM} zone_a region_a site_a", _OF_SITES),
+    _side("target", f"{_TO} zone_b region_b site_b", _OF_SITES),
+    _TIME,
+)
 _CALLS_HINT = "expected caller, called and rate (per second), and optionally request_bytes, answer_bytes and zone"
 _TRIPS_HINT = "expected from, to and rtt_ms, or a square with the same zones in its header and its first column"
 
@@ -75,9 +81,14 @@ def read_calls(path: Path, *, sampled: float = 1.0) -> list[dict[str, Any]]:
 
     _require_cells(rows, taken["called"].column)
     values: dict[str, list[Any]] = {"rate": (_rates(rows, taken) / sampled).tolist()}
-    for name in ("caller", "called", "zone", "caller_zone", "protocol"):
+    for name in ("caller", "called"):
         if name in taken:
-            values[name] = _names(rows, taken[name], taken.get(f"{name}_namespace"))
+            values[name] = _names(rows, taken[name], taken.get(f"{name}_namespace") or taken.get("namespace"))
+    for name in ("zone", "caller_zone", "protocol"):
+        if name in taken:
+            values[name] = _names(rows, taken[name])
+    if "timestamp" in taken and "begin" not in taken:
+        _refuse_time_series(rows, taken["timestamp"], values)
     for name, unit, factor in (("request", "bytes", 1), ("answer", "bytes", 1), ("work", "ms", SECOND)):
         if name in taken:
             values[name] = _whole_amounts(rows, taken[name], unit, factor)
@@ -105,6 +116,16 @@ def read_calls(path: Path, *, sampled: float = 1.0) -> list[dict[str, Any]]:
     return calls
 
 
+def _refuse_time_series(rows: Rows, timestamps: Taken, values: dict[str, list[Any]]) -> None:
+    """The rows of one pair add up, which would multiply the rate of a time series."""
+    sides = [values[name] for name in ("caller", "called", "zone") if name in values]
+    first_times: dict[tuple[str, ...], str] = {}
+    for row, time in enumerate(_names(rows, timestamps)):
+        if first_times.setdefault(tuple(side[row] for side in sides), time) != time:
+            hint = "keep one row for each pair with its mean rate, or give each row a begin and an end"
+            raise rows.fault(row, timestamps.column, "this pair already has a rate at another time", hint)
+
+
 def _rates(rows: Rows, taken: dict[str, Taken]) -> Array:
     column = (taken.get("rate") or taken["rpm"]).column
     rates = rows.numbers(column)
@@ -116,7 +137,7 @@ def _names(rows: Rows, names: Taken, namespaces: Taken | None = None) -> list[An
     cells: list[Any] = rows.text(names.column).to_pylist()
     if namespaces is not None:
         for row, namespace in enumerate(rows.text(namespaces.column).to_pylist()):
-            if namespace and cells[row]:
+            if namespace and cells[row] and "/" not in cells[row]:
                 cells[row] = f"{namespace}/{cells[row]}"
     return cells
 

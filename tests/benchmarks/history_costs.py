@@ -1,9 +1,10 @@
 """Measure what Karpenter and the plugins that set requests add to the replay of a cluster's history.
 
-    python tests/benchmarks/history_costs.py HISTORY PRICES [--only NAME ...] [--source CHECKOUT]
+    python tests/benchmarks/history_costs.py HISTORY PRICES [--only NAME ...] [--compare] [--source CHECKOUT]
 
 The history needs usage. All of it is replayed, and requests are set from its middle on; Karpenter gets the first twelve
 hours. A figure is the CPU time of one ``ksched run``. Two checkouts made equal decisions if their checksums are equal.
+``--compare`` adds the whole command of the guide for operators, with its report.
 """
 
 from __future__ import annotations
@@ -67,6 +68,7 @@ def main() -> None:
     parser.add_argument("prices", type=Path)
     parser.add_argument("--only", nargs="+", choices=POLICIES, default=list(POLICIES), metavar="NAME")
     parser.add_argument("--source", type=Path, default=ROOT, metavar="CHECKOUT")
+    parser.add_argument("--compare", action="store_true")
     options = parser.parse_args()
     print("| replay | pods | CPU time | memory | checksum |")
     with tempfile.TemporaryDirectory() as scratch:
@@ -78,6 +80,10 @@ def main() -> None:
             pods = schedule(folder / name)
             checksum = hashlib.sha256(pods.to_csv().encode()).hexdigest()[:8]
             print(f"| {name} | {len(pods):,} | {cost['cpu_s']} s | {cost['memory_mib']} MiB | {checksum} |", flush=True)
+        if options.compare:
+            words = ["compare", options.history.resolve(), "--policy", "KRR", "--autoscale"]
+            cost = command(options.source.resolve(), folder, *words, "--price", options.prices.resolve(), "-j", 1)
+            print(f"| compare | | {cost['cpu_s']} s | {cost['memory_mib']} MiB | |")
 
 
 if __name__ == "__main__":

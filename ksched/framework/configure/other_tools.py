@@ -31,7 +31,7 @@ _SCHEDULER_PLUGINS = {
     **dict.fromkeys(("CrossNodePreemption", "PreemptionToleration"), "remove it, and keep DefaultPreemption"),
     **dict.fromkeys(("QOSSort", "TopologicalSort"), "remove it, and keep PrioritySort"),
     **dict.fromkeys(("NodeMetadata", "NodeResourcesAllocatable", "NodeResourceTopologyMatch"), _OWN_PLUGIN),
-    **dict.fromkeys(("NetworkOverhead", "PodState", "SySched"), _OWN_PLUGIN),
+    **dict.fromkeys(("PodState", "SySched"), _OWN_PLUGIN),
 }
 _RETIRED = {
     "NodeResourcesLeastAllocated": "use NodeResourcesFit, whose default scoringStrategy is LeastAllocated",
