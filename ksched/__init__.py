@@ -14,64 +14,64 @@ from ksched import _compat
 from ksched._version import __version__
 
 if TYPE_CHECKING:
-    from ksched.contract.check import check_plugin as check_plugin
-    from ksched.evaluation import Evaluation as Evaluation
-    from ksched.evaluation import evaluate as evaluate
     from ksched.experiments import run_experiment as run_experiment
+    from ksched.experiments.evaluation import Evaluation as Evaluation
+    from ksched.experiments.evaluation import evaluate as evaluate
+    from ksched.experiments.inspection.diff import diff as diff
+    from ksched.experiments.inspection.divergence import divergences as divergences
+    from ksched.experiments.inspection.explain import explain_run as explain_run
+    from ksched.experiments.inspection.life import life as life
+    from ksched.experiments.inspection.manifests.explain import explain_objects as explain  # noqa: F401
+    from ksched.experiments.inspection.session import RunSession as RunSession
+    from ksched.experiments.inspection.session import open_run as open_run
+    from ksched.experiments.inspection.session import start_trace as start_trace
+    from ksched.experiments.inspection.timing import timing as timing
+    from ksched.experiments.study.loading import start_run as start_run
+    from ksched.experiments.tuning import tune as tune
     from ksched.framework import Framework as Framework
     from ksched.framework import Status as Status
     from ksched.framework import load_configuration as load_configuration
     from ksched.framework.configure.models import load_once as load_once
-    from ksched.inspection.diff import diff as diff
-    from ksched.inspection.divergence import divergences as divergences
-    from ksched.inspection.explain import explain_run as explain_run
-    from ksched.inspection.life import life as life
-    from ksched.inspection.manifests.explain import explain_objects as explain  # noqa: F401
-    from ksched.inspection.session import RunSession as RunSession
-    from ksched.inspection.session import open_run as open_run
-    from ksched.inspection.session import start_trace as start_trace
-    from ksched.inspection.timing import timing as timing
     from ksched.objective import Objective as Objective
     from ksched.objects import read_manifests as read_manifests
     from ksched.report import compare as compare
     from ksched.report import open_results as open_results
     from ksched.report.data.runs import results as results
     from ksched.sizing import capacity as capacity
-    from ksched.study.loading import start_run as start_run
     from ksched.tables import NodeTable as NodeTable
+    from ksched.testing.contract.check import check_plugin as check_plugin
     from ksched.traces import load_trace as load_trace
-    from ksched.tuning import tune as tune
 
 _compat.install()
 
 _PUBLIC = {
-    "Evaluation": "ksched.evaluation:Evaluation",
+    "Evaluation": "ksched.experiments.evaluation:Evaluation",
     "Framework": "ksched.framework:Framework",
     "NodeTable": "ksched.tables:NodeTable",
     "Objective": "ksched.objective:Objective",
-    "RunSession": "ksched.inspection.session:RunSession",
+    "RunSession": "ksched.experiments.inspection.session:RunSession",
     "Status": "ksched.framework:Status",
     "capacity": "ksched.sizing:capacity",
-    "check_plugin": "ksched.contract.check:check_plugin",
+    "check_plugin": "ksched.testing.contract.check:check_plugin",
     "compare": "ksched.report:compare",
-    "diff": "ksched.inspection.diff:diff",
-    "divergences": "ksched.inspection.divergence:divergences",
-    "evaluate": "ksched.evaluation:evaluate",
+    "diff": "ksched.experiments.inspection.diff:diff",
+    "divergences": "ksched.experiments.inspection.divergence:divergences",
+    "evaluate": "ksched.experiments.evaluation:evaluate",
     "load_once": "ksched.framework.configure.models:load_once",
-    "explain": "ksched.inspection.manifests.explain:explain_objects",
-    "explain_run": "ksched.inspection.explain:explain_run",
-    "life": "ksched.inspection.life:life",
+    "explain": "ksched.experiments.inspection.manifests.explain:explain_objects",
+    "explain_run": "ksched.experiments.inspection.explain:explain_run",
+    "life": "ksched.experiments.inspection.life:life",
     "load_configuration": "ksched.framework:load_configuration",
     "load_trace": "ksched.traces:load_trace",
     "open_results": "ksched.report:open_results",
-    "open_run": "ksched.inspection.session:open_run",
+    "open_run": "ksched.experiments.inspection.session:open_run",
     "read_manifests": "ksched.objects:read_manifests",
     "results": "ksched.report.data.runs:results",
     "run_experiment": "ksched.experiments:run_experiment",
-    "start_run": "ksched.study.loading:start_run",
-    "start_trace": "ksched.inspection.session:start_trace",
-    "timing": "ksched.inspection.timing:timing",
-    "tune": "ksched.tuning:tune",
+    "start_run": "ksched.experiments.study.loading:start_run",
+    "start_trace": "ksched.experiments.inspection.session:start_trace",
+    "timing": "ksched.experiments.inspection.timing:timing",
+    "tune": "ksched.experiments.tuning:tune",
 }
 
 __all__ = ["__version__", *sorted(_PUBLIC)]

@@ -129,8 +129,8 @@ def without_cel():
 @pytest.fixture
 def one_seed(monkeypatch):
     """Let a comparison break ties with one seed by default, in a test that needs no verdict."""
-    monkeypatch.setattr("ksched.study.defaults.replicates._SEEDS", 1)
-    monkeypatch.setattr("ksched.study.defaults.replicates._FEW_SEEDS", 1)
+    monkeypatch.setattr("ksched.experiments.study.defaults.replicates._SEEDS", 1)
+    monkeypatch.setattr("ksched.experiments.study.defaults.replicates._FEW_SEEDS", 1)
 
 
 @pytest.fixture
@@ -150,7 +150,7 @@ def frozen_heap():
 @pytest.fixture
 def control_plane(tmp_path):
     """A new etcd and kube-apiserver on loopback. It starts kube-scheduler and kube-controller-manager on request."""
-    from ksched.conformance.control_plane import PROGRAMS
+    from ksched.testing.conformance.control_plane import PROGRAMS
     from tests.control_plane import ControlPlane
 
     require(PROGRAMS)

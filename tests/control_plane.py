@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from ksched.common.programs import Program
-from ksched.conformance import control_plane
+from ksched.testing.conformance import control_plane
 
 CONTROLLERS = (
     "persistentvolume-binder",

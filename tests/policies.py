@@ -1,7 +1,7 @@
 """A policy as a configuration, for tests that build a scheduler themselves."""
 
-from ksched.inspection.chosen_policy import choose_policy
-from ksched.policies import ClusterTraits, complete
+from ksched.experiments.inspection.chosen_policy import choose_policy
+from ksched.runs.policies import ClusterTraits, complete
 
 
 def configuration_of(given, name=None, kubernetes=None):

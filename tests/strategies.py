@@ -1,4 +1,4 @@
-"""Hypothesis strategies over the generators of :mod:`ksched.contract.clusters`; needs hypothesis installed."""
+"""Hypothesis strategies over the generators of :mod:`ksched.testing.contract.clusters`; needs hypothesis installed."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from hypothesis import strategies as st
 
-from ksched.contract import clusters
 from ksched.objects import Pod
+from ksched.testing.contract import clusters
 
 
 class Drawn(clusters.Chooser):

@@ -12,9 +12,9 @@ from typing import Any
 from markup import plain_docstring
 from plugin_mistakes import MISTAKES
 
-from ksched.contract.check import plugin_warnings
 from ksched.errors import InputError
 from ksched.testing import plugin_checks
+from ksched.testing.contract.check import plugin_warnings
 
 _INTRODUCTION = """# Plugin errors
 

@@ -24,10 +24,10 @@ from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
 from ksched.play.keys import PlayKeys, StepKeys
-from ksched.policies import PolicyFragment
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics import registry as metrics
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.policies import PolicyFragment
 from ksched.runs.replay_options import ReplayOptions
 from ksched.sim import delays
 from ksched.traces import schema
@@ -82,7 +82,7 @@ def play_file() -> str:
 
 
 def policy_fragment() -> str:
-    from ksched.policies import fragment
+    from ksched.runs.policies import fragment
 
     return keys_page("Policy fragment", plain_docstring(fragment.__doc__ or ""), PolicyFragment)
 

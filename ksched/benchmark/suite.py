@@ -15,8 +15,8 @@ import numpy as np
 from pydantic import Field
 
 from ksched.benchmark.bounds import least_idle_gpu, nominal_jct
+from ksched.common.documents import read_document, validated
 from ksched.common.options import Options
-from ksched.documents import read_document, validated
 from ksched.errors import InputError
 from ksched.question import IDLE
 from ksched.report.data.results import RunTables

@@ -47,12 +47,12 @@ def benchmark(
     from ksched.benchmark import run_benchmark
     from ksched.benchmark.run import fitting_suite
     from ksched.benchmark.suite import DEFAULT_SUITE
-    from ksched.evaluation.run import label_of
+    from ksched.experiments.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
     from ksched.experiments.store import writing
     from ksched.framework.configure import registry
     from ksched.framework.configure.private_copy import own_copy
-    from ksched.policies.names import plugins_of
+    from ksched.runs.policies.names import plugins_of
 
     arguments = {} if args is None else {plugins_of(plugins[0])[-1]: parse_arguments(args)}
     try:

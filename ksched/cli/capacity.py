@@ -85,8 +85,8 @@ def capacity(
     from ksched import sizing
     from ksched.experiments.file import FILE
     from ksched.experiments.store import writing
-    from ksched.policies.names import implied_estimates
     from ksched.report.export.load_curves import to_csv
+    from ksched.runs.policies.names import implied_estimates
     from ksched.traces.formats.kubectl import dump_name
     from ksched.traces.known_files import dump_paths
 

@@ -15,7 +15,7 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
-    from ksched.conformance.run import Agreement, CaseResult
+    from ksched.testing.conformance.run import Agreement, CaseResult
 
 _FIRST = 10
 _MOST_DIFFERENCES = 10
@@ -63,8 +63,8 @@ def conformance(
     if "actions" in recorded:
         compare_scenarios(file, set(tag or ()), first)
         return
-    from ksched.conformance.run import Agreement, run, select, version_of
     from ksched.experiments.executors import default_jobs
+    from ksched.testing.conformance.run import Agreement, run, select, version_of
 
     lines = select(file, tag or ())
     version = kubernetes or version_of(lines)
@@ -87,7 +87,7 @@ def conformance(
 
 
 def _first_line(file: Path) -> dict[str, object]:
-    from ksched.conformance.cases import read_cases
+    from ksched.testing.conformance.cases import read_cases
 
     line = next(iter(read_cases(file)), None)
     return line if isinstance(line, dict) else {}
@@ -159,8 +159,8 @@ def _print_verdict(totals: Agreement, version: str, shown: int, out: Path | None
 
 def compare_sessions(file: Path, tags: set[str], most: int) -> None:
     """Send recorded requests to the modelled api-server. Show up to ``most`` differences, and exit with 1 if any."""
-    from ksched.conformance.recordings import read_sessions
-    from ksched.conformance.sessions import DEVIATIONS, SessionAgreement, replay
+    from ksched.testing.conformance.recordings import read_sessions
+    from ksched.testing.conformance.sessions import DEVIATIONS, SessionAgreement, replay
 
     sessions = [session for session in read_sessions(file) if not tags or tags & set(session.get("tags", ()))]
     totals = SessionAgreement()
@@ -193,8 +193,8 @@ def compare_sessions(file: Path, tags: set[str], most: int) -> None:
 
 def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
     """Replay recorded scenarios and compare their writes. Exit with 1 if one differs."""
-    from ksched.conformance.histories import field_differences
-    from ksched.conformance.scenarios import check_scenario, read_scenarios
+    from ksched.testing.conformance.histories import field_differences
+    from ksched.testing.conformance.scenarios import check_scenario, read_scenarios
 
     totals: dict[str, Counter[tuple[str, bool]]] = {"kind": Counter(), "tag": Counter()}
     scenarios: Counter[bool] = Counter()
@@ -225,7 +225,7 @@ def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
 def compare_replays(folder: Path, *, record: int, jobs: int) -> None:
     """Print real and simulated figures of a trace. Exit code 1 if the realistic preset misses a mean wait."""
     from ksched.common import terminal
-    from ksched.conformance import replays
+    from ksched.testing.conformance import replays
 
     for file in replays.record(folder, record) if record else ():
         typer.echo(f"recorded {file}")

@@ -31,8 +31,8 @@ def diff(
     output: TableOrJson = "table",
 ) -> None:
     """Show where two runs of a workload diverge, how each policy scored the nodes, and the affected pods."""
-    from ksched.inspection.diff import diff as compare_runs
-    from ksched.result_directory.axes import axis_values
+    from ksched.common.result_directory.axes import axis_values
+    from ksched.experiments.inspection.diff import diff as compare_runs
 
     if (run_b is None) == (not a or not b):
         raise InputError(

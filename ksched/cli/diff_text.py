@@ -12,7 +12,7 @@ from ksched.common.terminal import Console, indented, plain_table
 from ksched.objects.resources import CPU, MEMORY, shown
 
 if TYPE_CHECKING:
-    from ksched.inspection.diff import DecisionDiff, RunDiff
+    from ksched.experiments.inspection.diff import DecisionDiff, RunDiff
 
 _TITLE = "bold"
 _UNITS = {"cpu_milli": CPU, "memory_b": MEMORY}

@@ -75,7 +75,7 @@ def explain(
     if not pod:
         raise InputError("which pod?", where="--pod", hint="for example --pod default/web-0")
     if results is not None:
-        from ksched.inspection.explain import explain_run
+        from ksched.experiments.inspection.explain import explain_run
 
         for option, given in (("profile", profile), ("kubernetes", kubernetes)):
             if given is not None:
@@ -104,8 +104,8 @@ def explain(
 
 
 def _of_kept_nodes(results: Path, nodes: list[str], run: str | None, only: list[str], output: str) -> str:
-    from ksched.inspection.kept_nodes import described, reasons_for_keeping
-    from ksched.inspection.reopen import find_run
+    from ksched.experiments.inspection.kept_nodes import described, reasons_for_keeping
+    from ksched.experiments.inspection.reopen import find_run
 
     reasons = reasons_for_keeping(find_run(results, run, only=only), nodes)
     if output == "json":
@@ -116,11 +116,11 @@ def _of_kept_nodes(results: Path, nodes: list[str], run: str | None, only: list[
 def _of_manifests(
     manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
+    from ksched.experiments.inspection.chosen_policy import choose_policy
+    from ksched.experiments.inspection.manifests.explain import explain_objects
+    from ksched.experiments.inspection.manifests.objects import Manifests
     from ksched.framework.kubernetes.version import version_of_nodes
-    from ksched.inspection.chosen_policy import choose_policy
-    from ksched.inspection.manifests.explain import explain_objects
-    from ksched.inspection.manifests.objects import Manifests
-    from ksched.policies import ClusterTraits, complete
+    from ksched.runs.policies import ClusterTraits, complete
 
     gc.disable()
     by_file = {path: _read(path) for path in manifests}
@@ -146,7 +146,7 @@ def _of_manifests(
 
 
 def _read(path: Path) -> list[KubeObject]:
-    from ksched.documents import decoded
+    from ksched.common.documents import decoded
     from ksched.objects import read_manifests
     from ksched.objects.core.limits import OF_ADMISSION
 
@@ -170,7 +170,7 @@ def _message(explanation: Explanation) -> str | None:
 
 def as_json(explanation: Explanation, wanted: frozenset[str]) -> dict[str, Any]:
     """Return an explanation as plain data, with the rejections and scores of the ``wanted`` nodes."""
-    from ksched.inspection.stored_explanation import StoredExplanation
+    from ksched.experiments.inspection.stored_explanation import StoredExplanation
 
     decision = explanation.decision
     rejections = explanation.rejections().to_dict("records")
@@ -227,7 +227,7 @@ def life(
     output: TableOrJson = "table",
 ) -> None:
     """Show a pod's timeline across the api-server, scheduling queue, scheduler and kubelet."""
-    from ksched.inspection.life import life as life_of
+    from ksched.experiments.inspection.life import life as life_of
 
     if not pod:
         raise InputError("which pod?", where="--pod", hint="for example --pod default/web-0")

@@ -16,9 +16,9 @@ from rich.text import Text
 
 from ksched.common import nouns
 from ksched.common.terminal import Console, indented, plain_table
+from ksched.experiments.inspection.manifests.missing import command
+from ksched.experiments.inspection.stored_explanation import StoredExplanation
 from ksched.framework.status import Code
-from ksched.inspection.manifests.missing import command
-from ksched.inspection.stored_explanation import StoredExplanation
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -12,7 +12,8 @@ from typing import Any
 import pandas as pd
 from rich.table import Table
 
-from ksched.accounting.effect_names import (
+from ksched.cli.explain_text import print_explanation
+from ksched.common.accounting.effect_names import (
     FILTER_EFFECTS,
     OFFERING_EFFECTS,
     REQUEST_EFFECTS,
@@ -20,20 +21,19 @@ from ksched.accounting.effect_names import (
     SCORE_EFFECTS,
     TIE_BREAK,
 )
-from ksched.cli.explain_text import print_explanation
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table
 from ksched.errors import InputError
+from ksched.experiments.inspection.specs import one_cell
+from ksched.experiments.inspection.trial import first_decisions
 from ksched.experiments.plan import make_plan
+from ksched.experiments.study.flags import TraceStudy, experiment_of_trace
+from ksched.experiments.study.planner import Planner
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import SCALING_POINTS
-from ksched.inspection.specs import one_cell
-from ksched.inspection.trial import first_decisions
 from ksched.question import has_node_groups
 from ksched.report.analysis.plugin_effects import HEADINGS, share_texts, shares_of, telling, warnings_of
 from ksched.runs.run_spec import RunSpec
-from ksched.study.flags import TraceStudy, experiment_of_trace
-from ksched.study.planner import Planner
 from ksched.traces import load_trace
 
 _SHOWN_NODES = 3

@@ -17,9 +17,9 @@ from ksched.common.warning_record import Rank, WarningRecord, warning_line
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
+    from ksched.common.result_directory.layout import ResultDirectory
     from ksched.experiments.plan import Plan
     from ksched.framework.configure.registry import PluginClass
-    from ksched.result_directory.layout import ResultDirectory
 
 app = typer.Typer(help="Scheduling plugins: list what is installed, check your own.", no_args_is_help=True)
 
@@ -47,10 +47,10 @@ def check(
     price: Prices = None,
 ) -> None:
     """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
-    from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
     from ksched.framework.configure import registry
     from ksched.framework.plugin_record import read_plugin
-    from ksched.policies.names import expand_strategy
+    from ksched.runs.policies.names import expand_strategy
+    from ksched.testing.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
 
     reference = plugin
     arguments = parse_arguments(args)
@@ -141,7 +141,13 @@ def parse_arguments(text: str) -> dict[str, Any]:
 
 def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) -> None:
     """Print one plugin's contract violations; raise PluginContractError if it hangs."""
-    from ksched.contract.check import PluginContractError, plugin_checks, plugin_warnings, printing, raise_violations
+    from ksched.testing.contract.check import (
+        PluginContractError,
+        plugin_checks,
+        plugin_warnings,
+        printing,
+        raise_violations,
+    )
 
     try:
         checks = plugin_checks(plugin.cls, args)

@@ -30,8 +30,8 @@ def show(
     """Print the effective configuration: every plugin at every point, every weight and argument, and what is added."""
     import yaml
 
-    from ksched.inspection.chosen_policy import choose_policy
-    from ksched.policies import ANY_CLUSTER, ClusterTraits, complete
+    from ksched.experiments.inspection.chosen_policy import choose_policy
+    from ksched.runs.policies import ANY_CLUSTER, ClusterTraits, complete
 
     policy = choose_policy(file, name)
     completed = complete(policy, ClusterTraits(), kubernetes)
@@ -60,9 +60,9 @@ def export(
     ] = None,
 ) -> None:
     """Print the smallest configuration that makes a real kube-scheduler act as a policy, or say why there is none."""
-    from ksched.inspection.chosen_policy import choose_policy
+    from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.objects.manifests import written_whole
-    from ksched.policies.export import export_policy
+    from ksched.runs.policies.export import export_policy
 
     if scheduler_name == "":
         raise InputError("the name is empty", where="--scheduler-name")

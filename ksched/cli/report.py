@@ -52,13 +52,13 @@ def report(
     ] = None,
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
+    from ksched.common.result_directory.named_code import may_run
     from ksched.report import compare, find_metric, open_results, write_report
     from ksched.report.cache import is_cacheable, store_summary
     from ksched.report.charts.figure import COLUMN_WIDTH, check_width
     from ksched.report.data.measurements import Measurements
     from ksched.report.export.published import compare_with
     from ksched.report.page.terminal import divergence_lines
-    from ksched.result_directory.named_code import may_run
 
     inches = COLUMN_WIDTH if figure_width is None else figure_width
     check_width(inches)
@@ -105,7 +105,7 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         jobs: The number of processes that look for divergences.
         verbose: Whether to print the full summary, which is not cached.
     """
-    from ksched.inspection.divergence import divergences
+    from ksched.experiments.inspection.divergence import divergences
     from ksched.report import compare, write_report
     from ksched.report.cache import is_cacheable, load_summary, store_summary
     from ksched.report.data.measurements import Measurements
@@ -156,12 +156,12 @@ def report_unfinished(directory: Path) -> None:
 
 def _named_code(results: Results, *, simulates: bool) -> Iterator[str]:
     """Name the code that the report loads, so that one question covers all of it."""
+    from ksched.common.result_directory.named_code import simulation_code
     from ksched.report.analysis.primary import code_of
-    from ksched.result_directory.named_code import simulation_code
 
     yield from code_of(results)
     if simulates:
-        from ksched.inspection.specs import experiment_files
+        from ksched.experiments.inspection.specs import experiment_files
 
         yield from simulation_code(results.directory, [file.parent for file in experiment_files(results.directory)])
 
@@ -171,7 +171,7 @@ def _describe_policies(comparison: Comparison) -> None:
     from ksched.report.page.overview import policy_descriptions
 
     if not all(policy_descriptions(comparison).values()):
-        from ksched.inspection.policy_ideas import write_policy_ideas
+        from ksched.experiments.inspection.policy_ideas import write_policy_ideas
 
         write_policy_ideas(comparison.results.directory)
 
@@ -201,7 +201,7 @@ def _print_page(page: Path) -> None:
 
 def _divergence(directory: Path, axis: str, baseline: str, run_code: bool) -> list[dict[str, Any]]:
     """Find the first divergences from another baseline; none if the traces are gone."""
-    from ksched.inspection.divergence import divergences
+    from ksched.experiments.inspection.divergence import divergences
 
     if not run_code:
         Console(stderr=True).print(f"divergence from {baseline} omitted: finding it would run the policies")

@@ -23,11 +23,11 @@ from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
     from ksched.experiments.plan import Plan
+    from ksched.experiments.study.facts import Purpose
+    from ksched.experiments.study.flags import TraceStudy
+    from ksched.experiments.study.planner import Planner
     from ksched.experiments.sweep import Sweep
     from ksched.report.analysis.precision import PrecisionTarget
-    from ksched.study.facts import Purpose
-    from ksched.study.flags import TraceStudy
-    from ksched.study.planner import Planner
 
 console = Console(stderr=True)
 out = Console()
@@ -178,7 +178,7 @@ def run(
     yes: Yes = False,
 ) -> None:
     """Run an experiment. Finished runs are reused; interrupted and failed runs are repeated."""
-    from ksched.study.loading import purpose_of
+    from ksched.experiments.study.loading import purpose_of
 
     planner = _planner(experiment, None, data, yes, purpose_of(experiment))
     plan = _first_plan(planner, output, only, dry_run)
@@ -227,15 +227,15 @@ def compare(
 ) -> None:
     """Compare policies in an experiment or on a trace, print a table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
-    from ksched.evaluation.run import why_no_verdict
+    from ksched.common.result_directory.layout import SEPARATE_PERIOD
+    from ksched.experiments.evaluation.run import why_no_verdict
     from ksched.experiments.executors import default_jobs
     from ksched.experiments.file import FILE
+    from ksched.experiments.study.facts import Purpose
+    from ksched.experiments.study.first_replays import has_periods
+    from ksched.experiments.study.flags import TraceStudy
+    from ksched.experiments.study.metrics import experiment_metrics, require_values
     from ksched.report.analysis.precision import parse_target
-    from ksched.result_directory.layout import SEPARATE_PERIOD
-    from ksched.study.facts import Purpose
-    from ksched.study.first_replays import has_periods
-    from ksched.study.flags import TraceStudy
-    from ksched.study.metrics import experiment_metrics, require_values
 
     study = TraceStudy(
         tuple(policy or ()),
@@ -295,8 +295,8 @@ def _reporting_if_interrupted(plan: Plan, output: Path | None) -> Iterator[None]
 
 def _metric_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Resolve the metrics for an experiment file, in which a reference has to work from any folder."""
-    from ksched.policies.names import absolute_reference
     from ksched.report.analysis.primary import is_reference, resolve_metrics
+    from ksched.runs.policies.names import absolute_reference
 
     names = []
     for text in texts:
@@ -344,9 +344,9 @@ def _one_path(sources: list[Path], output: Path | None, *, dry_run: bool) -> Pat
 def _planner(path: Path, study: TraceStudy | None, data: Path | None, yes: bool, purpose: Purpose) -> Planner:
     from ksched.experiments.expand import count_cells
     from ksched.experiments.plan import MANY_CELLS
+    from ksched.experiments.study.loading import given_experiment
+    from ksched.experiments.study.planner import Planner
     from ksched.experiments.worker_process import start_small
-    from ksched.study.loading import given_experiment
-    from ksched.study.planner import Planner
 
     start_small()
     experiment = given_experiment(path, study, data)
@@ -383,10 +383,10 @@ def exiting_on_interrupt() -> Iterator[None]:
 
 def _checked_and_reserved(plan: Plan, output: Path | None, executor: str) -> AbstractContextManager[None]:
     """Check the executor and the user's plugins, and only then make and reserve the result directory."""
+    from ksched.common.result_directory.layout import ResultDirectory
     from ksched.experiments.executors import make_executor
     from ksched.experiments.sweep import default_output, reserved_for
     from ksched.framework.configure.private_copy import own_copy
-    from ksched.result_directory.layout import ResultDirectory
 
     # Violations may be deliberate, so only a plugin that hangs stops the experiment.
     with own_copy(is_one_policy=False):
@@ -405,7 +405,7 @@ def _run(
 ) -> Sweep:
     """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
     from ksched.experiments.executors import default_jobs
-    from ksched.study.running import run_plan
+    from ksched.experiments.study.running import run_plan
 
     makes_all_runs = not only and target is None
     outlook = planner.outlook if makes_all_runs else None
@@ -452,9 +452,9 @@ def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan
 
 
 def _show_plan(plan: Plan, output: Path | None) -> None:
+    from ksched.common.result_directory.layout import ResultDirectory
     from ksched.experiments.reuse import current_state
     from ksched.experiments.sweep import default_output
-    from ksched.result_directory.layout import ResultDirectory
 
     directory = ResultDirectory(output or default_output(plan.experiment.name))
     states = [current_state(spec, directory) for spec in plan.due]
@@ -481,7 +481,7 @@ _SHOWN_PLUGINS = 20
 
 def print_timing(sweep: Sweep) -> None:
     """Print each plugin's time, summed over the runs of this invocation."""
-    from ksched.inspection.timing import per_plugin, timing
+    from ksched.experiments.inspection.timing import per_plugin, timing
 
     console = Console(highlight=False)
     if not sweep.result.done:
@@ -524,9 +524,9 @@ def tune(
 ) -> None:
     """Tune a policy's arguments on training seeds or traces, and evaluate the best on held-out ones."""
     from ksched.cli.report import report
-    from ksched.documents.yaml_dialect import dump
+    from ksched.common.documents.yaml_dialect import dump
+    from ksched.experiments.tuning import tune as search
     from ksched.experiments.worker_process import start_small
-    from ksched.tuning import tune as search
 
     start_small()
     with exiting_on_interrupt():

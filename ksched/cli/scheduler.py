@@ -46,9 +46,9 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does.
     """
-    from ksched.inspection.chosen_policy import choose_policy
+    from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.live.missing_inputs import failing_on_missing_inputs, refuse_missing_inputs
-    from ksched.policies import ANY_CLUSTER, complete
+    from ksched.runs.policies import ANY_CLUSTER, complete
 
     try:
         from ksched.live.scheduler import Lease, schedule
@@ -119,9 +119,9 @@ def extender(
     """
     import yaml
 
-    from ksched.inspection.chosen_policy import choose_policy
+    from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.live.missing_inputs import failing_on_missing_inputs, refuse_missing_inputs
-    from ksched.policies import ClusterTraits, complete
+    from ksched.runs.policies import ClusterTraits, complete
 
     try:
         from ksched.live.extender import caller, serve

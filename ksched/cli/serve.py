@@ -52,8 +52,8 @@ def serve(
         raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
     from ksched.cluster.missing_input import warning_after_decisions
-    from ksched.inspection.chosen_policy import choose_policy
-    from ksched.policies import ANY_CLUSTER, complete
+    from ksched.experiments.inspection.chosen_policy import choose_policy
+    from ksched.runs.policies import ANY_CLUSTER, complete
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster

@@ -77,7 +77,7 @@ def edit(
 
     Columns for --where: state, user, queue, app, name, kind, priority, pods, cpu, memory, gpus, model, run, submit.
     """
-    from ksched.documents import Document, load_documents, validated
+    from ksched.common.documents import Document, load_documents, validated
     from ksched.traces import load_trace, write_trace
     from ksched.traces.edit import TraceEdits, edit_trace
     from ksched.traces.edit.marks import JobMark, NodeMark
@@ -312,7 +312,7 @@ def check(
     strict: Annotated[bool, typer.Option("--strict", help="Exit 1 when there are warnings or errors.")] = False,
 ) -> None:
     """Validate a trace: offered load, infeasible pods, times, units, duplicates and heavy tails."""
-    from ksched.inspection.feasibility import schedulable
+    from ksched.experiments.inspection.feasibility import schedulable
     from ksched.traces import load_trace
     from ksched.traces.check import check as find
 

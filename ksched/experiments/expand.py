@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from ksched.documents import Document, KeyPath, merge
+from ksched.common.documents import Document, KeyPath, merge
 from ksched.errors import InputError, nearest
 from ksched.experiments.file import LATER_TARGETS, SEED, Axis, AxisValue, Experiment
 
@@ -21,7 +21,7 @@ _MOUNTED = {"replay": "trace", "kubernetes": "cluster", **dict.fromkeys(LATER_TA
 
 @dataclass(frozen=True)
 class Fragment:
-    """A merged and filled fragment that maps its values to their places in the file, for ksched.documents."""
+    """A merged and filled fragment that maps its values to their places in the file, for ksched.common.documents."""
 
     data: dict[str, Any]
     document: Document

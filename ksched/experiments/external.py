@@ -13,8 +13,8 @@ from typing import Any
 from ksched.common.files import file_sha256
 from ksched.errors import InputError
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
-from ksched.policies import PolicyFragment
 from ksched.runs.feature import Setup
+from ksched.runs.policies import PolicyFragment
 from ksched.runs.run_spec import ExternalScheduler
 from ksched.units import SECOND
 

@@ -32,20 +32,20 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, create_model
 
-from ksched.accounting.rule_names import RULES
 from ksched.common import limits
+from ksched.common.accounting.rule_names import RULES
+from ksched.common.documents import Document, KeyPath, described, load_documents, read_document, validated
+from ksched.common.documents.yaml_dialect import dump
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
-from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
-from ksched.documents.yaml_dialect import dump
+from ksched.common.power import EnergyOptions
+from ksched.common.result_directory.axes import check_axis, check_value
+from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.errors import InputError, nearest
 from ksched.experiments.tune_keys import TuneKeys
-from ksched.policies.names import WITH_PREFERENCES
-from ksched.power import EnergyOptions
 from ksched.question import RiskName
-from ksched.result_directory.axes import check_axis, check_value
-from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
+from ksched.runs.policies.names import WITH_PREFERENCES
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.edit.edits import Prices

@@ -13,9 +13,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ksched._version import __version__
+from ksched.common.result_directory.layout import SCHEMA_VERSION
 from ksched.framework.configure.plugin_sources import run_digest
 from ksched.framework.configure.registry import PluginClass, args_model
-from ksched.result_directory.layout import SCHEMA_VERSION
 
 if TYPE_CHECKING:
     from ksched.framework import SchedulerConfiguration

@@ -14,11 +14,11 @@ import yaml
 
 from ksched import traces
 from ksched.common.csv_files import ROW_NAMES
-from ksched.documents import Document, load_documents
+from ksched.common.documents import Document, load_documents
 from ksched.experiments.file import Experiment, is_trace_name, read_experiment
 from ksched.experiments.identity import sha256
 from ksched.framework.configure.private_copy import is_isolating
-from ksched.policies.python_objects import DIGEST_LENGTH, PolicyInputs
+from ksched.runs.policies.python_objects import DIGEST_LENGTH, PolicyInputs
 from ksched.traces import Trace
 from ksched.traces.known_files import dump_paths
 

@@ -14,8 +14,10 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ksched.common.documents import validated
+from ksched.common.result_directory.axes import axis_filter
+from ksched.common.result_directory.layout import FOLLOW_UPS, PLACED_AGAIN, ROUND, SCHEMA_VERSION, FollowUp
 from ksched.common.warning_record import WarningRecord
-from ksched.documents import validated
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
 from ksched.experiments.external import check_cluster, external_scheduler
@@ -32,17 +34,15 @@ from ksched.framework.requirements import (
     check_node_labels,
     check_scheduler_count,
 )
-from ksched.policies import ClusterTraits, PolicyFragment, complete, policy_of
-from ksched.policies.completion import as_written
-from ksched.policies.named_profiles import Route
-from ksched.policies.names import DECIDING_WEIGHT
 from ksched.question import TraceTraits, shared_traits
-from ksched.result_directory.axes import axis_filter
-from ksched.result_directory.layout import FOLLOW_UPS, PLACED_AGAIN, ROUND, SCHEMA_VERSION, FollowUp
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.estimates import Estimates
 from ksched.runs.feature import Setup
+from ksched.runs.policies import ClusterTraits, PolicyFragment, complete, policy_of
+from ksched.runs.policies.completion import as_written
+from ksched.runs.policies.named_profiles import Route
+from ksched.runs.policies.names import DECIDING_WEIGHT
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 from ksched.traces.replicates import RECORDED_SEED

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
+from ksched.common.result_directory.layout import planned_ids
 from ksched.errors import InputError
 from ksched.experiments.store import Claimed, ResultStore, update_dataset
-from ksched.result_directory.layout import planned_ids
 
 Kind = Literal["stale", "failed", "partial"]
 KINDS: tuple[Kind, ...] = ("stale", "failed", "partial")

@@ -7,9 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from ksched.common.result_directory.layout import ResultDirectory, State
 from ksched.experiments.identity import run_id
 from ksched.framework.configure.used_files import IN_MEMORY, UsedFiles, changed_files
-from ksched.result_directory.layout import ResultDirectory, State
 from ksched.runs.run_spec import RunSpec
 
 USED = "used"

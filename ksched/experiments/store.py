@@ -1,4 +1,4 @@
-"""Write a result directory, in the layout of ksched.result_directory.layout.
+"""Write a result directory, in the layout of ksched.common.result_directory.layout.
 
 Several processes may work on one directory at once. The process that holds a run's lock writes the run under a
 temporary name and commits it by one atomic rename.
@@ -19,11 +19,18 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.common.files import file_sha256, replacing
+from ksched.common.result_directory.axes import axis_columns, result_columns
+from ksched.common.result_directory.layout import (
+    ORIGIN,
+    POLICIES_FILE,
+    SCHEMA_VERSION,
+    TABLES,
+    ResultDirectory,
+    read_json,
+)
+from ksched.common.result_directory.named_code import place_of
 from ksched.errors import InputError
 from ksched.experiments.reuse import USED
-from ksched.result_directory.axes import axis_columns, result_columns
-from ksched.result_directory.layout import ORIGIN, POLICIES_FILE, SCHEMA_VERSION, TABLES, ResultDirectory, read_json
-from ksched.result_directory.named_code import place_of
 from ksched.runs.recording.columns import TableFile, write_table
 
 try:
@@ -292,7 +299,7 @@ def update_dataset(store: ResultStore) -> None:
 
     pandas, DuckDB and Polars read a folder or a glob of this form and give every row its ``run``; joined with
     ``runs.parquet`` a row knows its axes. An axis that is called like a column of a result table is ``axis_<name>``
-    there (see ksched.result_directory.axes). The parts are links to the runs' own files, or copies on a file system
+    there (see ksched.common.result_directory.axes). The parts are links to the runs' own files, or copies on a file system
     without links. Runs that the current plan does not need are left out.
     """
     plan = store.plan()

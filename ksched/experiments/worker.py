@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from ksched.common.plugin_warnings import PLUGIN_MISTAKE, is_about_plugin
+from ksched.common.result_directory.layout import SCHEMA_VERSION
 from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import Rank, of_kind
 from ksched.errors import InputError, KschedError
@@ -20,7 +21,6 @@ from ksched.experiments.store import Claimed, ResultStore, pretty_json
 from ksched.experiments.worker_process import release_memory
 from ksched.framework.configure.import_state import interpreter_lock
 from ksched.framework.configure.used_files import UsedFiles
-from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.run_spec import Progress, RunOutcome, RunOutput, RunSpec, Simulate
 
 try:

@@ -12,9 +12,10 @@ from typing import Any
 import numpy as np
 from pydantic import Field
 
+from ksched.common.documents import validated
 from ksched.common.options import Options
+from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP, ResultDirectory
 from ksched.common.warning_record import WarningRecord
-from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
 from ksched.experiments.file import DEFAULT_SEED
@@ -22,10 +23,9 @@ from ksched.experiments.identity import canonical_json
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
-from ksched.policies import ClusterTraits
 from ksched.question import SUGGESTED_CELLS, TraceTraits
-from ksched.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP, ResultDirectory
 from ksched.runs.estimates import Estimates, default_estimates
+from ksched.runs.policies import ClusterTraits
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates

@@ -14,10 +14,11 @@ import numpy.typing as npt
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.warning_record import print_warning
 from ksched.errors import InputError
-from ksched.evaluation.search import plan_search, search_experiment
+from ksched.experiments.evaluation.search import plan_search, search_experiment
 from ksched.experiments.file import FILE, Experiment
 from ksched.experiments.identity import canonical_json
 from ksched.experiments.plan import make_plan
+from ksched.experiments.study.loading import load_experiment
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.job_choice import is_valid
@@ -28,7 +29,6 @@ from ksched.runs.feature import Setup
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
-from ksched.study.loading import load_experiment
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 from ksched.units import SECOND

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from ksched.documents import decoded, load_documents
+from ksched.common.documents import decoded, load_documents
 from ksched.errors import InputError
 from ksched.objects import CronJob, DaemonSet, Deployment, Job, KubeObject, Namespace, Node, Pod, PriorityClass
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler

@@ -19,11 +19,18 @@ from ksched.experiments.expand import expand_first_seed
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.study.fixed_defaults import (
+    default_scores,
+    fixed_defaults_warning,
+    traits_in,
+    unscored_policies,
+    warning_of,
+)
+from ksched.experiments.study.metrics import require_values
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
-from ksched.policies.names import split_names
 from ksched.question import FEW_WAITING
 from ksched.report.analysis.eligibility import Eligibility
 from ksched.report.analysis.grid import Grid
@@ -46,10 +53,9 @@ from ksched.report.data.windows import select_window
 from ksched.report.metrics.outcomes import waiting_share
 from ksched.report.metrics.registry import all_metrics
 from ksched.report.page.validity import disclosures
+from ksched.runs.policies.names import split_names
 from ksched.runs.simulation import simulate
 from ksched.runs.source import keep_trace
-from ksched.study.fixed_defaults import default_scores, fixed_defaults_warning, traits_in, unscored_policies, warning_of
-from ksched.study.metrics import require_values
 
 _CANDIDATE = "candidate"
 _MOST_PODS_TO_WARM = 5000

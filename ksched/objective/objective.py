@@ -18,14 +18,17 @@ from typing import Any, Literal, Self
 import cloudpickle
 from pydantic import TypeAdapter, ValidationError
 
+from ksched.common.documents import merge
 from ksched.common.warning_record import warning_line
-from ksched.documents import merge
 from ksched.errors import InputError
-from ksched.evaluation.search import plan_search, search_experiment
 from ksched.experiments.dask_cluster import connect
+from ksched.experiments.evaluation.search import plan_search, search_experiment
 from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
 from ksched.experiments.inline import Inputs
+from ksched.experiments.study.defaults import Study
+from ksched.experiments.study.metrics import experiment_metrics, goal_of
+from ksched.experiments.study.planner import to_stderr
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
@@ -35,9 +38,6 @@ from ksched.objects.machinery.quantity import Quantity
 from ksched.question import MEAN_WAIT, TraceTraits, usual_metrics, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
-from ksched.study.defaults import Study
-from ksched.study.metrics import experiment_metrics, goal_of
-from ksched.study.planner import to_stderr
 from ksched.traces import load_trace
 from ksched.traces.edit import edit_trace
 from ksched.traces.replicates import RECORDED_SEED

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
-    from ksched.study.policy_traits import Baseline
+    from ksched.experiments.study.policy_traits import Baseline
 
 CALLER = "ksched.Objective"
 BASELINE = "baseline"

@@ -20,8 +20,7 @@ from typing import IO, Any, Final, Literal, NamedTuple
 from pydantic import ValidationError
 
 from ksched.common import limits
-from ksched.common.files import replacing
-from ksched.documents import (
+from ksched.common.documents import (
     Document,
     KeyPath,
     described,
@@ -30,6 +29,7 @@ from ksched.documents import (
     replaced_at,
     wrong_value,
 )
+from ksched.common.files import replacing
 from ksched.errors import InputError, nearest
 from ksched.objects.apis.autoscaling_v1 import to_v2
 from ksched.objects.gpu_annotations import with_annotated_gpus

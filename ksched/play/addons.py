@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ksched.documents import read_documents
+from ksched.common.documents import read_documents
 from ksched.errors import InputError
 from ksched.framework.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName

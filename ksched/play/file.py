@@ -29,7 +29,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from ksched.documents import Document, described, read_documents, validated
+from ksched.common.documents import Document, described, read_documents, validated
 from ksched.errors import InputError, nearest
 from ksched.experiments.expand import Cell, expand
 from ksched.experiments.file import Experiment, check_place, read_axes

@@ -9,7 +9,7 @@ from typing import cast
 
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.controllers.nodes.taints import NOT_READY, has_taint
-from ksched.documents import validated
+from ksched.common.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.features.faults.feature import FaultsFeature
@@ -32,9 +32,9 @@ from ksched.play.remarks import (
     unknown_schedulers,
     without_effect,
 )
-from ksched.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.builder import AssembledCluster, ObjectKey, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.run_spec import SchedulerSource
 from ksched.tables.known_names import KnownNames
 from ksched.units import SECOND

@@ -15,9 +15,9 @@ from typing import Any, NamedTuple
 
 from ksched.common.cache_files import code_digest
 from ksched.common.entry_points import installed
+from ksched.common.result_directory.layout import POLICIES_FILE, read_json
 from ksched.common.user_cache import cached_text
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
-from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 FILE = "made-from.json"
 _OF_RESULTS = ("experiment.yaml", "plan.json", "until.json", "divergence.json", POLICIES_FILE)

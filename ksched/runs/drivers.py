@@ -13,10 +13,10 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.accounting import derive_accounts
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
+from ksched.common.accounting import derive_accounts
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.framework import Decision

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
+from ksched.common.documents import KeyPath
 from ksched.common.features import modules
 from ksched.common.warning_record import WarningRecord
-from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.framework.configure.private_copy import PrivateCopy
 

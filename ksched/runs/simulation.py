@@ -11,9 +11,9 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.common.accounting.audit import POD_COLUMNS, audit
 from ksched.common.garbage import rare_collections
 from ksched.common.plugin_warnings import PLUGIN_MISTAKE, is_about_plugin
 from ksched.common.warning_record import Rank, WarningRecord, of_kind

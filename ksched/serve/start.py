@@ -16,9 +16,9 @@ from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.common.times import format_timestamp
 from ksched.errors import InputError
 from ksched.experiments.file import DEFAULT_SEED
+from ksched.experiments.inspection.chosen_policy import choose_policy
+from ksched.experiments.inspection.specs import spec_of_fragments
 from ksched.framework import SchedulerConfiguration
-from ksched.inspection.chosen_policy import choose_policy
-from ksched.inspection.specs import spec_of_fragments
 from ksched.objects import Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
 from ksched.objects.manifests import check_replicas

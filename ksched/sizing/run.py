@@ -8,19 +8,19 @@ from typing import Any
 
 from ksched.common.files import scratch_folder
 from ksched.errors import InputError
-from ksched.evaluation.run import check_jobs, inline_experiment
+from ksched.experiments.evaluation.run import check_jobs, inline_experiment
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import INPUTS
+from ksched.experiments.study.loading import given_experiment, is_experiment_file, load_experiment
+from ksched.experiments.study.metrics import experiment_metrics
 from ksched.report.metrics.registry import Function, Metric
 from ksched.sizing.pools.snapshots import ALL_PLACED, size_pools, why_not_pools
 from ksched.sizing.replays.probes import search_replays
 from ksched.sizing.result import Capacity
 from ksched.sizing.targets import Target
-from ksched.study.loading import given_experiment, is_experiment_file, load_experiment
-from ksched.study.metrics import experiment_metrics
 from ksched.traces.replicates import build_trace
 
 _CALLER = "ksched.capacity"

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.common.stored_notes import run_warnings
 from ksched.common.times import parse_duration
 from ksched.common.warning_record import WarningRecord

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ksched.common.lazy_names import lazy_lookup
-from ksched.contract.check import PluginCheck, PluginContractError, check_plugin, plugin_checks
-from ksched.contract.probe import Answer, ask
 from ksched.tables.factories import make_node, make_pod, make_table, node_affinity, term
+from ksched.testing.contract.check import PluginCheck, PluginContractError, check_plugin, plugin_checks
+from ksched.testing.contract.probe import Answer, ask
 
 if TYPE_CHECKING:
     from ksched.testing.cluster import Cluster

@@ -15,19 +15,19 @@ from ksched.common.plugin_warnings import print_new
 from ksched.common.times import parse_duration
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError, nearest
+from ksched.experiments.inspection.chosen_policy import choose_policy
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.twin import with_plugin
 from ksched.framework.plugin_watch import PluginWatch
-from ksched.inspection.chosen_policy import choose_policy
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered
-from ksched.policies import ANY_CLUSTER, complete
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
+from ksched.runs.policies import ANY_CLUSTER, complete
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables.factories import make_node

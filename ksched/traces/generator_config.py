@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, model_validator
 
 from ksched.common import limits
+from ksched.common.documents import Document, described, read_document, validated
 from ksched.common.options import Options
-from ksched.documents import Document, described, read_document, validated
 from ksched.errors import InputError
 
 Positive = Annotated[float, Field(gt=0)]

@@ -10,8 +10,8 @@ from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
-from ksched.accounting.arrays import Groups
 from ksched.common import limits
+from ksched.common.accounting.arrays import Groups
 from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, LabelSelector, ObjectMeta, Pod, PodSpec, PodTemplateSpec

@@ -17,8 +17,8 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from ksched.common import stored_notes
+from ksched.common.documents import described, read_document, validated
 from ksched.common.encoding import printable
-from ksched.documents import described, read_document, validated
 from ksched.errors import InputError
 from ksched.traces.applied_edits import AppliedEdits
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema

@@ -22,12 +22,12 @@ from statistics import median
 from unittest.mock import patch
 
 from ksched.cli.plugin_trial import trial_run
+from ksched.common.result_directory.layout import ResultDirectory
 from ksched.experiments import load_experiment
+from ksched.experiments.study.planner import Planner
 from ksched.framework.configure import registry
-from ksched.result_directory.layout import ResultDirectory
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
-from ksched.study.planner import Planner
 from measuring import cpu_seconds
 
 ROOT = Path(__file__).resolve().parents[2]

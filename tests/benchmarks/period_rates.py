@@ -17,9 +17,9 @@ import pandas as pd
 
 import ksched
 from ksched.common.significance import SIGNIFICANT
+from ksched.experiments.study.first_replays import why_periods_fail
 from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.metrics.registry import all_metrics
-from ksched.study.first_replays import why_periods_fail
 from tests.benchmarks.verdict_rates import REPLAY, Heads, Tails, job_table
 
 PERIOD_METRICS = [name for name, metric in all_metrics().items() if metric.tested_by == "periods"]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from ksched.conformance.control_plane import PROGRAMS
+from ksched.testing.conformance.control_plane import PROGRAMS
 from ksched.traces import from_jobs, load_trace, write_trace
 from tests.benchmarks.usage_costs import week
 from tests.prometheus.server import prometheus

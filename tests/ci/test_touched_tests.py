@@ -19,10 +19,10 @@ def selected(*paths):
     [
         ("ksched/features/faults/injector.py", "tests/unit/features/faults"),
         ("ksched/features/autoscaling/karpenter/packing.py", "tests/unit/features/autoscaling"),
-        ("ksched/accounting/derive.py", "tests/unit/runs/jobs"),
+        ("ksched/common/accounting/derive.py", "tests/unit/runs/jobs"),
         ("ksched/runs/direct/rows.py", "tests/combinations/test_combinations.py::test_both_paths_give_equal_tables"),
         ("ksched/runs/direct/rows.py", "tests/unit/runs/direct"),
-        ("ksched/contract/probe.py", "tests/unit/contract"),
+        ("ksched/testing/contract/probe.py", "tests/unit/testing/contract"),
         ("ksched/cluster/scheduler/binding.py", "tests/unit/cluster/scheduler"),
         ("ksched/cli/explain.py", "tests/e2e/test_explain_cli.py"),
         ("ksched/cli/traces.py", "tests/unit/traces/test_traces_cli.py"),

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
-from ksched.documents import pieces
+from ksched.common.documents import pieces
 from ksched.errors import InputError
 from ksched.traces import from_jobs, write_trace
 from tests.clusters.dumps import Dump, container

@@ -6,9 +6,9 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
+from ksched.experiments.inspection.manifests.objects import Manifests
 from ksched.features.freed_nodes.reasons import RULES
 from ksched.framework import TieBreak
-from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Node, Pod
 from ksched.objects.daemons import belongs_to_node
 from ksched.sizing.pools.cluster import SizedCluster

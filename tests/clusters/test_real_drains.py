@@ -12,7 +12,7 @@ from random import Random
 import pytest
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.conformance.control_plane import PROGRAMS
+from ksched.testing.conformance.control_plane import PROGRAMS
 from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, spread
 from tests.clusters.plan_checker import read_rows
 from tests.clusters.running_dumps import DO_NOT_DISRUPT, ROLES, SCRATCH, add_changed_templates

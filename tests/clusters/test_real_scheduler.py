@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
-from ksched.conformance.control_plane import PROGRAMS
+from ksched.testing.conformance.control_plane import PROGRAMS
 from tests.clusters.dumps import HOST, ZONE, apart, container, spread
 from tests.control_plane import CONTROLLERS, ControlPlane
 

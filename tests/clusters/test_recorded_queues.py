@@ -11,8 +11,8 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan
+from ksched.experiments.study.flags import TraceStudy
 from ksched.objects.kueue_labels import absences_of
-from ksched.study.flags import TraceStudy
 from ksched.traces import write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.formats.kubectl import read_dump

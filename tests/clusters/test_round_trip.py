@@ -13,7 +13,7 @@ import pytest
 import ksched
 from ksched.cluster.apiserver.selection import Selection
 from ksched.common.times import EPOCH
-from ksched.inspection.specs import spec_of_fragments
+from ksched.experiments.inspection.specs import spec_of_fragments
 from ksched.live import recording_file
 from ksched.objects import Job, Node, Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 import ksched
-from ksched.documents import merge, read_document
+from ksched.common.documents import merge, read_document
 from tests.combinations.runner import draw_features, draw_scenario, refused_pair
 
 SEEDS = [seed for seed in range(60) if not refused_pair(draw_features(seed))]

@@ -60,7 +60,7 @@ RUN_END = "ksched.runs.jobs.run_end.RunEnd"
 RECOVERY = "ksched.runs.jobs.recovery.Recovery"
 BUGS = {
     "the run never ends": Bug("termination", "descheduler", f"{RUN_END}._check", do_nothing),
-    "a valid experiment is refused": Bug("refusal", "", "ksched.study.planner.make_plan", refuse),
+    "a valid experiment is refused": Bug("refusal", "", "ksched.experiments.study.planner.make_plan", refuse),
     "a refusal comes during the run": Bug("crash", "", "ksched.runs.simulation.Simulation.run", refuse),
     "kubelets admit everything": Bug(
         "node_capacity",
@@ -97,7 +97,7 @@ BUGS = {
     "lost pods are not resubmitted": Bug("completion", "bare_pods node_churn", f"{RECOVERY}._resubmit", do_nothing),
     "the run ends at its first check": Bug("completion", "gangs", f"{RUN_END}._check", end_early),
     "time on a node counts as wait": Bug(
-        "tables", "", "ksched.accounting.arrays.Groups.following", lambda original, *args: original(*args) * 0
+        "tables", "", "ksched.common.accounting.arrays.Groups.following", lambda original, *args: original(*args) * 0
     ),
     "allocation is sampled": Bug(
         "metrics", "", "ksched.report.metrics.outcomes._states_with", lambda original, run, column: run.samples

@@ -18,10 +18,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from ksched.conformance.deviations import DEVIATIONS
-from ksched.conformance.run import Agreement, CaseResult, run, select
 from ksched.experiments.executors import default_jobs
 from ksched.framework.kubernetes.version import known_versions
+from ksched.testing.conformance.deviations import DEVIATIONS
+from ksched.testing.conformance.run import Agreement, CaseResult, run, select
 
 DATA = Path(__file__).parent / "data"
 

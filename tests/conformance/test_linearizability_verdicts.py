@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from ksched.verify.linearizability import Operation, is_linearizable
+from ksched.testing.verify.linearizability import Operation, is_linearizable
 
 _LINE = re.compile(r"\S+\s+jepsen\.util - (\d+)\s+:(\w+)\s+:(\w+)\s+(.*)")
 _DATA = os.environ.get("KSCHED_DATA")

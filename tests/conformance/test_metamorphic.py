@@ -15,11 +15,11 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from ksched.conformance.cases import evaluate_case
-from ksched.contract import clusters
-from ksched.contract.clusters import pod_affinity, spread_constraints
 from ksched.objects import Quantity
 from ksched.objects.gpu import GPU_MILLI
+from ksched.testing.conformance.cases import evaluate_case
+from ksched.testing.contract import clusters
+from ksched.testing.contract.clusters import pod_affinity, spread_constraints
 from tests.strategies import Drawn
 
 pytestmark = pytest.mark.slow

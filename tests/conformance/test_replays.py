@@ -7,9 +7,9 @@ import pytest
 from typer.testing import CliRunner
 
 from ksched.cli.app import app
-from ksched.conformance import replays
-from ksched.conformance.control_plane import PROGRAMS
 from ksched.errors import InputError
+from ksched.testing.conformance import replays
+from ksched.testing.conformance.control_plane import PROGRAMS
 
 DATA = Path(__file__).parent / "data" / "replays"
 

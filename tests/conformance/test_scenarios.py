@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.conformance.scenarios import check_scenario, read_scenarios
+from ksched.testing.conformance.scenarios import check_scenario, read_scenarios
 
 RECORDED = Path(__file__).parent / "data" / "controllers-1.36.jsonl.gz"
 COMPARED = {"end": 1097, "history": 1236}

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from ksched.conformance.recordings import read_sessions
-from ksched.conformance.sessions import DEVIATIONS, replay
+from ksched.testing.conformance.recordings import read_sessions
+from ksched.testing.conformance.sessions import DEVIATIONS, replay
 
 RECORDED = Path(__file__).parent / "data" / "apiserver-1.36.jsonl.gz"
 REQUESTS = 3621

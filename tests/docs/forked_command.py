@@ -26,7 +26,7 @@ FORKS.set_forkserver_preload(
         "rich.table",
         "ksched.experiments.sweep",
         "ksched.runs.direct.cluster",
-        "ksched.study.planner",
+        "ksched.experiments.study.planner",
         "ksched.report.write",
         "ksched.report.charts",
         "ksched.report.analysis.comparison",

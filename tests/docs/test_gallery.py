@@ -13,8 +13,8 @@ from write_reference import shipped_plugins
 
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import registered
-from ksched.policies import PolicyFragment
-from ksched.policies.expansion import scheduler_source
+from ksched.runs.policies import PolicyFragment
+from ksched.runs.policies.expansion import scheduler_source
 
 SHIPPED = shipped_plugins()
 POLICIES = {name: cls for name, cls in SHIPPED.items() if folder_of(cls) != THE_SCHEDULER}

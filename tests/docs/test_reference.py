@@ -22,11 +22,11 @@ from write_reference import API_FOLDER, COMMAND, FOLDER, MODELS, pages, python_p
 
 import ksched
 from ksched.cli.app import app
-from ksched.contract.clauses import CLAUSES
 from ksched.framework import descheduling, protocols
 from ksched.report import write_report
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics.registry import all_metrics
+from ksched.testing.contract.clauses import CLAUSES
 from ksched.traces import schema, write_trace
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import GeneratorConfig

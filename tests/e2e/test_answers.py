@@ -10,12 +10,12 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan, run_plan
+from ksched.experiments.study.flags import TraceStudy
 from ksched.experiments.sweep import reserved_for
 from ksched.report.answer.columns import COSTS
 from ksched.report.export.latex import main_table
 from ksched.report.page import tables, validity
 from ksched.report.page.tables import column_scale
-from ksched.study.flags import TraceStudy
 from tests.e2e.recordings import Recording
 from tests.unit.report.invented import invented
 

@@ -11,9 +11,9 @@ import pytest
 import ksched
 from ksched.experiments import load_experiment, make_plan
 from ksched.experiments.runner import SweepResult
+from ksched.experiments.study.flags import TraceStudy
 from ksched.report.page.terminal import answer_lines
 from ksched.runs.source import trace_of
-from ksched.study.flags import TraceStudy
 from ksched.traces import from_jobs, write_trace
 
 ORDER = """
@@ -174,7 +174,7 @@ def test_a_long_trace_is_replayed_once_for_each_policy(cli):
 @pytest.mark.slow
 @pytest.mark.parametrize(("gap", "count", "reason"), [(70, 50, "too short"), (90, 200, "too congested")])
 def test_draws_follow_where_periods_cannot_give_a_verdict(cli, monkeypatch, gap, count, reason):
-    monkeypatch.setattr("ksched.study.defaults.replicates.DRAWS", 2)
+    monkeypatch.setattr("ksched.experiments.study.defaults.replicates.DRAWS", 2)
     write_jobs("other", gap, count=count)
     finding, progress = compare(cli, "other", "--policy", "mine.py", "--rival", "default")
     assert f"{reason} for periods" in progress and "2 bootstrap draws" in finding

@@ -20,7 +20,7 @@ UNUSED = (
     "ksched.features.autoscaling.cluster_autoscaler.autoscaler",
     "ksched.features.autoscaling.descheduler.descheduler",
     "ksched.features.autoscaling.karpenter.karpenter",
-    "ksched.inspection.session",
+    "ksched.experiments.inspection.session",
     "ksched.report.write",
     "multiprocessing.popen_spawn_posix",  # no worker is started
 )

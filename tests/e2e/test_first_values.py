@@ -17,7 +17,7 @@ NODES = [{"name": "a", "cpu": 4, "mem_gb": 8}]
 @pytest.mark.parametrize("defaults", [{}, {"defaults": "auto", "rivals": []}])
 @pytest.mark.parametrize(("long_s", "expected"), [(0, ["default", "BestFit"]), (math.inf, [])])
 def test_only_a_long_comparison_prints_first_values(tmp_path, monkeypatch, capsys, defaults, long_s, expected):
-    monkeypatch.setattr("ksched.study.outlook._LONG_S", long_s)
+    monkeypatch.setattr("ksched.experiments.study.outlook._LONG_S", long_s)
     keys = {"seed": [1, 2], "primary": ["job_wait_mean"], **defaults}
     ksched.evaluate(["default", "BestFit"], JOBS, nodes=NODES, jobs=1, output=tmp_path / "out", **keys)
     printed = re.findall(r"first replay, mean job wait: (\w+) ([\d.]+) s", capsys.readouterr().err)

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
-from ksched.result_directory.named_code import VARIABLE, may_run, place_of, simulation_code
+from ksched.common.result_directory.named_code import VARIABLE, may_run, place_of, simulation_code
 from ksched.traces import from_jobs, write_trace
 
 ANNOUNCE = "import sys\nprint('LOADED', file=sys.stderr)\n"

@@ -17,7 +17,7 @@ from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.experiments.inline import Inputs
 from ksched.framework.binding_cycle import BindingCycle
-from ksched.policies import ANY_CLUSTER, ClusterTraits, complete, read_policy
+from ksched.runs.policies import ANY_CLUSTER, ClusterTraits, complete, read_policy
 from ksched.runs.source import trace_of
 
 pytestmark = pytest.mark.slow
@@ -264,6 +264,6 @@ def test_additions_are_shown_and_do_not_depend_on_docstrings():
     shown = command("profile", "show", "FGD")
     assert "# Added: GpuBestFit: breaks the ties of FGD" in shown and "# Added: GpuShare: FGD needs it" in shown
     assert "# Added where the workload needs it: Coscheduling" in shown
-    code = "from ksched.policies.names import fragment_of_names; print(fragment_of_names(['FGD'])['score'])"
+    code = "from ksched.runs.policies.names import fragment_of_names; print(fragment_of_names(['FGD'])['score'])"
     without_docstrings = subprocess.run([sys.executable, "-OO", "-B", "-c", code], capture_output=True, text=True)
     assert without_docstrings.stdout.strip() == "{'FGD': 101, 'GpuBestFit': 1}"

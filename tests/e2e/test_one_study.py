@@ -97,7 +97,7 @@ def values(metric):
 @pytest.mark.parametrize("write", [job_table, named_workload, history])
 def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_prices, autoscales):
     monkeypatch.setenv("KSCHED_DATA", str(Path.cwd()))
-    monkeypatch.setattr("ksched.study.defaults.replicates._SEEDS", 1)
+    monkeypatch.setattr("ksched.experiments.study.defaults.replicates._SEEDS", 1)
     trace = write()
     keys = {}
     options = ["--policy", "keep.py", "--arg", "spare=4000"]

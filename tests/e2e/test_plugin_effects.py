@@ -8,7 +8,7 @@ import pytest
 
 import ksched
 from ksched.experiments import load_experiment, make_plan
-from ksched.study.flags import TraceStudy
+from ksched.experiments.study.flags import TraceStudy
 from ksched.traces import from_jobs, write_trace
 
 NODES = [{"name": f"n{n}", "cpu": 64, "mem_gb": 256, "labels": f"disk={'ssd' if n < 6 else 'hdd'}"} for n in range(12)]

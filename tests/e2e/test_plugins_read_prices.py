@@ -5,9 +5,9 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.contract import clusters
 from ksched.tables import NodeView
 from ksched.testing import make_node, make_table
+from ksched.testing.contract import clusters
 from tests.e2e.recordings import Recording
 
 QUIET = {"jobs": 1, "progress": False}

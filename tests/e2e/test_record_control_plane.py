@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 import pytest
 
 import ksched
-from ksched.conformance.control_plane import PROGRAMS
+from ksched.testing.conformance.control_plane import PROGRAMS
 from ksched.traces.schema import EndState
 from tests.control_plane import CONTROLLERS, ControlPlane
 

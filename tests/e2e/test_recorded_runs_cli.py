@@ -38,7 +38,7 @@ def rejected(recorded: Path) -> dict:
     """A decision of the default policy that found no node, as recorded."""
     import pyarrow.parquet as pq
 
-    from ksched.inspection.reopen import find_run
+    from ksched.experiments.inspection.reopen import find_run
 
     table = pq.read_table(find_run(recorded / "out", axes={"policy": "default"}).folder / "decisions.parquet")
     return next(row for row in table.to_pylist() if row["node"] is None)

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.inspection.stored_explanation import StoredExplanation
+from ksched.experiments.inspection.stored_explanation import StoredExplanation
 from ksched.report.charts import workload_figures
 from ksched.report.views.node_use import node_use
 from ksched.traces.edit import TraceEdits, edit_trace

@@ -12,8 +12,8 @@ from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.objects import Pod, PodSchedulingGroup, WorkloadReference
 from ksched.objects.apis.pod_groups import gang_of, workload_of
-from ksched.policies import PolicyFragment
-from ksched.policies.expansion import scheduler_source
+from ksched.runs.policies import PolicyFragment
+from ksched.runs.policies.expansion import scheduler_source
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_pod
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one

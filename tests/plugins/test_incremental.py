@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ksched.contract.clusters import World
 from ksched.errors import PluginError
 from ksched.framework import Framework, Profile, TieBreak, default_configuration, load_configuration
 from ksched.framework.configure.registry import find, registered
@@ -18,6 +17,7 @@ from ksched.framework.decisions import Decision
 from ksched.framework.kubernetes.version import DEFAULT
 from ksched.objects import Pod
 from ksched.tables import PodView
+from ksched.testing.contract.clusters import World
 from tests.strategies import Drawn, choosers, pods, worlds
 
 EVENTS = 6

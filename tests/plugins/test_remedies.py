@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ksched.experiments.inspection.manifests.explain import explain_objects
 from ksched.framework import Cycle
-from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables import NodeView, PodView

@@ -21,11 +21,11 @@ from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import find, registered
 from ksched.live.extender import application
 from ksched.play.keys import PlayKeys, StepKeys
-from ksched.policies import PolicyFragment
 from ksched.report import statistics
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING
 from ksched.report.metrics.registry import all_metrics
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.policies import PolicyFragment
 from ksched.runs.replay_options import ReplayOptions
 from ksched.serve.discovery import built_in
 from ksched.traces import schema

@@ -24,12 +24,12 @@ REASONS = ("corrected", "wording", "internal")
 PUBLIC_TESTS = (
     "tests/docs/test_documents.py::test_what_a_document_shows_happens",
     "tests/e2e",
-    "tests/unit/contract",
-    "tests/unit/evaluation",
+    "tests/unit/testing/contract",
+    "tests/unit/experiments/evaluation",
     "tests/unit/gym",
     "tests/unit/objective",
     "tests/unit/testing",
-    "tests/unit/tuning",
+    "tests/unit/experiments/tuning",
     "tests/unit/test_public.py",
 )
 """The manual's examples, the commands, and the packages whose tests mostly call public names."""

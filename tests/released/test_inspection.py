@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
-from ksched.inspection.reopen import find_run
-from ksched.inspection.stored_explanation import StoredExplanation
+from ksched.experiments.inspection.reopen import find_run
+from ksched.experiments.inspection.stored_explanation import StoredExplanation
 from tests.released.archives import VERSIONS, unpacked
 
 

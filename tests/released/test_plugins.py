@@ -6,12 +6,12 @@ import sys
 
 import pytest
 
-from ksched.contract.check import plugin_checks
 from ksched.framework.configure import registry
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.protocols import POINTS, has_method
 from ksched.tables import PodView
 from ksched.testing import Cluster, make_node, make_pod, make_table
+from ksched.testing.contract.check import plugin_checks
 from tests.unit.framework.build import framework
 
 

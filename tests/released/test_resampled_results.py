@@ -7,8 +7,8 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.inspection.reopen import find_run
-from ksched.inspection.stored_explanation import StoredExplanation
+from ksched.experiments.inspection.reopen import find_run
+from ksched.experiments.inspection.stored_explanation import StoredExplanation
 from ksched.report.analysis.reasons import Reason
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.released.archives import unpacked

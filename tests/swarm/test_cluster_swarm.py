@@ -1,6 +1,6 @@
 """What Kubernetes promises holds in random clusters under random faults, and mistakes made on purpose are noticed.
 
-Ten thousand seeds: ``python -m ksched.verify.cluster_swarm --seeds 0:10000``.
+Ten thousand seeds: ``python -m ksched.testing.verify.cluster_swarm --seeds 0:10000``.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ import pytest
 from ksched.features.faults.options import FaultSpec
 from ksched.sim.kernel import MINUTE
 from ksched.sim.streams import Streams
-from ksched.verify.cluster_invariants import INVARIANTS
-from ksched.verify.cluster_mutations import MUTATIONS, Mutation, hunt
-from ksched.verify.cluster_swarm import draw_faults, run
+from ksched.testing.verify.cluster_invariants import INVARIANTS
+from ksched.testing.verify.cluster_mutations import MUTATIONS, Mutation, hunt
+from ksched.testing.verify.cluster_swarm import draw_faults, run
 
 SEEDS_PER_TEST = 25
 

@@ -1,16 +1,16 @@
 """Histories under random faults hold what etcd promises, and mistakes made on purpose are noticed.
 
-Ten thousand seeds: ``python -m ksched.verify.etcd_swarm --seeds 0:10000``.
+Ten thousand seeds: ``python -m ksched.testing.verify.etcd_swarm --seeds 0:10000``.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from ksched.verify.etcd_mutations import MUTATIONS, Mutation, hunt
-from ksched.verify.etcd_scenarios import SCENARIOS, Scenario
-from ksched.verify.etcd_swarm import run
-from ksched.verify.swarm import violation_of
+from ksched.testing.verify.etcd_mutations import MUTATIONS, Mutation, hunt
+from ksched.testing.verify.etcd_scenarios import SCENARIOS, Scenario
+from ksched.testing.verify.etcd_swarm import run
+from ksched.testing.verify.swarm import violation_of
 
 SEEDS_PER_TEST = 25
 

@@ -20,7 +20,7 @@ from ksched.framework.plugin_record import PluginRecord
 from ksched.objects.core.pod import Pod
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.protection import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES
-from ksched.scaler_options.karpenter import KarpenterOptions
+from ksched.runs.scaler_options.karpenter import KarpenterOptions
 from ksched.sim.streams import Streams
 from ksched.tables.node_table import Metrics
 

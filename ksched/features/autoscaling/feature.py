@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.documents import KeyPath
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
-from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile

@@ -30,8 +30,8 @@ from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL, PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.feature import Setup
-from ksched.scaler_options.karpenter import KarpenterOptions, NodePool
-from ksched.scaler_options.settings import ScalerOptions, with_settings
+from ksched.runs.scaler_options.karpenter import KarpenterOptions, NodePool
+from ksched.runs.scaler_options.settings import ScalerOptions, with_settings
 from ksched.tables.node_view import annotated_price
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_node_pools
 from ksched.traces.nodes import DEFAULT_MAX_PODS, node_names, node_of_row

@@ -19,8 +19,8 @@ from ksched.common import limits
 from ksched.common.options import Options
 from ksched.features.autoscaling.descheduler.policy import Descheduling, with_policy_file
 from ksched.objects.machinery.quantity import Quantity
-from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
-from ksched.scaler_options.karpenter import GroupTaint, KarpenterOptions
+from ksched.runs.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
+from ksched.runs.scaler_options.karpenter import GroupTaint, KarpenterOptions
 from ksched.sim.delays import Constant, Delay
 from ksched.sim.kernel import MINUTE
 

@@ -14,10 +14,10 @@ from ksched.errors import InputError
 from ksched.features.autoscaling.options import AutoscalingOptions, GroupOverrides, NodeGroup
 from ksched.objects import CSINode, Node
 from ksched.objects.protection import RESUBMITTED, WAS_BARE
+from ksched.runs.scaler_options.cluster_autoscaler import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
+from ksched.runs.scaler_options.karpenter import KarpenterOptions
+from ksched.runs.scaler_options.settings import ScalerOptions
 from ksched.runs.source import Source
-from ksched.scaler_options.cluster_autoscaler import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
-from ksched.scaler_options.karpenter import KarpenterOptions
-from ksched.scaler_options.settings import ScalerOptions
 from ksched.sim.delays import Constant
 from ksched.sim.kernel import SECOND
 from ksched.traces import Trace

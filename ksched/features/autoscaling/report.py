@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 
 import pandas as pd
 
-from ksched.accounting import states
 from ksched.common import limits
+from ksched.common.accounting import states
 from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.occupancy import measured_us

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.documents import KeyPath
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
-from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features.faults.kinds import ApiserverRestart, OfMember, OfNodes
 from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate

@@ -9,8 +9,8 @@ from functools import partial
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
-from ksched.accounting.arrays import Bools
+from ksched.common.accounting import states
+from ksched.common.accounting.arrays import Bools
 from ksched.features.faults.report import marks_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.common.nouns import first_of
 from ksched.features.right_sizing.objections import Effect
 from ksched.features.right_sizing.patches import patch_name, patch_text, undo_text

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
 
+from ksched.common.result_directory.layout import FOLLOW_UPS, ROUND, FollowUp
 from ksched.features.right_sizing.objections import Effect, Objection
 from ksched.objects.resources import CPU, MEMORY
 from ksched.report.analysis.eligibility import check_win
@@ -21,7 +22,6 @@ from ksched.report.answer.service_sentences import harm_text
 from ksched.report.data.opening import further_runs
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.services import stuck_pods, sum_by_service
-from ksched.result_directory.layout import FOLLOW_UPS, ROUND, FollowUp
 
 UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _MAX_ROUNDS = 3

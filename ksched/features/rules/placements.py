@@ -13,8 +13,8 @@ from functools import partial
 import numpy as np
 import pyarrow as pa
 
-from ksched.accounting.rule_names import CONSTRAINTS, GANGS, GPU_DEVICES, TOPOLOGY
 from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.common.accounting.rule_names import CONSTRAINTS, GANGS, GPU_DEVICES, TOPOLOGY
 from ksched.framework import Framework, load_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile

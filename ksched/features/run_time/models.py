@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from ksched.cluster.kubelet.execution.cpu_shares import share_cpu_now
 from ksched.cluster.kubelet.execution.work import Machine, RunningPod, cpu_demand
+from ksched.common.documents import read_document
 from ksched.common.nouns import did_you_mean
-from ksched.documents import read_document
 from ksched.errors import InputError
 from ksched.features.run_time.options import Neighbours, Pairs
 from ksched.objects.node_labels import resolve_label

@@ -16,10 +16,10 @@ from urllib.parse import urlsplit
 from pydantic import Field, ValidationInfo, field_validator, model_validator
 from pydantic.alias_generators import to_snake
 
+from ksched.common.documents import Document, KeyPath, described, read_documents, validated
 from ksched.common.nouns import count, did_you_mean
 from ksched.common.options import CamelOptions
 from ksched.common.times import parse_go_duration
-from ksched.documents import Document, KeyPath, described, read_documents, validated
 from ksched.errors import InputError
 from ksched.framework.configure.other_tools import POLICY_FILES, refuse_foreign_file
 from ksched.objects.wellknown import DEFAULT_SCHEDULER

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Annotated, Any
 
-from ksched.documents import Document
+from ksched.common.documents import Document
 from ksched.errors import InputError, nearest
 
 

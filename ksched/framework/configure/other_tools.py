@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection
 from typing import Any, NamedTuple
 
-from ksched.documents import Document
+from ksched.common.documents import Document
 from ksched.errors import InputError
 
 

@@ -30,9 +30,9 @@ from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of
 _OURS = ("ksched", "ksched_plugins")
 _FOLDERS = tuple(f"{name}/" for name in _OURS)
 _BEFORE_RUNS = (
-    "ksched/inspection/__init__.py",
-    "ksched/inspection/manifests/__init__.py",
-    "ksched/inspection/manifests/first_pods.py",
+    "ksched/experiments/inspection/__init__.py",
+    "ksched/experiments/inspection/manifests/__init__.py",
+    "ksched/experiments/inspection/manifests/first_pods.py",
 )
 """Only the import of manifests needs these. A run's identity has the hash of the trace that it produces."""
 Read = Callable[[Path], bytes | None]

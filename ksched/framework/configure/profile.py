@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from ksched.documents import Document, validated
+from ksched.common.documents import Document, validated
 from ksched.errors import InputError
 from ksched.framework.configure import configuration, registry
 from ksched.framework.configure.configuration import (

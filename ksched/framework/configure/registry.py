@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
+from ksched.common.documents import Document, validated
 from ksched.common.entry_points import entry_points, is_shipped_module
 from ksched.common.nouns import did_you_mean
-from ksched.documents import Document, validated
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.other_tools import foreign_plugin
 from ksched.framework.configure.plugin_modules import import_module, load_file, plugin_module

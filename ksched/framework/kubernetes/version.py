@@ -15,8 +15,8 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, Field
 
+from ksched.common.documents import load_documents
 from ksched.common.options import Options
-from ksched.documents import load_documents
 from ksched.errors import InputError, nearest
 from ksched.objects import KubeObject, Node
 

@@ -11,8 +11,9 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
-from ksched.accounting.arrays import Bools, Floats
+from ksched.common.accounting import states
+from ksched.common.accounting.arrays import Bools, Floats
+from ksched.common.result_directory.layout import WARMED_UP
 from ksched.errors import PluginError
 from ksched.report.analysis.diagnosis import (
     Fingerprint,
@@ -35,7 +36,6 @@ from ksched.report.data.results import Run, RunTables, find_replicas, is_among, 
 from ksched.report.data.windows import ALL_WINDOWS, whole_replay
 from ksched.report.metrics.outcomes import waiting_share, was_placed
 from ksched.report.metrics.registry import Metric, unaltered_names
-from ksched.result_directory.layout import WARMED_UP
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""

@@ -15,11 +15,11 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.result_directory.layout import read_json
 from ksched.report.data.given_cluster import is_bought, largest_cluster, node_sizes
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import REPLICA_KEY, Results, Run, RunTables, last_attempts
-from ksched.result_directory.layout import read_json
 
 
 @dataclass(frozen=True)

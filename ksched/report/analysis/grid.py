@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ksched.common.nouns import did_you_mean
+from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.errors import InputError
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
 from ksched.report.data.windows import ALL_WINDOWS, PERIOD, pool_windows
-from ksched.result_directory.layout import SEPARATE_PERIOD
 
 
 def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:

@@ -14,8 +14,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.accounting.arrays import Bools, Floats
-from ksched.accounting.states import INTERRUPTED
+from ksched.common.accounting.arrays import Bools, Floats
+from ksched.common.accounting.states import INTERRUPTED
+from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.question import PROVISIONED
 from ksched.report.analysis.work import PACE, Shortfall
 from ksched.report.data.batches import batch_end_us
@@ -25,7 +26,6 @@ from ksched.report.data.occupancy import REQUEST, is_daemon
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Covers, Metric
-from ksched.result_directory.layout import SEPARATE_PERIOD
 
 MOST_IDLING = 0.05
 """With this much less work, no gain in nodes or energy counts."""

@@ -8,7 +8,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.accounting.effect_names import EFFECTS, REQUEST_EFFECTS, TIE_BREAK
+from ksched.common.accounting.effect_names import EFFECTS, REQUEST_EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
 from ksched.report.data.results import Results, Run

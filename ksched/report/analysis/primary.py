@@ -14,11 +14,11 @@ from typing import NamedTuple
 
 import pandas as pd
 
+from ksched.common.result_directory.named_code import may_run, metric_code, moved_file
 from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
 from ksched.report.data.results import Results, Run
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
-from ksched.result_directory.named_code import may_run, metric_code, moved_file
 
 Key = tuple[str, str]
 """(metric, part)"""

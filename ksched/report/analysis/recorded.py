@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.report.data.results import REPLICA_KEY, RunTables
 from ksched.report.data.windows import has_horizon
 

@@ -13,8 +13,8 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.accounting import states
-from ksched.accounting.rule_names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
+from ksched.common.accounting import states
+from ksched.common.accounting.rule_names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
 from ksched.units import SECOND

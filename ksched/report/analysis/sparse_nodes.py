@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.accounting.arrays import Floats
+from ksched.common.accounting.arrays import Floats
 from ksched.report.data.nodes_in_use import arrival_periods, busy_intervals, time_within, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables

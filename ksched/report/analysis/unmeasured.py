@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.report.data.job_classes import LEAST_RUN_S, Floats, seconds
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay

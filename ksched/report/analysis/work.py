@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
-from ksched.accounting.arrays import floats, ints, is_in
+from ksched.common.accounting import states
+from ksched.common.accounting.arrays import floats, ints, is_in
 from ksched.report.analysis.risks import (
     Harm,
     Risk,

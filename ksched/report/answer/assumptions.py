@@ -9,6 +9,7 @@ from statistics import fmean
 from typing import Any
 
 from ksched.common import features
+from ksched.common.result_directory.layout import CELL
 from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
@@ -18,7 +19,6 @@ from ksched.report.answer.guessed_bounds import binding_bounds
 from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch, Rollout
 from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.results import Run
-from ksched.result_directory.layout import CELL
 from ksched.units import SECOND
 
 _NOTICEABLE_SHARE = 0.1

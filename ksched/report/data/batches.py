@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import numpy as np
 
+from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.report.data.occupancy import is_daemon
 from ksched.report.data.results import Run, RunTables, is_among, once_a_run
-from ksched.result_directory.layout import SEPARATE_PERIOD
 
 
 def batch_end_us(run: RunTables) -> int | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Literal, NamedTuple
 
-from ksched.documents import read_document
+from ksched.common.documents import read_document
 
 ColumnType = Literal["integer", "number", "text", "yes or no", "list"]
 

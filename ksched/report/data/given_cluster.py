@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.accounting.arrays import Bools
+from ksched.common.accounting.arrays import Bools
 from ksched.common.limits import NODES
 from ksched.question import autoscaling_of
 from ksched.report.data.occupancy import REQUEST, mean_capacity, node_capacity, presence

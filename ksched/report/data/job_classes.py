@@ -11,7 +11,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 
 if TYPE_CHECKING:
     from ksched.report.data.results import RunTables

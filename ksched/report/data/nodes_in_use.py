@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.accounting.arrays import Floats, Ints
+from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.batches import batch_end_us
 from ksched.report.data.occupancy import REQUEST, is_daemon, node_capacity, node_intervals
 from ksched.report.data.results import RunTables, once_a_run, replicas_of

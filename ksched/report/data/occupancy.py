@@ -6,7 +6,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.accounting.arrays import Bools, Ints
+from ksched.common.accounting.arrays import Bools, Ints
 from ksched.report.data.job_classes import Floats, positions
 from ksched.report.data.results import RunTables, once_a_run
 

@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ksched.documents import read_document
+from ksched.common.documents import read_document
+from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, planned_ids
 from ksched.errors import InputError
 from ksched.report.data.results import FailedRun, Results, Run
 from ksched.report.data.windows import select_window
-from ksched.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, planned_ids
 
 _RERUN = "run the experiment again with this version of ksched into a new directory (ksched run ... -o DIR)"
 _GIVE = "give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'"

@@ -29,14 +29,14 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.accounting import derive_accounts, held_node, states
+from ksched.common.accounting import derive_accounts, held_node, states
 from ksched.common.nouns import did_you_mean
+from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
+from ksched.common.result_directory.frames import to_pandas
+from ksched.common.result_directory.layout import TABLES, read_json
 from ksched.errors import InputError
 from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.report.data.windows import row_times, whole_replay
-from ksched.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
-from ksched.result_directory.frames import to_pandas
-from ksched.result_directory.layout import TABLES, read_json
 
 if TYPE_CHECKING:
     from ksched.report.data.measurements import RunMeasurements

@@ -19,12 +19,8 @@ from typing import Any, Literal, get_args
 import pandas as pd
 
 from ksched.common.nouns import did_you_mean
-from ksched.errors import InputError
-from ksched.report.data.opening import open_results
-from ksched.report.data.results import SEED_AXIS, RunTables
-from ksched.report.metrics.registry import Metric, all_metrics, find_metric
-from ksched.result_directory.axes import axis_columns, axis_filter, check_axis
-from ksched.result_directory.layout import (
+from ksched.common.result_directory.axes import axis_columns, axis_filter, check_axis
+from ksched.common.result_directory.layout import (
     FAILED,
     RUN_COLUMNS,
     SCHEMA_VERSION,
@@ -33,6 +29,10 @@ from ksched.result_directory.layout import (
     planned_ids,
     read_json,
 )
+from ksched.errors import InputError
+from ksched.report.data.opening import open_results
+from ksched.report.data.results import SEED_AXIS, RunTables
+from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 
 Status = Literal["done", "failed", "missing", "stale"]
 STATUSES: tuple[str, ...] = get_args(Status)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pyarrow as pa
 
-from ksched.accounting.arrays import Floats, positions, take
+from ksched.common.accounting.arrays import Floats, positions, take
 
 if TYPE_CHECKING:
     from ksched.report.data.results import Results, Run, RunTables

@@ -7,8 +7,8 @@ import math
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
-from ksched.accounting.arrays import Ints
+from ksched.common.accounting import states
+from ksched.common.accounting.arrays import Ints
 from ksched.report.data.job_classes import Floats, seconds
 from ksched.report.data.nodes_in_use import billed_mean, billed_periods, sum_steps, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity

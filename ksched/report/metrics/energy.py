@@ -10,9 +10,9 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.documents import Document, validated
-from ksched.power import EnergyOptions, NodePower
-from ksched.power.options import HOURS
+from ksched.common.documents import Document, validated
+from ksched.common.power import EnergyOptions, NodePower
+from ksched.common.power.options import HOURS
 from ksched.report.data.occupancy import node_intervals
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, UNTIMED, Need, energy_need

@@ -11,7 +11,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.report.data.job_classes import (
     CLASSES,
     LEAST_RUN_S,

@@ -7,8 +7,8 @@ import math
 import numpy as np
 import pandas as pd
 
-from ksched.accounting import states
-from ksched.accounting.arrays import Bools, Ints
+from ksched.common.accounting import states
+from ksched.common.accounting.arrays import Bools, Ints
 from ksched.report.data.nodes_in_use import billed_periods
 from ksched.report.data.occupancy import is_daemon
 from ksched.report.data.results import RunTables, once_a_run

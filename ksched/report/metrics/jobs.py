@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 import numpy as np
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.report.data.job_classes import end_seconds, seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity, measured_us
 from ksched.report.data.results import RunTables, once_a_run

@@ -11,7 +11,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.report.data.occupancy import measured_us, state_series
 from ksched.report.data.results import RunTables, is_among, last_attempts, once_a_run
 from ksched.report.data.windows import has_horizon

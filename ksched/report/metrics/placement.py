@@ -10,7 +10,7 @@ import math
 import numpy as np
 import pandas as pd
 
-from ksched.accounting.arrays import Ints
+from ksched.common.accounting.arrays import Ints
 from ksched.report.data.given_cluster import has_only_autoscaler_taints, untolerated_counts
 from ksched.report.data.nodes_in_use import busy_intervals, fewest_nodes, mean_and_peak, nodes_in_use, sum_steps
 from ksched.report.data.occupancy import REQUEST, is_daemon, knows_daemons, node_capacity

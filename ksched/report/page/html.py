@@ -10,6 +10,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from ksched._compat import renamed_argument
+from ksched.common.result_directory.layout import kubernetes_of
 from ksched.report import charts
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
@@ -45,7 +46,6 @@ from ksched.report.page.tables import (
 )
 from ksched.report.views.node_use import gantt
 from ksched.report.views.series import unscheduled_table
-from ksched.result_directory.layout import kubernetes_of
 from ksched.shipped import shipped
 
 if TYPE_CHECKING:

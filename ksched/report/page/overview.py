@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from statistics import fmean
 
 from ksched.common import nouns
+from ksched.common.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_PERIOD, read_json
 from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
@@ -16,7 +17,6 @@ from ksched.report.answer.record import MetricColumn
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
-from ksched.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_PERIOD, read_json
 
 MOST_NAMED = 3
 """Workloads that are described on the first screen."""

@@ -14,6 +14,7 @@ from rich.text import Text
 
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import not_printed
+from ksched.common.result_directory.layout import CELL
 from ksched.common.warning_record import Rank, warning_line
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cells_of, column_name, differs
@@ -31,7 +32,6 @@ from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.explanation import advice, cause, explanation
 from ksched.report.page.tables import RECORDED, column_scale, legends, main_table, metric_cell, replicate_counts
 from ksched.report.page.terminal import STYLES, answer_lines
-from ksched.result_directory.layout import CELL
 
 MOST_LINES = 26
 """With the lines about the runs and the report's path, the command prints at most 30. A sweep adds a line per value."""

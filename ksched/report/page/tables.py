@@ -11,6 +11,7 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.common.result_directory.layout import CELL
 from ksched.question import FILL
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.eligibility import check_win
@@ -31,7 +32,6 @@ from ksched.report.page.numbers import (
     separating,
     shared_scale,
 )
-from ksched.result_directory.layout import CELL
 
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"

@@ -17,8 +17,8 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.accounting import states
 from ksched.common import nouns
+from ksched.common.accounting import states
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
 from ksched.report.data.nodes_in_use import last_arrival_us

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ksched.accounting.states import EVICTED
 from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.kubelet.execution.usage import Consumer, Usage
 from ksched.cluster.kubelet.node.pressure import (
@@ -23,6 +22,7 @@ from ksched.cluster.kubelet.node.status import PressureReporter
 from ksched.cluster.kubelet.pods.containers import MAIN, ContainerRun
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
 from ksched.cluster.kubelet.runtime.runc import KILLED, OOM_KILLED
+from ksched.common.accounting.states import EVICTED
 from ksched.objects.core.pod import ContainerStatus
 from ksched.objects.machinery.meta import with_condition
 from ksched.objects.resources import MEMORY, lasting_containers

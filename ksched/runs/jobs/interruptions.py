@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from ksched.accounting import states
+from ksched.common.accounting import states
 from ksched.objects import Pod
 from ksched.objects.machinery.base import values_of
 from ksched.objects.wellknown import FAILED, PREEMPTION_BY_SCHEDULER

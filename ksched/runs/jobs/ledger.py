@@ -11,8 +11,8 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from ksched.accounting import states
 from ksched.cluster.kubelet.execution.progress import WorkProgress
+from ksched.common.accounting import states
 from ksched.objects import Deployment, Pod
 from ksched.objects.job_identity import job_name
 from ksched.objects.scaling import WORKER_OF

@@ -11,9 +11,9 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from ksched.accounting.arrays import nullable_floats
-from ksched.accounting.states import COMPLETED
-from ksched.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
+from ksched.common.accounting.arrays import nullable_floats
+from ksched.common.accounting.states import COMPLETED
+from ksched.common.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
 from ksched.objects import CPU
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
 from ksched.runs.recording.pod_log import requested

@@ -14,8 +14,8 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting.arrays import Groups
-from ksched.accounting.states import INTERRUPTED
+from ksched.common.accounting.arrays import Groups
+from ksched.common.accounting.states import INTERRUPTED
 from ksched.objects import CPU, MEMORY, Pod
 from ksched.objects.apis.batch import job_labels
 from ksched.objects.daemons import belongs_to_node

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from ksched.accounting.arrays import Ints, positions
+from ksched.common.accounting.arrays import Ints, positions
 from ksched.objects import Node, PodSpec, Toleration
 from ksched.objects.core.node import Taint
 from ksched.objects.core.tolerations import PREFER_NO_SCHEDULE, tolerates

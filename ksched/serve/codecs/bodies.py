@@ -8,7 +8,7 @@ from typing import Any
 import yaml
 
 from ksched.cluster.apiserver.errors import ApiError, bad_request
-from ksched.documents import yaml_dialect
+from ksched.common.documents import yaml_dialect
 from ksched.serve.codecs import protobuf
 from ksched.serve.codecs.decoding import Decoded, GoError, decode, go_kind, parse_json
 from ksched.serve.codecs.go_text import syntax_error

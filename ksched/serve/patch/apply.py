@@ -6,7 +6,7 @@ import json
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.errors import ApiError, bad_request, internal
-from ksched.documents import load_documents
+from ksched.common.documents import load_documents
 from ksched.errors import InputError
 from ksched.serve.codecs.bodies import read_object
 from ksched.serve.codecs.decoding import GoError, conversion_error, parse_json

@@ -9,7 +9,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ksched.documents import read_document
+from ksched.common.documents import read_document
 from ksched.serve.registry.conversions import to_stored
 from ksched.serve.tables import cells as formats
 from ksched.serve.tables import pods

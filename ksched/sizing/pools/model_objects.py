@@ -13,7 +13,7 @@ from typing import Any
 from ksched.cluster.controllers.apps import stateful_pods
 from ksched.cluster.controllers.common.pods import controller_reference
 from ksched.cluster.controllers.config import TRACKING_FINALIZER
-from ksched.inspection.manifests.dependents import with_uid
+from ksched.experiments.inspection.manifests.dependents import with_uid
 from ksched.objects import Job, KubeObject, Node, ObjectMeta, Pod, StatefulSet, Taint, default
 from ksched.objects.apis.apps import ReplicaSet
 from ksched.objects.apis.batch import JobStatus

@@ -14,7 +14,7 @@ import pyarrow as pa
 
 import ksched
 from ksched.common import limits
-from ksched.documents import merge
+from ksched.common.documents import merge
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, plain_keys, rewritten

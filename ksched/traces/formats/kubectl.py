@@ -199,7 +199,7 @@ def _has_run(objects: Sequence[KubeObject], dump: DumpFiles) -> bool:
 
 def _apply(objects: Sequence[KubeObject], record: ClusterRecord, where: str) -> list[KubeObject] | None:
     """Add the pods of workloads, and warn of those that are not created; None if no workload lacks pods."""
-    from ksched.inspection.manifests.first_pods import with_first_pods
+    from ksched.experiments.inspection.manifests.first_pods import with_first_pods
 
     try:
         applied = with_first_pods(objects, where)

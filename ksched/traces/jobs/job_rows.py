@@ -11,8 +11,8 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting.arrays import Groups, encoded, is_in
 from ksched.common import limits, nouns
+from ksched.common.accounting.arrays import Groups, encoded, is_in
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency

@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting.arrays import Groups
+from ksched.common.accounting.arrays import Groups
 from ksched.common.csv_files import column_key
 from ksched.traces.build import masked
 from ksched.traces.jobs.cells import Clock

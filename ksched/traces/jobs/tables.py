@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting.arrays import Groups, is_in
+from ksched.common.accounting.arrays import Groups, is_in
 from ksched.common.csv_files import column_key
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of

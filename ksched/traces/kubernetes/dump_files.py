@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import IO, Any
 
 from ksched.common import limits
+from ksched.common.documents import Document, decoded, each_document, load_documents
+from ksched.common.documents.document import check_expansion
 from ksched.common.files import opened
-from ksched.documents import Document, decoded, each_document, load_documents
-from ksched.documents.document import check_expansion
 from ksched.errors import InputError
 from ksched.objects.kinds import KINDS
 from ksched.objects.manifests import WITHOUT_EFFECT

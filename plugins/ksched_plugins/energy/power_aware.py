@@ -6,9 +6,9 @@ import numpy as np
 import numpy.typing as npt
 from pydantic import Field
 
+from ksched.common.power import EnergyOptions, NodePower
 from ksched.framework import Cycle, MinMaxNormalizer
 from ksched.objects import CPU, PODS
-from ksched.power import EnergyOptions, NodePower
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched_plugins.plugin_args import PluginArgs
 

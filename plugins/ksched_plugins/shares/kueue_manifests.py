@@ -8,7 +8,7 @@ from typing import Any, ClassVar, Literal, TypeVar
 
 from pydantic import ConfigDict, Field
 
-from ksched.documents import Document, KeyPath, each_document, validated
+from ksched.common.documents import Document, KeyPath, each_document, validated
 from ksched.errors import InputError, nearest
 from ksched.objects import Taint, Toleration, find_untolerated
 from ksched.objects.kueue_labels import ALWAYS_ADMITS, absences_of

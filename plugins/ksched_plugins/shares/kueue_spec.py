@@ -9,7 +9,7 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_serializer, model_validator
 
-from ksched.documents import Document, validated
+from ksched.common.documents import Document, validated
 from ksched.errors import InputError
 from ksched.framework import InputFile
 from ksched.objects import CPU

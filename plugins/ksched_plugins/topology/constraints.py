@@ -10,7 +10,7 @@ from typing import Any
 
 from pydantic import Field
 
-from ksched.documents import each_document, validated
+from ksched.common.documents import each_document, validated
 from ksched.errors import InputError, nearest
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.manifests import each_object

@@ -6,14 +6,14 @@ from itertools import product
 
 import pytest
 
-from ksched.contract.clusters import Seeded
-from ksched.contract.probe import planned, waiting
 from ksched.objects import Pod, PodSchedulingGroup
 from ksched.objects.apis.pod_groups import gang_of
 from ksched.sim import SECOND
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_table
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
+from ksched.testing.contract.clusters import Seeded
+from ksched.testing.contract.probe import planned, waiting
 from ksched_plugins.backfilling.backfill import Backfill
 from ksched_plugins.batches.assignment import BatchAssignment, BatchAssignmentArgs
 from ksched_plugins.batches.best_fit_decreasing import BestFitDecreasing, BestFitDecreasingArgs

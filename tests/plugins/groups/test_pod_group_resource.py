@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ksched.errors import InputError
+from ksched.experiments.inspection.manifests.explain import explain_objects
 from ksched.framework import load_configuration
-from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import parse
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod

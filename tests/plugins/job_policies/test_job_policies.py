@@ -11,9 +11,9 @@ import pytest
 
 import ksched
 from ksched.errors import InputError, PluginError
+from ksched.experiments.inspection.reopen import equals, find_pod, find_run
+from ksched.experiments.inspection.stored import stored_life
 from ksched.framework.jobs.planner import Planner
-from ksched.inspection.reopen import equals, find_pod, find_run
-from ksched.inspection.stored import stored_life
 from ksched.testing import PluginContractError, check_plugin
 from ksched_plugins.job_policies.max_min_fairness import max_min_shares
 from ksched_plugins.plugin_args import PluginArgs

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from ksched.contract.probe import Probe
 from ksched.objects import Pod
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.factories import make_table
 from ksched.testing import Answer, make_node, make_pod
+from ksched.testing.contract.probe import Probe
 from ksched_plugins.kubernetes.inter_pod_affinity import InterPodAffinity, InterPodAffinityArgs
 
 ZONE, HOST = "zone", "kubernetes.io/hostname"

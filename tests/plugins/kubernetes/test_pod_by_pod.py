@@ -7,11 +7,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from pod_by_pod import affinity_scores, affinity_verdicts, spread_scores, spread_verdicts
 
-from ksched.contract import clusters
-from ksched.contract.clusters import pod_affinity, spread_constraints
-from ksched.contract.probe import Probe
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.testing import make_node, make_pod, node_affinity, term
+from ksched.testing.contract import clusters
+from ksched.testing.contract.clusters import pod_affinity, spread_constraints
+from ksched.testing.contract.probe import Probe
 from ksched_plugins.kubernetes.inter_pod_affinity import InterPodAffinity, InterPodAffinityArgs
 from ksched_plugins.kubernetes.pod_topology_spread import PodTopologySpread, PodTopologySpreadArgs
 from tests.plugins.kubernetes.raw_scores import raw_scores

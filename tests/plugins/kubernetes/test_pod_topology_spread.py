@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from ksched.contract.probe import Probe
 from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, Pod, default, parse
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.factories import make_table
 from ksched.testing import Answer, make_node, make_pod, node_affinity, term
+from ksched.testing.contract.probe import Probe
 from ksched_plugins.kubernetes.pod_topology_spread import PodTopologySpread, PodTopologySpreadArgs
 from ksched_plugins.kubernetes.spread_hints import after_node_change, after_pod_change
 from tests.plugins.kubernetes.raw_scores import raw_scores

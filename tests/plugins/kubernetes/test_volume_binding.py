@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from ksched.experiments.inspection.manifests.explain import explain_objects
 from ksched.framework import Cycle, Framework, Status, load_configuration
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.listers import Listers
-from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import Pod
 from ksched.objects.core.storage import PersistentVolume
 from ksched.objects.core.volume_claims import BIND_COMPLETED, SELECTED_NODE

@@ -12,7 +12,7 @@ from ksched.benchmark.run import fitting_suite, run_scenarios
 from ksched.benchmark.scorecard import Scorecard
 from ksched.benchmark.suite import load_suite
 from ksched.errors import InputError
-from ksched.study.defaults.setting import JOB_OVERHEADS
+from ksched.experiments.study.defaults.setting import JOB_OVERHEADS
 from ksched.traces.data_sets import data_set_of
 
 MAIN, QUICK, HELD_OUT = (load_suite(4, stage) for stage in ("main", "quick", "held-out"))

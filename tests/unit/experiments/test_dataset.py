@@ -101,8 +101,8 @@ def test_parts_are_links_that_move_with_the_directory(store, tmp_path):
 
 @pytest.mark.slow
 def test_every_table_of_a_real_sweep_reads_as_one(tmp_path):
+    from ksched.common.result_directory.layout import TABLES
     from ksched.experiments import run_experiment
-    from ksched.result_directory.layout import TABLES
 
     make_trace(tmp_path, [{}, {"t_submit": 5, "cpu_milli": 5000.0}])
     path = experiment_file(tmp_path, axes={"policy": {"default": {}, "best": {"score": {"BestFit": 1}}}})

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from ksched.common.result_directory.layout import read_json
 from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.executors import Processes
@@ -15,7 +16,6 @@ from ksched.experiments.plan import make_plan
 from ksched.experiments.runner import Watcher, run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.worker import Task
-from ksched.result_directory.layout import read_json
 from ksched.runs.run_spec import RunOutcome
 
 from .fakes import contents, open_store, simulate, simulate_and_list_modules, spec, sweep

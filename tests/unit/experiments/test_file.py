@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from ksched.common.result_directory.axes import axis_filter
 from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.expand import count_cells, expand
 from ksched.experiments.plan import make_plan
-from ksched.result_directory.axes import axis_filter
 from tests.unit.experiments.small import make_trace
 
 TRACE = "trace: {path: t}\n"

@@ -6,8 +6,8 @@ import ksched
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan
 from ksched.experiments.inline import Inputs
+from ksched.experiments.study.flags import TraceStudy
 from ksched.runs.source import trace_of
-from ksched.study.flags import TraceStudy
 from ksched.traces import from_jobs, write_trace
 from ksched.traces.replicates import suggest_replicates
 

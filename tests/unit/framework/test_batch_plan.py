@@ -6,14 +6,14 @@ import numpy as np
 import pytest
 
 from ksched.cli.explain_text import print_explanation
-from ksched.contract.check import PluginContractError
 from ksched.errors import InputError, PluginError
+from ksched.experiments.inspection.session import start_trace
 from ksched.framework import load_configuration
 from ksched.framework.explain.twin import with_plugin
-from ksched.inspection.session import start_trace
 from ksched.objects import Pod
 from ksched.sim import SECOND
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
+from ksched.testing.contract.check import PluginContractError
 from tests.unit.experiments.small import S, make_trace
 from tests.unit.messages import Mentions
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from ksched.conformance.cases import evaluate_case
 from ksched.framework import Decision, Outcome, Reject, Rejection
+from ksched.testing.conformance.cases import evaluate_case
 
 from .build import filtering, framework, pod, table_of
 

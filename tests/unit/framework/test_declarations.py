@@ -15,7 +15,7 @@ from ksched.framework import Status, plugin_record
 from ksched.framework.configure import registry
 from ksched.framework.mistakes import hooks
 from ksched.framework.plugin_record import DECLARATIONS, PluginRecord, read_plugin
-from ksched.policies.completion import keeping_gangs_whole
+from ksched.runs.policies.completion import keeping_gangs_whole
 from ksched.runs.run_spec import SchedulerSource
 
 DEFAULTS = {field.name: field.default for field in dataclasses.fields(PluginRecord)}

@@ -9,10 +9,10 @@ import numpy as np
 import pytest
 
 from ksched.errors import PluginError
+from ksched.experiments.inspection.session import start_trace
 from ksched.framework import Cycle, SchedulingQueue
 from ksched.framework.cycle import NodeLocalCycle
 from ksched.framework.queue_view import OtherPodsView
-from ksched.inspection.session import start_trace
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN, USER_LABEL
 from ksched.sim import SECOND
 from ksched.tables import PodView

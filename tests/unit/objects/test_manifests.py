@@ -10,7 +10,7 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ksched.documents import dump
+from ksched.common.documents import dump
 from ksched.errors import InputError
 from ksched.objects import ManifestWarning, UnknownFieldWarning, parse, read_manifests
 from ksched.objects.manifests import written_whole

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ksched.power import EnergyOptions
+from ksched.common.power import EnergyOptions
 from ksched.report.metrics.energy import final_watts, kilowatt_hours
 from ksched.report.page.sections.costs import assumed
 

@@ -10,10 +10,10 @@ import pytest
 import ksched
 from ksched.benchmark.measurements import DEFAULT, Measurements
 from ksched.errors import InputError
+from ksched.experiments.study.flags import TraceStudy
 from ksched.report.analysis.eligibility import check_win, gaps_to_others
 from ksched.report.analysis.rules import Rules, Violation
 from ksched.report.analysis.work import Work
-from ksched.study.flags import TraceStudy
 from ksched.traces import write_trace
 from ksched_plugins.kubernetes.taint_toleration import TaintToleration
 from tests.clusters.test_recorded_queues import FLAVOR, LOCAL, history, queue, quota

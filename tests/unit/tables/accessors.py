@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ksched.contract import clusters
 from ksched.objects import Node
 from ksched.tables import (
     NO_DEVICE,
@@ -23,6 +22,7 @@ from ksched.tables import (
     TermKind,
 )
 from ksched.tables.volumes import VolumeColumns
+from ksched.testing.contract import clusters
 
 from .build import pod
 

@@ -7,12 +7,12 @@ from functools import cache, wraps
 import numpy as np
 import pytest
 
-from ksched.contract import clusters
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables import COUNTED, ELSEWHERE, NODE, USAGE, NodeTable, NodeView, PodView, node_table, node_view
 from ksched.tables.column import NodeTableColumn
 from ksched.tables.factories import make_node, make_pod
 from ksched.tables.node_table import DEVICE_STATE, RESOURCES, SPECIFIC
+from ksched.testing.contract import clusters
 
 from .accessors import FPGA, ZONE, read, readers
 from .build import table_of

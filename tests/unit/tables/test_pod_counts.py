@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from ksched.contract import clusters
 from ksched.objects import LabelSelector, LabelSelectorMatcher, Pod
 from ksched.tables import Namespaces, NodeTable, NodeView, PodSelector, PodView, TermKind, terms_of
 from ksched.tables import pod_counts as module
 from ksched.tables.factories import make_node, make_pod
+from ksched.testing.contract import clusters
 from tests.strategies import Drawn, choosers
 
 QUICK = settings(

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from ksched.contract import clusters
 from ksched.tables import NodeTable, PodView
+from ksched.testing.contract import clusters
 from tests.strategies import Drawn, choosers
 
 from .build import images_of, shown

@@ -11,7 +11,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.inspection.feasibility import schedulable
+from ksched.experiments.inspection.feasibility import schedulable
 from ksched.traces import from_jobs, write_trace
 from ksched.traces.check import check
 

@@ -11,7 +11,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.common.files import opened
 from ksched.errors import InputError
-from ksched.inspection.feasibility import schedulable
+from ksched.experiments.inspection.feasibility import schedulable
 from ksched.runs.estimates import default_estimates
 from ksched.traces.check import check
 from ksched.traces.edit import TraceEdits, edit_trace

@@ -3,7 +3,7 @@
 import pytest
 
 import ksched
-from ksched.policies.cluster_traits import ClusterTraits
+from ksched.runs.policies.cluster_traits import ClusterTraits
 from ksched.traces.remarks import left_out
 from tests.unit.traces.job_tables import column, imported, noted
 

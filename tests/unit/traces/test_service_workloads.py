@@ -8,7 +8,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.inspection.feasibility import schedulable
+from ksched.experiments.inspection.feasibility import schedulable
 from ksched.traces import write_trace
 from ksched.traces.check import check
 from ksched.traces.check.room import room

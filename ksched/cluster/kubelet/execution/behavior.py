@@ -15,9 +15,9 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 
 from pydantic import BeforeValidator, Field
 
+from ksched.common.documents import load_documents, validated
 from ksched.common.options import Options
 from ksched.common.times import parse_duration
-from ksched.documents import load_documents, validated
 from ksched.errors import InputError
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.machinery.quantity import Quantity

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-from ksched.accounting.states import REJECTIONS
+from ksched.common.accounting.states import REJECTIONS
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated

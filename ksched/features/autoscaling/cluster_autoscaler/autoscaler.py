@@ -18,7 +18,7 @@ from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework.plugin_record import PluginRecord
-from ksched.scaler_options.cluster_autoscaler import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
+from ksched.runs.scaler_options.cluster_autoscaler import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
 from ksched.sim.kernel import HOUR
 from ksched.sim.streams import Streams
 from ksched.tables import PodView

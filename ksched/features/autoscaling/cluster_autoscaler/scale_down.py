@@ -28,7 +28,7 @@ from ksched.objects.protection import (
     Protection,
     protections,
 )
-from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
+from ksched.runs.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, FloatArray
 

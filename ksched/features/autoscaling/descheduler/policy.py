@@ -18,9 +18,9 @@ from pydantic import (
     model_validator,
 )
 
+from ksched.common.documents import Document, read_documents, validated
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import CamelOptions
-from ksched.documents import Document, read_documents, validated
 from ksched.errors import InputError
 from ksched.features.autoscaling.descheduler.options import (
     DEFAULT_INTERVAL,

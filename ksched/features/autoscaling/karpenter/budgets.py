@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from ksched.cluster.controllers.jobs.cronjob import parse_timetable
-from ksched.scaler_options.karpenter import Budget, NodePool, Reason
+from ksched.runs.scaler_options.karpenter import Budget, NodePool, Reason
 
 _MICROSECOND = timedelta(microseconds=1)
 _NEVER = 1 << 62

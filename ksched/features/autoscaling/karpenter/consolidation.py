@@ -24,7 +24,7 @@ from ksched.features.autoscaling.karpenter.termination import may_be_evicted
 from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.protection import DO_NOT_DISRUPT
-from ksched.scaler_options.karpenter import KarpenterOptions, Reason
+from ksched.runs.scaler_options.karpenter import KarpenterOptions, Reason
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray
 

@@ -34,7 +34,7 @@ from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.framework.plugin_record import PluginRecord
-from ksched.scaler_options.karpenter import KarpenterOptions, NodePool, Reason
+from ksched.runs.scaler_options.karpenter import KarpenterOptions, NodePool, Reason
 from ksched.sim.kernel import SECOND, Timer
 
 POLLING = 10 * SECOND

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
+from ksched.common.documents import Document
 from ksched.common.nouns import did_you_mean
-from ksched.documents import Document
 from ksched.errors import InputError
 from ksched.objects import Node
 from ksched.objects.wellknown import ARCH_LABEL, CAPACITY_TYPE_LABEL, NODE_POOL_LABEL
-from ksched.scaler_options.karpenter import DEFAULT_POOL, GroupTaint, NodePool, Requirement
-from ksched.scaler_options.manifests import pools_of
+from ksched.runs.scaler_options.karpenter import DEFAULT_POOL, GroupTaint, NodePool, Requirement
+from ksched.runs.scaler_options.manifests import pools_of
 from ksched.traces.price_table import capacity_type_of
 
 _OTHERS = "other-node-groups"

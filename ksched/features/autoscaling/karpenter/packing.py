@@ -21,7 +21,7 @@ from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.scaler_options.karpenter import KarpenterOptions
+from ksched.runs.scaler_options.karpenter import KarpenterOptions
 from ksched.tables import PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 

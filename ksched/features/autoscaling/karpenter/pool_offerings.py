@@ -22,7 +22,7 @@ from ksched.objects.gpu import is_accelerator
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import amount
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
-from ksched.scaler_options.karpenter import KarpenterOptions
+from ksched.runs.scaler_options.karpenter import KarpenterOptions
 from ksched.tables import Memo, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.traces.pools import numbered

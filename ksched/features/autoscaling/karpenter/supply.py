@@ -30,7 +30,7 @@ from ksched.objects.wellknown import (
     INSTANCE_TYPE_LABEL,
     NODE_POOL_LABEL,
 )
-from ksched.scaler_options.karpenter import NodePool, Requirement
+from ksched.runs.scaler_options.karpenter import NodePool, Requirement
 from ksched.traces.pod_metadata import label_text
 from ksched.traces.price_table import SPOT
 

@@ -7,8 +7,8 @@ from fnmatch import fnmatchcase
 
 import pandas as pd
 
-from ksched.power import EnergyOptions, NodePower
-from ksched.power.draw import DEFAULT_ARCHITECTURE
+from ksched.common.power import EnergyOptions, NodePower
+from ksched.common.power.draw import DEFAULT_ARCHITECTURE
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.work import harmed_services

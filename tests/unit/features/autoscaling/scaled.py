@@ -6,9 +6,9 @@ from typing import Any
 
 from ksched.features.autoscaling.feature import AutoscalingFeature
 from ksched.objects import Node, Pod
-from ksched.policies import ClusterTraits, complete, read_policy
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.policies import ClusterTraits, complete, read_policy
 from ksched.sim import SECOND
 from ksched.testing import make_pod
 

@@ -8,7 +8,7 @@ from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EV
 from ksched.framework.listers import Listers
 from ksched.objects import Node
 from ksched.objects.manifests import parse
-from ksched.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
+from ksched.runs.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
 from ksched.sim import SECOND
 from ksched.testing import make_node, make_pod
 from tests.unit.features.autoscaling.scaled import Scaled

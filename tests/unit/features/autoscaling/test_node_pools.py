@@ -10,9 +10,9 @@ from ksched.errors import InputError
 from ksched.features.autoscaling.fleet import Fleet
 from ksched.features.autoscaling.karpenter.instance_labels import labels_of_type
 from ksched.objects import allocatable_amounts
-from ksched.policies import ClusterTraits, complete, read_policy
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
+from ksched.runs.policies import ClusterTraits, complete, read_policy
 from ksched.traces import from_jobs
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.kubernetes.vendor_labels import SPOT_NODE

@@ -6,12 +6,12 @@ import pytest
 import yaml
 
 import ksched
+from ksched.common.result_directory.layout import FOLLOW_UPS
 from ksched.features.right_sizing.patches import patch_text, undo_text
 from ksched.features.right_sizing.report import section
 from ksched.features.right_sizing.review import Advice, review
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.data.opening import further_runs
-from ksched.result_directory.layout import FOLLOW_UPS
 from tests.unit.features.right_sizing.histories import MIB, History, container
 
 ROW = {"namespace": "shop", "kind": "Deployment", "name": "web", "container": "app", "is_sidecar": False}

@@ -8,11 +8,11 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
+from ksched.common.result_directory.layout import planned_ids
 from ksched.experiments.runner import SweepResult
-from ksched.result_directory.layout import planned_ids
-from ksched.study.flags import TraceStudy
-from ksched.study.loading import given_experiment
-from ksched.study.planner import Planner, run_in_scratch
+from ksched.experiments.study.flags import TraceStudy
+from ksched.experiments.study.loading import given_experiment
+from ksched.experiments.study.planner import Planner, run_in_scratch
 from ksched.traces import write_trace
 from tests.unit.features.right_sizing.histories import History, container
 from tests.unit.features.usage.traces import replay
@@ -53,8 +53,8 @@ def test_an_interrupted_comparison_is_reported_and_resumed_and_then_simulates_no
         return " ".join(result.output.split())
 
     monkeypatch.setattr(SweepResult, "add", add_or_interrupt)
-    monkeypatch.setattr("ksched.study.planner._LONG_WAIT_S", 0)
-    monkeypatch.setattr("ksched.study.defaults.replicates.fewest_replicates", lambda *_: 2)
+    monkeypatch.setattr("ksched.experiments.study.planner._LONG_WAIT_S", 0)
+    monkeypatch.setattr("ksched.experiments.study.defaults.replicates.fewest_replicates", lambda *_: 2)
     text = compare(130)
     assert re.search(r"first replay, .*the other 4 replays .*--draws 0 and --rival none .*dask://", text)
     assert "One replicate, no CI" in text

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from ksched.errors import InputError, PluginWarning
-from ksched.policies.request_tables import read_request_table
+from ksched.runs.policies.request_tables import read_request_table
 
 HEADER = "namespace,kind,name,container,cpu_request,memory_request\n"
 WEB = {"namespace": "shop", "kind": "Deployment", "name": "web"}

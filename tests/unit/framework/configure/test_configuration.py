@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from ksched.documents import dump
+from ksched.common.documents import dump
 from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration, default_configuration, load_configuration
 

@@ -9,7 +9,6 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from ksched.contract import clusters
 from ksched.framework import (
     Code,
     DefaultNormalizer,
@@ -24,6 +23,7 @@ from ksched.framework import (
 from ksched.framework.decide.cached import Algorithm
 from ksched.framework.explain.explain import explain
 from ksched.tables import NodeTable, PodView
+from ksched.testing.contract import clusters
 from tests.strategies import Drawn, choosers
 from tests.unit.framework.build import profile
 

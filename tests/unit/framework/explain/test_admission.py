@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ksched.experiments.inspection.manifests.explain import explain_objects
 from ksched.framework.explain.explanation import Explanation
-from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import read_manifests
 from ksched.objects.core.limits import OF_ADMISSION
 from tests.unit.framework.explain.test_questions import node, pod, template

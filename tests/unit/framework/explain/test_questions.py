@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ksched.errors import InputError
+from ksched.experiments.inspection.manifests.explain import explain_objects
 from ksched.framework.explain.explanation import Explanation
-from ksched.inspection.manifests.explain import explain_objects
 from ksched.objects import read_manifests
 from tests.unit.messages import Mentions
 

@@ -8,8 +8,6 @@ import numpy as np
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from ksched.contract import clusters
-from ksched.contract.snapshots import table_state
 from ksched.framework import Framework, Outcome, PostFilterResult, TieBreak, default_configuration
 from ksched.framework.framework import WhatIf
 from ksched.framework.listers import Listers
@@ -17,6 +15,8 @@ from ksched.framework.preempt.nominator import Nominator
 from ksched.objects import PodDisruptionBudget, parse
 from ksched.tables import NodeTable, PodView
 from ksched.tables.factories import make_node, make_pod, make_table
+from ksched.testing.contract import clusters
+from ksched.testing.contract.snapshots import table_state
 from tests.strategies import Drawn, choosers
 
 PROFILE = default_configuration("1.30").profiles[0]

@@ -3,7 +3,7 @@
 import pyarrow as pa
 import pytest
 
-from ksched.accounting.audit import AccountingError, audit
+from ksched.common.accounting.audit import AccountingError, audit
 from tests.unit.experiments.small import S, columns, make_trace, run_one
 
 both_modes = pytest.mark.parametrize("expand", ["pods", "workloads"])

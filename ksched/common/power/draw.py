@@ -1,0 +1,94 @@
+"""From load to watts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from functools import lru_cache
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from ksched.common.power.options import Curve, EnergyOptions, published
+
+Floats = npt.NDArray[np.floating[Any]]
+Names = npt.NDArray[Any]
+DEFAULT_ARCHITECTURE = "Cascade Lake"
+UNKNOWN_GPU = "G1"
+"""Stands for a GPU model without a published figure."""
+
+
+@dataclass(frozen=True)
+class MachinePower:
+    """Machine power without GPUs: ``curve`` from idle to full load, of one thread if ``per_thread``."""
+
+    curve: Curve
+    per_thread: bool = False
+
+    def watts(self, used: Floats, threads: Floats) -> Floats:
+        """Of machines with so many ``threads``, of which ``used`` are busy."""
+        load = np.clip(used / np.maximum(threads, 1e-9), 0, 1)
+        drawn = np.interp(load, np.linspace(0, 1, len(self.curve)), self.curve)
+        return drawn * threads if self.per_thread else drawn
+
+
+@dataclass(frozen=True)
+class GpuPower:
+    """GPU power, interpolated between idle and busy by the share in use."""
+
+    curve: Curve
+
+    def watts(self, used: Floats, devices: Floats) -> Floats:
+        """Of so many ``devices``, of which ``used`` (a sum of shares) are busy."""
+        return MachinePower(self.curve, per_thread=True).watts(used, devices)
+
+
+class NodePower:
+    """Node power by node name and GPU model."""
+
+    def __init__(self, options: EnergyOptions) -> None:
+        self.options = options
+        self._patterns = (*options.machines, "*")
+        self._machines = [_machine(found) for found in (*options.machines.values(), DEFAULT_ARCHITECTURE)]
+        """By pattern."""
+        self._gpu_curves = {model.lower(): curve for model, curve in (published()["gpus"] | options.gpus).items()}
+
+    def watts(
+        self, nodes: Names, used: Floats, threads: Floats, models: Names, busy: Floats, devices: Floats
+    ) -> Floats:
+        """Of each node: ``used`` of its ``threads`` are busy, and ``busy`` (a sum of shares) of its GPU ``devices``."""
+        watts = np.zeros(len(nodes))
+        kinds = np.array([_first_fitting(self._patterns, name) for name in nodes.tolist()], dtype=np.intp)
+        for kind in np.unique(kinds).tolist():
+            these = kinds == kind
+            watts[these] = self._machines[kind].watts(used[these], threads[these])
+        for model in np.unique(models[devices > 0]).tolist():
+            these = (models == model) & (devices > 0)
+            watts[these] += self.gpu(model).watts(busy[these], devices[these])
+        return watts
+
+    def machine(self, node: str) -> MachinePower:
+        """The curve of a node without its GPUs."""
+        return self._machines[_first_fitting(self._patterns, node)]
+
+    def gpu(self, model: str) -> GpuPower:
+        """The curve of a GPU model; of :data:`UNKNOWN_GPU` where there is none."""
+        return GpuPower(self._gpu_curves.get(model.lower(), published()["gpus"][UNKNOWN_GPU]))
+
+    def knows_gpu(self, model: str) -> bool:
+        """Whether there is a figure for this model."""
+        return model.lower() in self._gpu_curves
+
+
+@lru_cache(maxsize=1 << 16)
+def _first_fitting(patterns: tuple[str, ...], node: str) -> int:
+    """Find the first pattern that matches a node; cached because PowerAware calls it per node and pod."""
+    return next(number for number, pattern in enumerate(patterns) if fnmatchcase(node, pattern))
+
+
+def _machine(found: str | Curve) -> MachinePower:
+    if not isinstance(found, str):
+        return MachinePower(found)
+    whole = published()["machines"].get(found)
+    return MachinePower(whole) if whole else MachinePower(published()["per_thread"][found], per_thread=True)

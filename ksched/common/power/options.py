@@ -1,0 +1,76 @@
+"""The key ``energy`` of an experiment: which nodes are which machines, and what a kilowatt-hour costs."""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import resources
+from typing import Annotated, Any
+
+import yaml
+from pydantic import AfterValidator, Field, model_validator
+
+from ksched.common.nouns import did_you_mean
+from ksched.common.options import Options
+
+HOURS = 24
+Watts = Annotated[float, Field(ge=0)]
+Curve = tuple[Watts, ...]
+"""Watts from idle to full load at equal steps; at least two values."""
+
+
+@cache
+def published() -> dict[str, dict[str, Curve]]:
+    """Curves by name: ``per_thread`` of an architecture, ``machines`` as a whole, ``gpus`` by model."""
+    text = resources.files("ksched.common.power").joinpath("published.yaml").read_text(encoding="utf-8")
+    return {kind: {name: tuple(curve) for name, curve in of.items()} for kind, of in yaml.safe_load(text).items()}
+
+
+def _known_machine(machine: str | Curve) -> str | Curve:
+    if isinstance(machine, str):
+        known = [*published()["per_thread"], *published()["machines"]]
+        if machine not in known:
+            hint = did_you_mean(machine, known) or f"write [idle, full] in watts, or one of {', '.join(known)}"
+            raise ValueError(f"no power curve is known for {machine!r}; {hint}")
+        return machine
+    return _curve(machine)
+
+
+def _curve(curve: Curve) -> Curve:
+    if len(curve) < 2:
+        raise ValueError("a curve needs at least two values: watts when idle, and at full load")
+    return curve
+
+
+def _rate(rate: float | tuple[float, ...] | None) -> float | tuple[float, ...] | None:
+    if isinstance(rate, tuple) and len(rate) != HOURS:
+        raise ValueError(f"{len(rate)} values; write one number, or {HOURS}: one for each hour of the day")
+    return rate
+
+
+Machine = Annotated[str | Curve, AfterValidator(_known_machine)]
+Rate = Annotated[Annotated[float, Field(ge=0)] | tuple[float, ...] | None, AfterValidator(_rate)]
+
+
+class EnergyOptions(Options):
+    """The report's power model. Changing it neither affects nor repeats any run."""
+
+    machines: dict[str, Machine] = Field(
+        {},
+        description="pattern of node names -> an architecture (`Ice Lake`), a machine, or watts from idle to full "
+        "load at equal steps of load; the first matching pattern applies; other nodes are `Cascade Lake`",
+    )
+    gpus: dict[str, Annotated[Curve, AfterValidator(_curve)]] = Field(
+        {}, description="GPU model -> watts of one device from idle to busy, for models without a published figure"
+    )
+    switch_off_empty: bool = Field(False, description="nodes without pods draw no power")
+    overhead: float = Field(
+        1.0, ge=1, description="power usage effectiveness (PUE): facility power divided by machine power"
+    )
+    price: Rate = Field(None, description="price per kWh: a number, or 24 for the hours of the day")
+    carbon: Rate = Field(None, description="grams of CO2 per kWh: a number, or 24 for the hours of the day")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _switched_on(cls, data: Any) -> Any:
+        """``energy: true`` takes all defaults."""
+        return {} if data is True else data

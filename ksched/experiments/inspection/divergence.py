@@ -1,0 +1,299 @@
+"""The first decision at which two policies diverge, with both evaluations of the nodes.
+
+Up to their first different choice two runs of one workload are the same run, so both policies faced the same state.
+``divergence.json`` in a result directory keeps, for every policy, its first departure from the baseline::
+
+    {"version": 1,
+     "key": "...",                      hash of the runs it was made from; another hash: it is made again
+     "left_out": 0,                     policies for which nothing was computed because there are very many
+     "entries": [{
+       "policy": {"policy": "best-fit"},       the axes whose values tell a policy from the baseline, and their values
+       "baseline": {"policy": "default"},      the same axes of the baseline
+       "workload": {"trace": "openb"},         all other axes but the seed; {} where there are none
+       "seed": 42, "trace": "openb",           the first seed that both have finished; the trace's own name
+       "run": "<run id>", "baseline_run": "<run id>",
+       "decisions": [812, 815],                how many decisions each run made, policy first
+       "decision": 17,                         `seq` of it in the tables `decisions` of both; null: they never part,
+                                               and then everything below is null too, and "rows" is empty
+                                               (also null, with a "pod", if it was found in the tables `pods` alone)
+       "time_us": 3000000, "pod": "default/w3-0", "attempt": 1,
+       "node": "n4", "baseline_node": "n1",    what each chose; null: no node
+       "nodes": 100,                           nodes of the cluster
+       "feasible": [12, 12],                   how many could run the pod, policy first
+       "note": "",                             a sentence where something is special, else ""
+       "rows": [{                              both choices, then each one's next best; at most 8
+         "node": "n4",
+         "policy":   {"feasible": true, "looked_at": true, "reason": "", "total": 640,
+                      "scores": {"FreeMemory": {"raw": 31.0, "normalized": 31, "weight": 5, "points": 155}}},
+         "baseline": {"feasible": true, "looked_at": true, "reason": "", "total": 612, "scores": {...}}}]}]}
+
+A raw score that is no finite number is null. ``total`` is null and ``scores`` is empty for a node that is not
+feasible; ``reason`` then says which filter rejected it and why. ``looked_at`` is false for a node that
+percentageOfNodesToScore left out of the search.
+
+Runs with ``decisions: none`` are simulated again up to their first different binding, if that is early enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from dataclasses import asdict, dataclass
+from functools import partial
+from itertools import chain
+from operator import itemgetter
+from pathlib import Path
+from typing import Any
+
+import pyarrow.compute as pc
+
+from ksched.common.plugin_warnings import silenced
+from ksched.common.pool import Pool
+from ksched.common.result_directory.layout import ResultDirectory, read_json
+from ksched.errors import InputError
+from ksched.experiments.file import SEED
+from ksched.experiments.identity import canonical_json, sha256
+from ksched.experiments.inspection.diff import Row, compared
+from ksched.experiments.inspection.explain import RunExplainer
+from ksched.experiments.inspection.recorded_choices import RecordedChoice, RecordedChoices, bindings, recall
+from ksched.experiments.inspection.reopen import RecordedRun, cells_of, check_known, read_table
+from ksched.experiments.store import ResultStore, pretty_json
+from ksched.experiments.worker_process import prepare_for_runs
+
+FILE = "divergence.json"
+VERSION = 1
+MOST = 50
+"""The most divergences that are computed, since a sweep may have hundreds of policies."""
+MOST_PODS, MOST_ATTEMPTS = 2_000, 200_000
+"""Limits on the part of a run without decisions that is simulated again."""
+
+
+@dataclass(frozen=True)
+class Divergence:
+    """The first decision in which two runs differ; the fields are those of an entry of ``divergence.json``."""
+
+    decision: int | None
+    time_us: int
+    pod: str
+    attempt: int
+    node: str | None
+    baseline_node: str | None
+    nodes: int
+    feasible: tuple[int, int]
+    note: str
+    rows: tuple[Row, ...]
+
+
+@dataclass(frozen=True)
+class Pair:
+    """A run, the baseline run that it is compared with, and their axis values."""
+
+    run: RecordedRun
+    baseline: RecordedRun
+    policy_axes: tuple[str, ...]
+
+
+def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
+    """Explain the first decision that differs between two recorded runs; return None if all are equal."""
+    return _divergences([run], baseline)[0]
+
+
+def divergences(
+    results: Path | str | ResultDirectory, baseline: Mapping[str, str] | None = None, *, jobs: int = 1
+) -> list[dict[str, Any]]:
+    """Find each policy's first divergence from the baseline, per workload, on the first seed both finished.
+
+    Args:
+        results: A result directory.
+        baseline: Axis -> value. By default the experiment's, and then the result is cached in ``divergence.json``.
+        jobs: The number of processes that analyse workloads; 1 runs in this one.
+
+    Returns:
+        One entry per policy and workload. ``help(ksched.experiments.inspection.divergence)`` lists the keys. The list is empty
+        if the baseline has no finished run.
+
+    Raises:
+        InputError: The baseline names an unknown axis or value.
+
+    Examples:
+        >>> (entry,) = ksched.divergences("results/example")
+        >>> entry["decision"], entry["node"], entry["baseline_node"]
+        (0, 't4-0', 'a100-0')
+    """
+    directory = results if isinstance(results, ResultDirectory) else ResultDirectory(Path(results))
+    pairs = list(_pairs(directory, baseline))
+    if baseline is not None:
+        check_known(directory, {axis: str(value) for axis, value in baseline.items()}, cells_of(directory))
+        return _entries(pairs[:MOST])
+    key = sha256(canonical_json([VERSION, [[p.run.run_id, p.baseline.run_id, dict(p.run.axes)] for p in pairs]]))
+    kept = read_json(directory.root / FILE)
+    if kept.get("key") != key:
+        entries = _entries(pairs[:MOST], jobs)
+        kept = {"version": VERSION, "key": key, "left_out": max(0, len(pairs) - MOST), "entries": entries}
+        store = ResultStore(directory.root)
+        store.partial.mkdir(exist_ok=True)
+        store.write(directory.root / FILE, pretty_json(kept))
+    return list(kept["entries"])
+
+
+def _pairs(directory: ResultDirectory, given: Mapping[str, str] | None) -> Iterator[Pair]:
+    """Pair each policy and workload with the baseline on the first seed both finished, in plan order."""
+    baseline = {str(a): str(v) for a, v in (given or directory.plan().get("baseline") or {}).items()}
+    finished = [cell for cell in cells_of(directory, planned_only=True) if directory.state(cell.run_id) == "done"]
+    by_axes = {frozenset(cell.axes.items()): cell for cell in finished}
+    seen = set()
+    for cell in finished:
+        other = by_axes.get(frozenset({**cell.axes, **baseline}.items()))
+        question = frozenset((axis, value) for axis, value in cell.axes.items() if axis != SEED)
+        if other is None or other.axes == cell.axes or question in seen:
+            continue
+        seen.add(question)
+        yield Pair(cell, other, tuple(baseline))
+
+
+def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
+    by_baseline: dict[str, list[Pair]] = {}
+    for pair in pairs:
+        by_baseline.setdefault(pair.baseline.run_id, []).append(pair)
+    groups = list(by_baseline.values())
+    if jobs > 1 and len(groups) > 1:
+        # A separate process also keeps the simulations' memory out of this one.
+        with Pool(prepare_for_runs) as pool:
+            replies = dict(pool.map(enumerate(partial(_entries_of_group, group) for group in groups), jobs))
+        for reply in replies.values():
+            if reply.error or reply.failure:
+                raise reply.error or InputError(f"the first divergence cannot be found: {reply.failure}")
+        found = [replies[number].value for number in range(len(groups))]
+    else:
+        found = [_entries_of_group(group) for group in groups]
+    entries = dict(zip(chain.from_iterable(groups), chain.from_iterable(found), strict=True))
+    return [entries[pair] for pair in pairs]
+
+
+def _entries_of_group(group: list[Pair], *_: object) -> list[dict[str, Any]]:
+    """Build the entries of pairs that share a baseline."""
+    return list(map(_entry, group, _divergences([pair.run for pair in group], group[0].baseline)))
+
+
+def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Divergence | None]:
+    """Find the first divergence of several runs from one baseline."""
+    found: dict[RecordedRun, Divergence | None] = dict.fromkeys(runs)
+    until_us: dict[RecordedRun, int] = {}
+    for run in runs:
+        if not (run.omits_decisions or baseline.omits_decisions):
+            until_us[run] = 0
+        elif (binding := _first_different_binding(run, baseline)) is not None:
+            found[run] = binding
+            if _is_early(run, binding.time_us) and _is_early(baseline, binding.time_us):
+                until_us[run] = binding.time_us
+    if not until_us or (baseline_run := _recalled(baseline, max(until_us.values()))) is None:
+        return list(found.values())
+    theirs, departures = RecordedChoices.of(baseline_run), []
+    for run, time_us in until_us.items():
+        if (recalled := _recalled(run, time_us)) is not None:
+            mine = RecordedChoices.of(recalled)
+            number = mine.first_difference(theirs)
+            # A recovered table ends early, which is no difference.
+            if number is not None and (found[run] is None or number < min(mine.total, theirs.total)):
+                departures.append((number, run, recalled, mine))
+    # The baseline is simulated once, so divergences from it are visited in order of time.
+    with silenced(), closing(RunExplainer(baseline_run, theirs)) as explainer:
+        for number, run, recalled, mine in sorted(departures, key=itemgetter(0)):
+            found[run] = _divergence(recalled, explainer, (mine, theirs), number)
+    return list(found.values())
+
+
+def _recalled(run: RecordedRun, until_us: int) -> RecordedRun | None:
+    try:
+        return recall(run, until_us)
+    except InputError:
+        return None
+
+
+def _is_early(run: RecordedRun, time_us: int) -> bool:
+    """Return whether a run is cheap to simulate up to a time."""
+    pods = read_table(run.folder, "pods", ["t_create_us", "t_scheduled_us", "attempts"])
+    attempts = pc.sum(pods["attempts"].filter(pc.less_equal(pods["t_scheduled_us"], time_us))).as_py() or 0
+    return len(pods.filter(pc.less_equal(pods["t_create_us"], time_us))) <= MOST_PODS and attempts <= MOST_ATTEMPTS
+
+
+def _first_different_binding(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
+    """Find the earliest binding that only one of two runs has."""
+    tables, columns = (bindings(run), bindings(baseline)), ["pod", "t_scheduled_us", "node"]
+    unmatched = [
+        (row, side)
+        for side in (0, 1)
+        for row in tables[side]
+        .join(tables[1 - side].select(columns), columns, join_type="left anti", use_threads=False)
+        .sort_by([("t_scheduled_us", "ascending"), ("row", "ascending")])[:1]
+        .to_pylist()
+    ]
+    if not unmatched:
+        return None
+    first, side = min(unmatched, key=lambda each: (each[0]["t_scheduled_us"], each[0]["row"]))
+    pod, time_us, other = first["pod"], first["t_scheduled_us"], tables[1 - side]
+    is_same_pod = pc.and_(pc.equal(other["pod"], pod), pc.equal(other["t_scheduled_us"], time_us))
+    nodes = first["node"], next(iter(other["node"].filter(is_same_pod).to_pylist()), None)
+    note = "No decisions were stored; `ksched diff` simulates both runs again to explain the difference."
+    return Divergence(None, time_us, pod, first["attempts"], nodes[side], nodes[1 - side], 0, (0, 0), note, ())
+
+
+def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
+    found: dict[str, Any] = dict.fromkeys(Divergence.__dataclass_fields__)
+    found |= {"rows": [], "note": ""} if divergence is None else asdict(divergence)
+    return {
+        "policy": {axis: pair.run.axes[axis] for axis in pair.policy_axes},
+        "baseline": {axis: pair.baseline.axes[axis] for axis in pair.policy_axes},
+        "workload": {axis: value for axis, value in pair.run.axes.items() if axis not in (*pair.policy_axes, SEED)},
+        "seed": int(pair.run.axes.get(SEED, pair.run.facts["seed"])),
+        "trace": str(pair.run.facts["trace"]["name"]),
+        "run": pair.run.run_id,
+        "baseline_run": pair.baseline.run_id,
+        "decisions": [
+            run.facts["attempts"] if "attempts" in run.facts else RecordedChoices.of(run).total
+            for run in (pair.run, pair.baseline)
+        ],
+        **found,
+    }
+
+
+def _divergence(
+    run: RecordedRun, baseline: RunExplainer, choices: tuple[RecordedChoices, RecordedChoices], number: int
+) -> Divergence:
+    mine, other = (side.at(number) for side in choices)
+    shown = (
+        mine or other or RecordedChoice(0, "", 0, "", None)
+    )  # one run has ended, and the other only repeats failures
+    choice = number, shown.t_us, shown.pod, shown.attempt, mine.node if mine else None, other.node if other else None
+    note = _note(mine, other)
+    for name, side in zip(("the policy", "the baseline"), choices, strict=True):
+        if side.at(number) is None and number < side.total:
+            note = f"{name} repeats an earlier failure"
+    if note:
+        return Divergence(*choice, nodes=0, feasible=(0, 0), note=note, rows=())
+    b, nodes_b = baseline.explain(number)
+    with silenced(), closing(RunExplainer(run, choices[0])) as explainer:
+        a, nodes_a = explainer.explain(number)
+    rows: tuple[Row, ...] = ()
+    if nodes_a is None or nodes_b is None:
+        note = (a if nodes_a is None else b).notes[0]
+    else:
+        rows = tuple(compared(a, b))
+        if not nodes_a.equals(nodes_b):
+            note = "the node states already differ because of an earlier side effect, such as a preemption"
+    feasible = (a.decision.feasible, b.decision.feasible)
+    return Divergence(*choice, nodes=len(a.nodes), feasible=feasible, note=note, rows=rows)
+
+
+def _note(mine: RecordedChoice | None, other: RecordedChoice | None) -> str:
+    """Return why two decisions are not comparable node by node; "" if they are."""
+    if mine is None or other is None:
+        return f"{'the policy' if mine is None else 'the baseline'} makes no further decision"
+    if mine.pod != other.pod:
+        return f"the queue order differs: the baseline schedules {other.pod}"
+    if (mine.t_us, mine.attempt) != (other.t_us, other.attempt):
+        digits = 3 if abs(mine.t_us - other.t_us) < 1e6 else 0
+        where = "" if other.node in (None, mine.node) else f", on {other.node}"
+        when = f"{other.t_us / 1e6:,.{digits}f} s (attempt {other.attempt})"
+        return f"the baseline schedules it at another time, {when}{where}"
+    return ""

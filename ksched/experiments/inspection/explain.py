@@ -1,0 +1,207 @@
+"""Explain decisions of a stored run: by re-simulation where that reproduces them, otherwise from its tables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from math import inf
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ksched.errors import InputError
+from ksched.experiments.inspection.recorded_choices import RecordedChoices, recall
+from ksched.experiments.inspection.reopen import RecordedRun, equals, find_pod, find_run
+from ksched.experiments.inspection.session import RunSession
+from ksched.experiments.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
+from ksched.experiments.inspection.stored import (
+    TableRow,
+    candidates,
+    job_events,
+    stored_explanation,
+    unadmitted_explanation,
+)
+from ksched.framework import Decision
+from ksched.framework.explain.explanation import Explanation
+from ksched.runs.recording.decision_details import TOP
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+_JOB_EVENTS = 6
+"""The number of a job policy's latest decisions that an explanation lists."""
+
+
+class ExplainedDecision(NamedTuple):
+    """An explanation and the state of the nodes before the decision; ``nodes`` is None without re-simulation."""
+
+    explanation: Explanation
+    nodes: pd.DataFrame | None
+
+
+class RunExplainer:
+    """Explains decisions of one stored run. Questions in ascending order share one simulation."""
+
+    def __init__(
+        self,
+        run: RecordedRun,
+        choices: RecordedChoices,
+        experiment: Path | str | None = None,
+        data: Path | str | None = None,
+    ) -> None:
+        check_experiment_exists(experiment)
+        self._run = run
+        self._choices = choices
+        self._experiment = experiment
+        self._data = data
+        self._session: RunSession | None = None
+        self._failure: tuple[int, InputError] | None = None
+        """The first decision that re-simulation does not reach, and why."""
+        self._answers: dict[tuple[int, tuple[str, ...]], ExplainedDecision] = {}
+
+    def explain(self, number: int, fit_on: tuple[str, ...] = ()) -> ExplainedDecision:
+        """Explain the decision whose ``seq`` is ``number``; ``fit_on`` is as in :func:`ksched.explain`."""
+        if (number, fit_on) not in self._answers:
+            row = self._run.rows("decisions", equals("seq", number))[0]
+            try:
+                answer = self._simulate(row, fit_on)
+            except InputError as error:
+                answer = ExplainedDecision(stored_explanation(self._run, row, fit_on, fallback_note(error)), None)
+            self._answers = {(number, fit_on): answer}
+        return self._answers[number, fit_on]
+
+    def close(self) -> None:
+        """Release the simulated cluster."""
+        if self._session is not None:
+            self._session.close()
+            self._session = None
+
+    def _simulate(self, row: TableRow, fit_on: tuple[str, ...]) -> ExplainedDecision:
+        number = row["seq"]
+        session = self._session_before(number)
+        if session.position != number:
+            raise InputError(
+                f"decision {number} was made by a job policy or within the scheduling cycle of a pod group"
+            )
+        if session.pod != row["pod"]:
+            raise self._choices.mismatch(number, f"{session.pod} is next, recorded {row['pod']}")
+        explanation, nodes = session.explain(fit_on=fit_on), session.nodes
+        try:
+            session.step()
+        except InputError as error:
+            self._fail(error)
+            if session.position == number:  # a later difference does not affect this answer
+                raise
+        simulated = session.decision
+        assert simulated is not None
+        if session.position == number + 1 and not _same_reasons(simulated, row):
+            raise self._choices.mismatch(number, "its scores or rejections differ")
+        if explanation.decision.node not in (None, row["node"]):
+            outcome = f"goes to {row['node']}" if row["node"] else f"is pending: {simulated.message()}"
+            explanation = replace(explanation, in_run=outcome.rstrip("."))
+        return ExplainedDecision(explanation, nodes)
+
+    def _session_before(self, number: int) -> RunSession:
+        if self._failure is not None and number >= self._failure[0]:
+            raise self._failure[1]
+        try:
+            if self._session is None:
+                spec = spec_of(self._run, experiment=self._experiment, data=self._data)
+                self._session = RunSession(spec, self._choices, change_notes(self._run, spec))
+            return self._session.run_to(decision=number)
+        except InputError as error:
+            self._fail(error)
+            raise
+
+    def _fail(self, error: InputError) -> None:
+        self._failure = (0 if self._session is None else self._session.position, error)
+        self.close()
+
+
+def _same_reasons(simulated: Decision, row: TableRow) -> bool:
+    recorded = {(each["plugin"], each["reason"], each["nodes"]) for each in row["rejections"]}
+    return simulated.top[:TOP] == candidates(row) and {each[:3] for each in simulated.rejections} == recorded
+
+
+def _recall_pod(run: RecordedRun, pod: TableRow, experiment: Path | str | None, data: Path | str | None) -> RecordedRun:
+    """Recover the decisions up to a pod's last one, or report what the table ``pods`` says about it."""
+    check_experiment_exists(experiment)
+    until_us = next((pod[name] for name in ("t_scheduled_us", "t_end_us") if pod[name] is not None), inf)
+    try:
+        return recall(run, until_us, experiment, data)
+    except InputError as error:
+        stored = f"was bound to {pod['node']} at {until_us / 1e6:g} s" if pod["node"] else "was never bound"
+        reason = f"; reason: {pod['reason']}" if pod["reason"] else ""
+        raise InputError(
+            f"the run stored no decisions (decisions: none) and cannot be simulated again: {error.message}. "
+            f"According to the table `pods`, {pod['pod']} {stored} (attempts: {pod['attempts']}{reason})",
+            where=error.where or run.label,
+            hint=f"{error.hint}; otherwise run the experiment again" if error.hint else "run the experiment again",
+        ) from error
+
+
+def explain_run(
+    results: Path | str,
+    pod: str,
+    run: str | None = None,
+    *,
+    attempt: int | None = None,
+    fit_on: Iterable[str] = (),
+    only: Iterable[str] = (),
+    experiment: Path | str | None = None,
+    data: Path | str | None = None,
+    **axes: Any,
+) -> Explanation:
+    """Explain where a pod of a stored run was placed.
+
+    If re-simulation does not reproduce the decision, the answer comes from the stored tables, which hold the points of
+    the best nodes and counts of rejections. The explanation's ``notes`` say so.
+
+    Args:
+        results: A result directory, or the folder of one run.
+        pod: A pod's name; or a job's, for its pod that was placed last (``notes`` list the others).
+        run: A run ID, or a prefix of one.
+        attempt: The scheduling attempt, from 1; by default the last.
+        fit_on: Nodes for which to list obstacles and remedies.
+        only: Run selectors of the form ``axis=value``.
+        experiment: The experiment file, if it was moved.
+        data: The folder of public traces, if it was moved.
+        **axes: Run selectors by axis. The seed defaults to the first.
+
+    Returns:
+        The decision, with every node's verdict and scores.
+
+    Raises:
+        InputError: The run, pod or node is unknown, or a run that stored no decisions cannot be reproduced.
+
+    Examples:
+        >>> ksched.explain_run("results/example", "inference-00", policy="pack").ranking()
+             node  total  BestFit
+        0    t4-0    100      100
+        1   a10-0     66       66
+        2  a100-0      0        0
+    """
+    found = find_run(results, run, only=only, axes=axes)
+    key, others = find_pod(found, pod)
+    pods = found.rows("pods", equals("pod", key))
+    history = [f"at {t_us / 1e6:g} s {text}" for t_us, _, text in job_events(found, pods)[-_JOB_EVENTS:]]
+    if history and not any(row["attempts"] for row in pods):
+        note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
+        return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
+    if found.omits_decisions:
+        found = _recall_pod(found, pods[-1], experiment, data)
+    choices = RecordedChoices.of(found)
+    number = choices.last(key) if attempt is None else choices.find(key, attempt)
+    explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
+    streak, *following = (each for each in choices.about(key) if each.number >= number)
+    choice, attempts = streak.choice, streak.attempts[-1]
+    for later in following:
+        if later.choice.attempt <= attempts:  # a new pod of the same name
+            break
+        attempts = later.attempts[-1]
+    note = (
+        f"{found.label}: decision {number} at {choice.t_us / 1e6:g} s, attempt {choice.attempt} of {attempts} "
+        f"(run {found.run_id})"
+    )
+    if streak.length > 1:
+        note += f"; the attempts up to {streak.attempts[-1]} failed for the same reasons"
+    return replace(explanation, notes=(note, *others, *history, *explanation.notes))

@@ -1,0 +1,191 @@
+"""Explain one scheduling decision in the cluster that manifests describe."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from ksched.errors import InputError
+from ksched.experiments.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
+from ksched.experiments.inspection.manifests.missing import find_missing
+from ksched.experiments.inspection.manifests.objects import Manifests
+from ksched.experiments.inspection.manifests.replicas import describe_replicas
+from ksched.experiments.inspection.manifests.target import PodToExplain, add_gang, find, next_pod
+from ksched.experiments.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
+from ksched.framework.configure.profile import Profile, SchedulerConfiguration, default_configuration
+from ksched.framework.explain.explain import explain
+from ksched.framework.explain.explanation import Explanation
+from ksched.framework.explain.obstacles import Obstacle
+from ksched.framework.framework import Framework
+from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.framework.plugin_watch import unknown_names_of
+from ksched.objects import KubeObject, Node, Pod
+from ksched.objects.apis.apps import DaemonSet, StatefulSet
+from ksched.objects.core.storage import CSINode
+from ksched.objects.daemons import belongs_to_node
+from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL
+from ksched.tables import PodView
+from ksched.tables.known_names import KnownNames
+
+_OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
+"""Domains of node-state taints, which a new node does not inherit."""
+
+
+def _obstacles(framework: Framework, pod: PodView, name: str) -> tuple[Obstacle, ...]:
+    """Return the obstacles on a temporary copy of a node that runs only its DaemonSet and static pods."""
+    table, objects = framework.table, framework.objects
+    original = table.nodes[table.index[name]]
+    copy = f"{name}-copy"
+    labels = original.metadata.labels
+    if HOSTNAME_LABEL in labels:
+        labels = labels | {HOSTNAME_LABEL: copy}
+    meta = original.metadata.replaced(name=copy, uid=None, labels=labels)
+    volumes = objects.get(CSINode, "", name)
+    own = list(_own_pods(framework, name, copy))
+    taints = tuple(taint for taint in original.spec.taints if not (taint.key or "").startswith(_OF_THIS_NODE))
+    spec = original.spec.replaced(taints=taints, unschedulable=None)
+    table.add_node(Node.replaced(original, metadata=meta, spec=spec))
+    if volumes is not None:
+        volumes = volumes.replaced(metadata=volumes.metadata.replaced(name=copy))
+        objects.put(volumes)
+    for other in own:
+        table.add_pod(other, copy)
+    try:
+        return explain(framework, pod, fit_on=[copy]).obstacles[copy]
+    finally:
+        for other in own:
+            table.remove_pod(other.uid)
+        table.remove_node(copy)
+        if volumes is not None:
+            objects.remove(volumes)
+
+
+def _own_pods(framework: Framework, node: str, copy: str) -> Iterator[PodView]:
+    for placed in framework.table.pods_on(node):
+        pod: Pod = placed.pod.pod
+        if belongs_to_node(pod):
+            yield PodView(pod.replaced(metadata=pod.metadata.replaced(name=f"{pod.name}-{copy}", uid=None)))
+
+
+def explain_objects(
+    objects: Iterable[KubeObject],
+    pod_name: str,
+    configuration: SchedulerConfiguration | None = None,
+    *,
+    seed: int = 0,
+    fit_on: Iterable[str] = (),
+    kubernetes: str | None = None,
+) -> Explanation:
+    """Explain where a pod is scheduled in the cluster that ``objects`` describe.
+
+    Other pending pods are ignored. A bound pod is explained as if it were scheduled again.
+
+    Args:
+        objects: Nodes, pods and related objects such as claims and services.
+        pod_name: "namespace/name" or a name in "default". A workload ("deployment/web") means its next pod.
+        configuration: The scheduler configuration; by default that of the Kubernetes version.
+        seed: The seed for breaking ties.
+        fit_on: Nodes for which to list obstacles and remedies.
+        kubernetes: The version, such as "1.36"; by default that of the nodes' kubelets.
+
+    Returns:
+        The decision, with every node's verdict and scores.
+
+    Raises:
+        InputError: An object is invalid, or the pod, a node or the pod's profile does not exist.
+
+    Examples:
+        >>> from ksched.testing import make_node, make_pod
+        >>> objects = [make_node("small", cpu=1), make_node("large", cpu=8), make_pod("web", cpu=2)]
+        >>> ksched.explain(objects, "web").decision.node
+        'large'
+    """
+    given = Manifests(objects)
+    settle(given)
+    kubernetes = kubernetes or version_of_nodes(given.every(Node))
+    configuration = configuration or default_configuration(kubernetes)
+    features = configuration.kubernetes.features
+    subject = find(given, pod_name)
+    existing = list(given)  # without what is added below for the one pod
+    target = next_pod(given, subject)
+    added: tuple[str, ...] = ()
+    refused = None
+    if not target.pod.metadata.uid:
+        new, refused = admit(given, target.pod)
+        settle_ephemeral(given, new)
+        target, added = replace(target, pod=new), tuple(find_additions(target.pod, new))
+    given.put(target.beside)
+    pod = PodView(given.admitted(target.pod, features))
+    framework = given.framework(_profile_of(pod, configuration), target.instead_of, seed)
+    for enabled in framework.profile.points["jobs"]:
+        added += (f"the job policy {enabled.plugin.name} is not evaluated: it may hold the pod before it is tried",)
+    added += add_gang(given, framework, target, pod)
+    with unknown_names_of([framework.profile]) as unknown:
+        explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
+    missing = unknown.warnings(lambda: KnownNames(framework.table, [pod.pod, *given.every(Pod)]))
+    added += tuple(warning.text for warning in missing)
+    bound = given.get(Pod, pod.key) if target.workload is None else None
+    if bound is not None and bound.spec.node_name:
+        explanation = replace(explanation, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))
+        if bound.status.phase in FINISHED:
+            return replace(explanation, remarks=())
+    else:
+        explanation = replace(explanation, refused=refused)
+    coming: Iterable[str] = ()
+    # A rollout may free quota. Any other refusal applies to all replicas.
+    if not isinstance(subject, Pod) and (refused is None or refused.startswith("exceeded quota")):
+        stored = _as_stored(given, existing, framework)
+        coming = describe_replicas(subject, given.previous(subject), stored, configuration, seed)
+    return replace(
+        explanation, remarks=(*added, *coming, *explanation.remarks, *find_warnings(given, framework, explanation))
+    )
+
+
+def _as_stored(given: Manifests, objects: list[KubeObject], framework: Framework) -> Iterator[KubeObject]:
+    """Yield the objects, with pods as the api-server would have stored them."""
+    for obj in objects:
+        if not isinstance(obj, Pod):
+            yield obj
+        elif obj.key not in given.out_of_range:
+            yield given.admitted(obj, framework.profile.features)
+
+
+def _explain_unbound(
+    given: Manifests, framework: Framework, target: PodToExplain, pod: PodView, fit_on: tuple[str, ...]
+) -> Explanation:
+    """Explain the scheduling of an unbound pod, including preemption and remedies."""
+    cycle, daemon_set = framework.new_cycle(pod), isinstance(target.workload, DaemonSet)
+    explanation = explain(framework, pod, cycle, fit_on=fit_on)
+    if daemon_set and explanation.decision.feasible:
+        rejected = explanation.rejections().drop_duplicates(["plugin", "reason"])["node"]
+        explanation = explain(framework, pod, cycle, fit_on=dict.fromkeys((*fit_on, *rejected)))
+    if explanation.decision.node is None and cycle.failure is not None:
+        framework.post_filter(cycle, pod, explanation.decision)
+        explanation = replace(
+            explanation, remarks=tuple(find_choice(given, framework, cycle, pod, explanation.decision))
+        )
+    if explanation.decision.node is None:
+        nodes = dict.fromkeys((*fit_on, *explanation.nearest))
+        explanation = replace(explanation, another_node={name: _obstacles(framework, pod, name) for name in nodes})
+    stateful_set = target.workload if isinstance(target.workload, StatefulSet) else None
+    return replace(
+        explanation,
+        notes=tuple(given.notes),
+        title=target.title,
+        on_every_node=daemon_set,
+        gated=framework.pre_enqueue(pod),
+        missing=tuple(find_missing(given, pod, explanation.decision, stateful_set)),
+    )
+
+
+def _profile_of(pod: PodView, configuration: SchedulerConfiguration) -> Profile:
+    wanted = pod.scheduler_name
+    profile = configuration.profile(wanted)
+    if profile is None:
+        known = ", ".join(repr(p.scheduler_name) for p in configuration.profiles)
+        raise InputError(
+            f"pod {pod.key!r} requests scheduler {wanted!r}, which has no profile: only a scheduler of that name can "
+            "schedule it",
+            hint=f"profiles are for: {known}; --profile takes the configuration of another scheduler",
+        )
+    return profile

@@ -1,0 +1,306 @@
+"""Look up the decisions of a stored run, and check a re-simulation against them.
+
+A run that stored no decisions (``decisions: none``) is simulated again to recover them. The table ``pods`` is the
+record of such a run: the simulation must bind the same pods to the same nodes at the same times.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+from dataclasses import replace
+from functools import lru_cache
+from heapq import merge
+from itertools import groupby
+from math import inf
+from operator import attrgetter
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common.garbage import rare_collections
+from ksched.common.nouns import did_you_mean
+from ksched.common.result_directory.layout import read_json
+from ksched.errors import InputError
+from ksched.experiments.inspection.reopen import RecordedRun, open_table, read_table
+from ksched.experiments.inspection.specs import spec_of
+from ksched.framework import Decision
+from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.runs.direct.cluster import full_model_reasons
+from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.simulation import Simulation, setup_of
+
+_MEASURES = ("feasible", "score")
+"""Checked too, because a changed plugin may choose the same node for other reasons."""
+NOT_REPRODUCED = (
+    "ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or the order of a set"
+)
+
+
+class RecordedChoice(NamedTuple):
+    """The columns of the table ``decisions`` that identify a decision: its time, pod and result."""
+
+    t_us: int
+    pod: str
+    attempt: int
+    result: str
+    node: str | None
+
+    def __str__(self) -> str:
+        return f"{self.pod} (attempt {self.attempt} at {self.t_us / 1e6:g} s) -> {self.node or self.result}"
+
+
+class Streak(NamedTuple):
+    """A stored decision, its ``seq``, and the number of identical attempts that it stands for."""
+
+    number: int
+    choice: RecordedChoice
+    length: int
+
+    @property
+    def attempts(self) -> range:
+        """The pod's attempts that it covers."""
+        return range(self.choice.attempt, self.choice.attempt + self.length)
+
+
+class RecordedChoices:
+    """The decisions of one run, by ``seq``. Only one row group of a stored table is in memory at a time.
+
+    If the table ``is_counted``, repeats of a failure have a number but no row.
+    """
+
+    def __init__(self, columns: dict[str, list[Any]], where: str, offset_us: int = 0) -> None:
+        self.offset_us = offset_us
+        """Recorded time minus the time of a re-simulation."""
+        self.total = len(columns["pod"])
+        """The number of attempts."""
+        self.is_counted = False
+        self._where = where
+        table = pa.table({"seq": np.arange(self.total), **columns})
+        self._group: Callable[[int], pa.Table] = lambda index: table
+        self._starts = [0]
+        """The first ``seq`` of each row group."""
+
+    @classmethod
+    def read(cls, folder: Path) -> RecordedChoices:
+        """Open the table ``decisions`` of a run's folder. Raises InputError if it cannot be read."""
+        choices = cls(
+            {name: [] for name in RecordedChoice._fields}, str(folder / "decisions.parquet"), _clock_offset(folder)
+        )
+
+        @lru_cache(maxsize=1)
+        def group(index: int) -> pa.Table:
+            with open_table(folder, "decisions") as file:
+                return file.read_row_group(
+                    index, ["seq", *RecordedChoice._fields, *_MEASURES, "count"]
+                ).combine_chunks()
+
+        with open_table(folder, "decisions") as file:
+            stored = file.metadata
+            choices.is_counted = "count" in file.schema_arrow.names
+            if stored.num_rows:
+                choices._group = group
+                choices._starts = [stored.row_group(i).column(0).statistics.min for i in range(stored.num_row_groups)]
+                choices.total = pc.sum(file.read(["count"])["count"]).as_py() if choices.is_counted else stored.num_rows
+        return choices
+
+    @classmethod
+    def of(cls, run: RecordedRun) -> RecordedChoices:
+        """Open the decisions of a run, stored or recovered."""
+        choices = cls.read(run.folder)
+        if run.recalled is not None:
+            table = run.recalled.select(["seq", *RecordedChoice._fields, *_MEASURES, "count"]).combine_chunks()
+            choices._group = lambda index: table
+            choices.total, choices.is_counted = pc.sum(table["count"]).as_py() or 0, True
+        return choices
+
+    def _groups(self, first: int = 0) -> Iterator[pa.Table]:
+        return map(self._group, range(first, len(self._starts) if self.total else 0))
+
+    def streaks(self, pod: str | None = None, first_group: int = 0) -> Iterator[Streak]:
+        """Iterate over the stored decisions, or over those about one pod."""
+        for group in self._groups(first_group):
+            for batch in (group if pod is None else group.filter(pc.equal(group["pod"], pod))).to_batches(1024):
+                columns = batch.to_pydict()
+                choices = map(RecordedChoice, *(columns[name] for name in RecordedChoice._fields))
+                yield from map(Streak, columns["seq"], choices, columns.get("count") or [1] * len(batch))
+
+    def _row(self, number: int) -> dict[str, Any] | None:
+        if not 0 <= number < self.total:
+            return None
+        group = self._group(bisect_right(self._starts, number) - 1)
+        rows = group.slice(np.searchsorted(group["seq"].to_numpy(), number), 1).to_pylist()
+        return rows[0] if rows and rows[0]["seq"] == number else None
+
+    def at(self, number: int) -> RecordedChoice | None:
+        """Return the decision with this ``seq``, or None if it has no row."""
+        row = self._row(number)
+        return None if row is None else RecordedChoice(*map(row.__getitem__, RecordedChoice._fields))
+
+    def about(self, pod: str) -> list[Streak]:
+        """List the stored decisions about a pod. Raises InputError if there are none."""
+        streaks = list(self.streaks(pod))
+        if not streaks:
+            pods = {name for group in self._groups() for name in group["pod"].unique().to_pylist()}
+            hint = did_you_mean(pod, pods)
+            raise InputError(f"no decision was made about a pod {pod!r}", where=self._where, hint=hint)
+        return streaks
+
+    def find(self, pod: str, attempt: int | None, start: int = 0) -> int:
+        """Return the ``seq`` of the next row about a pod from ``start`` on, or of one that covers an ``attempt``."""
+        streaks = self.about(pod)
+        found = [s.number for s in streaks if (s.number >= start if attempt is None else attempt in s.attempts)]
+        if not found:
+            raise InputError(
+                f"there is no later decision about {pod}"
+                if attempt is None
+                else f"there is no attempt {attempt} to place {pod}; attempts: {sum(s.length for s in streaks)}",
+                where=self._where,
+            )
+        return next((number for number in found if number >= start), found[0])
+
+    def last(self, pod: str) -> int:
+        """Return the ``seq`` of the last row about a pod."""
+        return self.about(pod)[-1].number
+
+    def check(self, number: int, decision: Decision) -> None:
+        """Raise InputError if decision ``number`` is not what was recorded."""
+        row = self._row(number)
+        if row is None and number < self.total and decision.node is None:
+            return  # a counted repeat
+        made = RecordedChoice(
+            decision.time_ns // 1000 + self.offset_us,
+            decision.pod.key,
+            decision.attempt,
+            decision.outcome.value,
+            decision.node,
+        )
+        if row is None or made != tuple(row[name] for name in RecordedChoice._fields):
+            raise self.mismatch(number, f"{made}, recorded {self.at(number) or 'nothing'}")
+        for name in _MEASURES:
+            if name in row and getattr(decision, name) != row[name]:
+                raise self.mismatch(number, f"{name} {getattr(decision, name)}, recorded {row[name]}")
+
+    def first_difference(self, other: RecordedChoices) -> int | None:
+        """Return the ``seq`` of the first decision that the tables show to differ, or None."""
+        names, start = ["seq", *RecordedChoice._fields], 0
+        for mine, theirs in zip(self._groups(), other._groups(), strict=False):
+            if not mine.select(names).equals(theirs.select(names)):
+                break
+            start += 1
+        rows = merge(*(each.streaks(first_group=start) for each in (self, other)), key=attrgetter("number"))
+        for number, streaks in groupby(rows, attrgetter("number")):
+            first, *second = (streak.choice for streak in streaks)
+            # A failure without a counterpart may be a counted repeat in the other table.
+            if [first] != second and (second or first.node is not None):
+                return min(number, self.total, other.total)
+        return None if self.total == other.total else min(self.total, other.total)
+
+    def mismatch(self, number: int, difference: str) -> InputError:
+        """Build the error for a re-simulated decision that differs from the recorded one."""
+        return InputError(f"decision {number} differs from the recording: {difference}", hint=NOT_REPRODUCED)
+
+    def check_end(self, made: int) -> None:
+        """Raise InputError if more decisions were recorded than were ``made``."""
+        if made < self.total:
+            raise InputError(f"the run ends after {made} decisions, but {self.total} were recorded", where=self._where)
+
+
+def _clock_offset(folder: Path) -> int:
+    """Return the first submission time of a run of 0.1.0, which kept the trace's clock. Later runs start at 0."""
+    config = read_json(folder / "run.json").get("config")
+    if config is None or "kubernetes" in config["cluster"] or config["replay"]["mode"] != "timestamp":
+        return 0
+    created = read_table(folder, "pods", ["t_create_us"])["t_create_us"]
+    return int(created[0].as_py()) if len(created) else 0
+
+
+def bindings(run: RecordedRun) -> pa.Table:
+    """Read the bound pods of a run in order of binding, with their ``row`` in the table ``pods``."""
+    pods = read_table(run.folder, "pods", ["pod", "t_scheduled_us", "node", "attempts"])
+    pods = pods.append_column("row", pa.array(range(len(pods)), pa.int64()))
+    return pods.filter(pods["t_scheduled_us"].is_valid()).sort_by("t_scheduled_us")
+
+
+class ScheduleCheck:
+    """Compares the bindings of one simulation, as it advances, with those of a stored run up to ``until_us``."""
+
+    def __init__(self, run: RecordedRun, simulation: Simulation, until_us: float = inf) -> None:
+        self._stored = bindings(run)
+        self._times = self._stored["t_scheduled_us"].to_numpy()
+        self._rows = self._stored["row"].to_numpy()
+        self._recorder = simulation.recorder
+        self._until_us = until_us
+        self._checked = 0
+
+    def __call__(self, *, is_over: bool = False) -> None:
+        """Raise InputError if the bindings so far differ from the stored ones."""
+        pods, now = self._recorder.pods, inf if is_over else self._recorder.now_us
+        while self._checked < len(self._times) and (due := self._times.item(self._checked)) <= min(now, self._until_us):
+            made = pods.binding(self._rows.item(self._checked))
+            if made is None and due == now:
+                break
+            stored = due, self._stored["node"][self._checked].as_py()
+            if made != stored:
+                pod = self._stored["pod"][self._checked].as_py()
+                raise _mismatch(f"{pod} is {_described(made)}, but was {_described(stored)}")
+            self._checked += 1
+        is_due = pods.scheduled > self._checked and self._recorder.now_us <= self._until_us
+        if is_due and pods.scheduled > (expected := self._times.searchsorted(now, side="right")):
+            raise _mismatch(f"{pods.scheduled} pods are bound by {self._recorder.now_us / 1e6:g} s, not {expected}")
+
+
+def _described(binding: tuple[int, str | None] | None) -> str:
+    return "not bound" if binding is None else f"bound to {binding[1]} at {binding[0] / 1e6:g} s"
+
+
+def _mismatch(difference: str) -> InputError:
+    return InputError(f"the schedule differs from the recording: {difference}", hint=NOT_REPRODUCED)
+
+
+def with_decisions(spec: RunSpec) -> RunSpec:
+    """Return a run that records its decisions: ``counted`` replaces ``none``, which has the same schedule."""
+    replay = spec.config["replay"]
+    if replay.get("decisions") != "none":
+        return spec
+    return replace(spec, config={**spec.config, "replay": {**replay, "decisions": "counted"}})
+
+
+def recall(
+    run: RecordedRun, until_us: float = inf, experiment: Path | str | None = None, data: Path | str | None = None
+) -> RecordedRun:
+    """Return the run with its decisions, at least up to the first one after ``until_us``.
+
+    A run that stored its decisions is returned as it is. ``experiment`` and ``data`` are as in :func:`spec_of`.
+
+    Raises:
+        InputError: An input is missing or has changed, or the stored schedule is not reproduced up to that time.
+    """
+    if not run.omits_decisions:
+        return run
+    spec = with_decisions(spec_of(run, experiment=experiment, data=data))
+    if next(full_model_reasons(setup_of(spec)), None) is None:
+        with suppress(NeedsFullModel), watching_for_handovers():
+            return replace(run, recalled=_decisions(run, spec, until_us, direct=True))
+    return replace(run, recalled=_decisions(run, spec, until_us, direct=False))
+
+
+def _decisions(run: RecordedRun, spec: RunSpec, until_us: float, *, direct: bool) -> pa.Table:
+    with rare_collections(), ignoring_division_by_zero:
+        simulation = Simulation(spec, lambda done, total: None, direct=direct)
+        with closing(simulation.cluster), simulation.resumed():
+            simulation.retry_in_bulk()
+            recorder, check = simulation.recorder, ScheduleCheck(run, simulation, until_us)
+            rows, is_over = 0, False
+            while not is_over and recorder.decisions.rows == rows:
+                is_over = not simulation.step()
+                check(is_over=is_over)
+                if recorder.now_us <= until_us:
+                    rows = recorder.decisions.rows
+            recorder.failures.finish()  # adds the last repeats to the counts
+            return recorder.decisions.finished()

@@ -1,0 +1,261 @@
+"""Build the ``RunSpec`` of a single run: from fragments, from a cell of an experiment, or from a stored run.
+
+A stored run's settings come from its ``run.json``, so changed defaults and edited files do not affect them. That file
+has no paths: the copy of the experiment file in the result directory locates the trace and the user's plugins.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from copy import deepcopy
+from dataclasses import replace
+from functools import reduce
+from operator import getitem
+from pathlib import Path
+from typing import Any, cast
+
+from ksched._version import __version__
+from ksched.common.documents import Document, merge
+from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places, read_json
+from ksched.errors import InputError
+from ksched.experiments.expand import Cell, Fragment, expand
+from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, read_experiment_file
+from ksched.experiments.inspection.reopen import RecordedRun
+from ksched.experiments.plan import make_plan
+from ksched.experiments.reuse import is_outdated
+from ksched.framework.configure.private_copy import own_copy
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.replay_options import ReplayOptions
+from ksched.runs.run_spec import RunSpec, SchedulerSource
+
+
+def one_cell(experiment: Experiment, axes: Mapping[str, str]) -> Experiment:
+    """Narrow every axis to its value in ``axes``, or to its first. Drop parameters that only other cells use."""
+    where = str(experiment.path)
+    for name in axes:
+        find_axis(experiment.axes, name, where=where)
+    chosen = {
+        name: replace(axis, values=(find_value(axis, axes[name], where=where) if name in axes else axis.values[0],))
+        for name, axis in experiment.axes.items()
+    }
+    unused = _used_parameters(experiment.axes) - _used_parameters(chosen)
+    return replace(experiment, axes={name: axis for name, axis in chosen.items() if name not in unused})
+
+
+def _used_parameters(axes: Mapping[str, Axis]) -> set[str]:
+    text = repr([value.value for axis in axes.values() if axis.target is not None for value in axis.values])
+    return {name for name, axis in axes.items() if axis.target is None and name != SEED and f"${{{name}}}" in text}
+
+
+class _Fragments(Document):
+    """Fragments that keep the source text of their values, for keys that read ``8`` or ``1.10`` as a string."""
+
+    def __init__(self, fragments: Mapping[str, Any], file: Path, cell: Cell | None) -> None:
+        super().__init__(dict(fragments), str(file))
+        self._cell = cell
+
+    def written(self, path: Sequence[str | int]) -> str | None:
+        if self._cell is not None:
+            return cast(Fragment, getattr(self._cell, str(path[0]))).written(path[1:])
+        with suppress(LookupError, TypeError):
+            if isinstance(value := reduce(getitem, path, self.data), int | float):
+                return str(value)
+        return None
+
+
+def spec_of_fragments(
+    fragments: Mapping[str, Any],
+    seed: int,
+    file: Path,
+    data: Path | str | None,
+    probes: Iterable[str] = (),
+    cell: Cell | None = None,
+) -> RunSpec:
+    """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``.
+
+    ``cell`` is the experiment's cell that they were taken from, if any.
+    """
+    axes = {kind: Axis(kind, kind, (AxisValue(kind, fragment, (kind,)),)) for kind, fragment in fragments.items()}
+    axes[SEED] = Axis(SEED, None, (AxisValue(str(seed), seed, ()),))
+    experiment = Experiment(
+        name="trace",
+        question="",
+        baseline={},
+        axes=axes,
+        probes=tuple(probes),
+        exports=(),
+        path=file,
+        document=_Fragments(fragments, file, cell),
+    )
+    return make_plan(experiment, data=None if data is None else Path(data), only_draws=True).selected[0]
+
+
+def check_experiment_exists(experiment: Path | str | None) -> None:
+    """Raise InputError for a mistyped path, which falling back to the stored tables would hide."""
+    if experiment is not None and not Path(experiment).exists():
+        raise InputError(
+            "there is no such file or folder", where=str(experiment), hint="give the experiment file or its folder"
+        )
+
+
+def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Path | str | None = None) -> RunSpec:
+    """Rebuild a stored run from its recorded settings.
+
+    The result has the stored run's id only if neither code nor inputs changed. Callers must check its decisions.
+
+    Args:
+        run: The stored run.
+        experiment: The experiment file or its folder, if it was moved.
+        data: The folder of public traces, if it was moved.
+
+    Raises:
+        InputError: The trace changed, or it or a plugin cannot be found, or the run is not reproducible.
+    """
+    if not run.facts.get("reproducible", True):
+        raise InputError("the run used an external scheduler, so it cannot be repeated", where=run.label)
+    root = run.directory.root
+    origin = read_json(root / ORIGIN)
+    if data is None and origin.get("data") and Path(origin["data"]).is_dir():
+        data = origin["data"]
+    errors = []
+    for file in experiment_files(root, experiment):
+        try:
+            return _with_recorded_settings(run, _locate_inputs(run, file, data))
+        except InputError as error:
+            errors.append(error)
+    raise InputError(
+        errors[0].message,
+        where=errors[0].where,
+        hint="if the experiment or its trace was moved, give --experiment or --data",
+    ) from errors[0]
+
+
+def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
+    """List where the experiment file may be: where it was, or above the results if both were moved together."""
+    if given is not None:
+        return [Path(given) / FILE if Path(given).is_dir() else Path(given)]
+    original = Path(read_json(root / ORIGIN).get("experiment") or root / FILE)
+    return possible_places(original, root)
+
+
+def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
+    """Plan the run's cell from the current experiment file, to find its trace and plugins."""
+    facts = run.facts
+    kept = run.directory.root / FILE
+    experiment = read_experiment_file(kept if kept.is_file() else file)
+    # A run of an earlier version of the experiment may have axis values that are gone.
+    axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
+    (cell,) = expand(one_cell(experiment, axes))
+    cluster = cell.cluster.data | {"kubernetes": kubernetes_of(facts)}
+    trace, seed, replicate = cell.trace.data, facts["seed"], facts["config"].get("replicate") or {}
+    if "windows" in replicate:
+        seed = 1  # every window selects the same run
+    elif replicate.get("kind") == "window":  # earlier releases replayed windows separately without being asked to
+        trace = merge(trace, {"replicates": {"separate": True}})
+    elif seed and replicate.get("resampled") and "parts" not in replicate:  # 0.5.0 drew what the edit `draw` draws
+        edit = {"draw": abs(seed), "resample": replicate["resampled"]}
+        trace = merge(trace, {"edit": edit, "replicates": None})
+
+    def plan(policy: Mapping[str, Any]) -> RunSpec:
+        fragments = {"policy": policy, "trace": trace, "cluster": cluster}
+        return spec_of_fragments(fragments, seed, file, data, facts["config"]["probes"], cell)
+
+    with suppress(InputError):
+        return plan(cell.policy.data)
+    # Installed plugins need neither the profile file nor the fragment that named them.
+    return plan({})
+
+
+def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
+    planned = replace(planned, axes=dict(run.axes), uncached=tuple(run.facts.get("uncached_plugins", ())))
+    planned = replace(planned, keeps_starts=bool(run.facts.get("keeps_starts")))
+    if planned.run_id == run.run_id:
+        # Another ID tells the callers that this is not exactly the recorded run.
+        return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned
+    facts, where = run.facts, str(run.folder / "run.json")
+    recorded = facts["config"]
+    trace = facts["trace"]
+    if _is_before_0_11(facts):
+        recorded = _with_former_autoscaling(recorded)
+        if json.loads(planned.trace_edits or "{}").get("prices"):
+            # The same price list now gives a table with more facts, so only the decisions can show a change.
+            trace = trace | {"content_hash": planned.trace["content_hash"]}
+    if planned.trace["content_hash"] != trace["content_hash"]:
+        raise InputError("the trace changed after the run", where=planned.trace_source)
+    try:
+        cluster = ClusterOptions.model_validate(recorded["cluster"] | {"kubernetes": kubernetes_of(facts)})
+    except ValueError as error:
+        raise InputError("this version of ksched does not support the recorded cluster options", where=where) from error
+    replay = ReplayOptions().resolved(recorded["replay"]["mode"], where=where) | recorded["replay"]
+    scheduler = planned.scheduler
+    assert scheduler is not None
+    if planned.config["policy"] != recorded["policy"]:
+        scheduler = _recorded_scheduler(recorded["policy"], scheduler, where)
+    return replace(
+        planned,
+        config=recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay},
+        trace=trace,
+        scheduler=scheduler,
+        plugin_hashes={},
+    )
+
+
+def _is_before_0_11(facts: Mapping[str, Any]) -> bool:
+    major, minor, *_ = facts["ksched"]["version"].split(".")
+    return (int(major), int(minor)) < (0, 11)
+
+
+def _with_former_autoscaling(config: dict[str, Any]) -> dict[str, Any]:
+    """State what earlier releases implied: Karpenter drew nothing, and a price of 0 stood for none."""
+    config = deepcopy(config)
+    options = config["cluster"].get("autoscaling") or {}
+    if options.get("scaler") or options.get("recorded"):
+        options["fixed_order"] = True
+    for key in ("groups", "overrides"):
+        for group in options.get(key, {}).values():
+            group["price"] = group.get("price") or None
+    return config
+
+
+@own_copy()
+def _recorded_scheduler(policy: dict[str, Any], current: SchedulerSource, where: str) -> SchedulerSource:
+    """Undo ``canonical_policy``: put back the plugin files and file arguments that ``current`` names."""
+    loaded = current.load()
+    references = {plugin.name: plugin.reference for profile in loaded.profiles for plugin in profile.plugins()}
+    files = {
+        (entry["name"], argument): value
+        for profile in loaded.effective()["profiles"]
+        for entry in profile["pluginConfig"]
+        for argument, value in entry["args"].items()
+    }
+    policy = deepcopy(policy)
+    for profile in policy["profiles"]:
+        for point in profile["plugins"].values():
+            for plugin in point["enabled"]:
+                plugin["name"] = references.get(plugin["name"], plugin["name"])
+        for entry in profile["pluginConfig"]:
+            for argument, value in entry["args"].items():
+                if isinstance(value, str) and value.startswith("sha256:"):
+                    entry["args"][argument] = files.get((entry["name"], argument), value)
+    source = replace(current, data=policy, where=where)
+    source.load()
+    return source
+
+
+def change_notes(run: RecordedRun, spec: RunSpec) -> tuple[str, ...]:
+    """Return a note for the reader if ``spec`` is not exactly what produced ``run``."""
+    if spec.run_id == run.run_id:
+        return ()
+    cause = "Code or inputs changed after this run"
+    version = run.facts["ksched"]["version"]
+    if version != __version__:
+        cause += f", which ksched {version} made"
+    return (f"{cause}. It was re-simulated with its recorded settings.",)
+
+
+def fallback_note(error: InputError) -> str:
+    """Say that an answer comes from the stored tables, and why."""
+    reason = "; ".join(line.strip() for line in str(error).splitlines())
+    return f"Answered from the stored tables, without re-simulation: {reason}"

@@ -1,0 +1,113 @@
+"""Every default of a study: :func:`resolve` fills in the keys that the user left out, and says why.
+
+Each module has the steps of one topic. A step is given what it needs, and returns its choices.
+
+- ``question.py``: the facts that decide the question, its metrics and its title.
+- ``setting.py``: the cluster and the replay.
+- ``policies.py``: the baseline and the rivals.
+- ``replicates.py``: what a verdict is tested on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from ksched.experiments.file import Experiment
+from ksched.experiments.study.defaults import policies, setting
+from ksched.experiments.study.defaults.question import ask, choose_primary, title
+from ksched.experiments.study.defaults.replicates import choose_replicates, warn_without_waits
+from ksched.experiments.study.draft import Draft
+from ksched.experiments.study.facts import Fact, Facts, Message, Purpose
+from ksched.experiments.study.flags import title_of
+from ksched.experiments.study.policy_traits import Baseline
+from ksched.experiments.study.request import Request
+from ksched.question import Question
+from ksched.runs.policies.names import DEFAULT
+
+_MOST_IN_FOCUS = 3
+
+
+class Study(NamedTuple):
+    """A resolved study.
+
+    Attributes:
+        experiment: The experiment with all its keys, and the choices among them.
+        question: What it asks.
+        baseline: Completes each policy, and each candidate of a search.
+        studied: The labels of the policies under study.
+        movers: The labels of the rivals that move pods.
+        open_facts: The unknown facts that a choice depends on. The first can be measured on this experiment.
+        messages: The choices that a user would not expect, and the warnings.
+        sizers: The labels of the policies under study that set requests.
+        unused_rollout: How it would roll out requests, if a policy set any; None if it does so already, or cannot.
+    """
+
+    experiment: Experiment
+    question: Question
+    baseline: Baseline
+    studied: tuple[str, ...]
+    movers: tuple[str, ...]
+    open_facts: tuple[Fact, ...]
+    messages: tuple[Message, ...]
+    sizers: tuple[str, ...]
+    unused_rollout: dict[str, str] | None
+
+
+def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
+    """Choose what the user left open. Nothing is simulated: where a fact is unknown, the usual case is assumed."""
+    facts = Facts(measured, request.purpose)
+    draft = Draft(request.given)
+    asked = ask(request, facts)
+    draft.apply(choose_primary(request, asked))
+    draft.apply(setting.choose_kubernetes(request))
+    scaler, choices = setting.choose_scaler(request)
+    draft.apply(choices)
+    draft.apply(setting.choose_interruption_rules(request, facts))
+    draft.apply(setting.choose_usage(request, asked))
+    draft.apply(setting.choose_rollout(request))
+    draft.apply(setting.choose_traffic_interval(request))
+    draft.apply(setting.choose_risk_limits(request))
+    for trace in request.traces:
+        draft.apply(setting.choose_replay(request, asked, trace))
+
+    baseline = Baseline("", {}, {}, {}, {})
+    rivals = policies.Rivals({}, (), [])
+    if request.compares_policies:
+        baseline, choices = policies.choose_baseline(request, facts, asked)
+        draft.apply(choices)
+        listed = draft.policies
+        if not request.baseline:
+            listed = {baseline.label: baseline.keys, **listed}
+            request = request.with_baseline(baseline.label)
+        rivals = policies.choose_rivals(request, facts, asked.question, baseline, scaler)
+        draft.apply(rivals.choices)
+        draft.policies, choices = policies.complete_all(request, baseline, listed | rivals.fragments)
+        draft.apply(choices)
+        draft.keys.setdefault("question", title(request, asked.question, baseline.label))
+        draft.keys.pop("focus", None)
+        if request.studied and (request.given.focus or len(request.studied) <= _MOST_IN_FOCUS):
+            draft.keys["focus"] = list(request.studied)
+    elif not draft.policies:
+        draft.policies[DEFAULT] = {}
+
+    draft.apply(setting.choose_placed_again(request, asked))
+    draft.apply(warn_without_waits(request, facts, asked.question, baseline.label))
+    rival_count = len(draft.policies.keys() - {baseline.label, *request.studied})
+    draft.apply(choose_replicates(request, facts, asked.question, rival_count))
+
+    # Without first replays, a report finds out by itself whether jobs waited.
+    is_assumed = Fact.WAITS in facts.open or request.purpose is Purpose.TABLES
+    experiment = draft.experiment(title_of(request.given), () if is_assumed else asked.question.metrics)
+    messages = tuple(draft.messages)
+    return Study(
+        experiment,
+        asked.question,
+        baseline,
+        tuple(request.studied),
+        rivals.movers,
+        facts.open,
+        messages,
+        sizers=tuple(label for label, policy in request.studied.items() if policy.sizing),
+        unused_rollout=None if request.rolls_out_requests else request.usual_rollout,
+    )

@@ -1,0 +1,145 @@
+"""Find the facts that decide a study's question. ``ksched/question.py`` chooses it from them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from ksched.experiments.study.draft import Explained, Setting, Step
+from ksched.experiments.study.facts import Fact, Facts, Purpose, Stops
+from ksched.experiments.study.flags import advice
+from ksched.experiments.study.request import Request
+from ksched.question import (
+    FEW_WAITING,
+    MEAN_WAIT,
+    PROVISIONED,
+    WAITS,
+    Question,
+    Workload,
+    choose_question,
+    metrics_of_features,
+)
+from ksched.runs.policies.names import DEFAULT
+
+
+class Asked(NamedTuple):
+    """A question and its reason.
+
+    Attributes:
+        is_unexpected: Whether it would be about waits, but for what a first replay has shown.
+        probes_moves: Whether it would be about nodes if a first replay showed that the policy moves pods.
+    """
+
+    question: Question
+    reason: str
+    is_unexpected: bool = False
+    probes_moves: bool = False
+
+
+def ask(request: Request, facts: Facts) -> Asked:
+    """Return a study's question. A fact is looked up only if the question depends on it, since it costs a replay."""
+    asked = _ask_workload(request, facts)
+    if request.metrics.names or not metrics_of_features(request.workload):
+        return asked
+    return asked._replace(reason="the experiment adds this to the model", is_unexpected=False)
+
+
+def _ask_workload(request: Request, facts: Facts) -> Asked:
+    known, named = request.metrics
+    workload = request.workload
+    usual = choose_question(named, workload, known)
+    reason = "it is the goal of the search" if named else _reason_of(workload)
+    is_observed = workload.traits.is_running_today or workload.traits.has_lasting_usage
+    if usual.metric in PROVISIONED and not is_observed and facts.get(Fact.BATCH, False):
+        of_batch = choose_question(named, workload._replace(is_batch=True), known)
+        if of_batch.metrics != usual.metrics:
+            reason = "most jobs run after the last arrival, so the whole bill counts"
+        return Asked(of_batch, reason)
+
+    of_nodes = choose_question(named, workload._replace(has_waits=False), known)
+    if usual == of_nodes:
+        return Asked(usual, reason)
+    if all(trace.values("edit.prices") for trace in request.traces):
+        return Asked(of_nodes, "prices were given")
+    if request.rolls_out_requests:
+        return Asked(of_nodes, "requests are changed to save nodes")
+    if request.studies_quotas:
+        return Asked(usual, "quotas decide who waits")
+    share, _, overload = facts.waits()
+    if overload and not any(policy.orders_jobs or policy.sizing for policy in request.schedulers):
+        overloaded = workload._replace(traits=workload.traits._replace(own_metric=overload))
+        reason = f"nodes are overloaded under {request.baseline or DEFAULT}"
+        return Asked(choose_question(named, overloaded, known), reason, is_unexpected=True)
+    if share >= FEW_WAITING:
+        is_known = Fact.WAITS in facts.measured
+        return Asked(usual, "jobs wait under the baseline" if is_known else "assuming that jobs wait")
+    if any(policy.orders_jobs for policy in request.schedulers) and not stops(request, facts).moves:
+        return Asked(usual, "the policy orders jobs, and moves none", probes_moves=Fact.STOPS in facts.open)
+    waiting = f"only {100 * share:.2g}% of the jobs wait" if share else "no job waits"
+    return Asked(of_nodes, f"{waiting} under {request.baseline or DEFAULT}", is_unexpected=True)
+
+
+def _reason_of(workload: Workload) -> str:
+    """Say why a workload has its question, whether or not jobs wait."""
+    if workload.filled:
+        return "pods arrive until the cluster is full"
+    if workload.has_node_groups:
+        return "nodes are paid for while they exist"
+    if workload.is_snapshot:
+        return "the pods of one moment are placed again"
+    return "the workload is made for this question"
+
+
+def stops(request: Request, facts: Facts) -> Stops:
+    """Return how often the policies under study stop a job. Only a job policy can."""
+    if request.is_timed and any("jobs" in policy.points for policy in request.schedulers):
+        return facts.get(Fact.STOPS, Stops(0, 0))
+    return Stops(0, 0)
+
+
+def has_queue_policies(request: Request, question: Question) -> bool:
+    """Return whether the order of recorded batch jobs is in question."""
+    if request.purpose is Purpose.TABLES or not question.topic.is_about_times:
+        return False
+    return all(trace.is_recorded_batch for trace in request.traces)
+
+
+def choose_primary(request: Request, asked: Asked) -> Iterator[Step]:
+    """Choose the metrics to test."""
+    metrics = list(asked.question.metrics)
+    if asked.is_unexpected:
+        name, _, part = metrics[0].partition(".")
+        other = advice(request.given, f"--metric {MEAN_WAIT}", f"primary: [{MEAN_WAIT}]")
+        yield f"{asked.reason}, so the question is {request.metrics.known[name].noun(part)}; {other} asks about waits"
+    if request.keys.get("primary") or not metrics:
+        return
+    if request.given.tune is not None:
+        yield Setting("primary", list(request.given.tune.goal), asked.reason)
+    elif not (request.is_survey and asked.question.topic is WAITS):
+        yield Setting("primary", metrics, asked.reason)
+    elif has_queue_policies(request, asked.question):
+        reason = f"{asked.reason}, and a queue policy may buy its mean with the tail"
+        yield Setting("primary", [*metrics, "job_wait_p99"], reason)
+    else:
+        yield Explained("primary", metrics, f"{asked.reason}; the usual metrics are tested too")
+
+
+def title(request: Request, question: Question, baseline: str) -> str:
+    """Word the question for the top of a report."""
+    subject = " or ".join(request.studied)
+    workload = request.workload
+    metric = request.metrics.known.get(question.metric)
+    if metric and metric.topic in ("placement", "cost", "overload", "outages", "traffic"):
+        setting = "under an autoscaler" if workload.has_node_groups else "on this trace"
+        return f"Is {subject or 'another policy'} better than {baseline} in {metric.noun()} {setting}?"
+    if subject:
+        other = "kube-scheduler's default profile" if baseline == DEFAULT else baseline
+        setting = "with the recorded quotas" if request.has_quotas else "on this trace"
+        return f"Is {subject} better than {other} {setting}?"
+    if workload.filled:
+        return "How much capacity does each policy leave idle when the cluster is filled?"
+    if not workload.traits.is_running_today:
+        return "How long do the pods of this trace wait, and how evenly are nodes used, under different policies?"
+    if workload.is_snapshot:
+        return "How many nodes does tighter packing free, and how much does it concentrate services?"
+    return "How long do pods wait, and how are nodes used, under tighter packing?"

@@ -1,0 +1,165 @@
+"""The replicates or seeds on which a study tests a difference."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from ksched.common.nouns import rounded
+from ksched.common.significance import fewest_replicates
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.experiments.study.draft import Setting, Step
+from ksched.experiments.study.facts import Fact, Facts, Purpose
+from ksched.experiments.study.flags import advice
+from ksched.experiments.study.request import ONE_REPLAY, Request
+from ksched.features.faults import node_failures
+from ksched.question import OUTAGES, TRAFFIC, WAITS, Question
+from ksched.traces.replicates import PERIODS, RECORDED_SEED
+
+DRAWS = 12
+_SEEDS = 9
+"""Enough for a verdict on all usual metrics."""
+_FEW_SEEDS = 3
+"""Where no verdict is sought."""
+_BUSY = 0.8
+"""The offered load that the advice on a trace without waits aims at."""
+_REASONS = {
+    "cells": "the workload is large enough for separate clusters",
+    "periods": "the periods of one replay can test waits",
+    "separate_periods": "a placement outlasts its period, so each is replayed by itself",
+    "draws": "each draw is another workload of the same kind",
+    "rollouts": "each draw replaces the pods at other times, which are invented",
+    "windows": "the trace can be neither cut into periods nor resampled",
+}
+
+
+def warn_without_waits(request: Request, facts: Facts, question: Question, baseline: str) -> Iterator[Step]:
+    """Warn if waits are in question, and there are none."""
+    if not _tests_waits(request, question) or facts.open:
+        return
+    waits = facts.waits()
+    if waits.share:
+        return
+    remedy = "use fewer nodes (`ksched traces edit --nodes`)"
+    # Without waits, a load above 1 only means that a few jobs arrive in much less time than they run.
+    if 0 < waits.offered_load <= 1:
+        factor = max(given.highest_load for given in request.traces) * max(_BUSY / waits.offered_load, 1.5)
+        load = f"{rounded(factor, 2):g}"
+        option = advice(request.given, f"--load {load}", f"edit: {{load: {load}}}")
+        remedy = f"the offered load is {waits.offered_load:.0%}: try {option}"
+    problem = f"no job waits under {baseline or 'the baseline'}, so no policy can start one sooner"
+    yield WarningRecord("no-waits", f"{problem}; {remedy}, or a workload such as philly-large")
+
+
+def choose_replicates(request: Request, facts: Facts, question: Question, rival_count: int) -> Iterator[Step]:
+    """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts."""
+    if question.topic is OUTAGES and _has_failures(request) and not _draws_failures(request):
+        text = "every replicate loses the same nodes, so a policy may be lucky; `share` or `rates` draws them"
+        yield WarningRecord("fixed-failures", text, rank=Rank.DECISIVE)
+    for given in request.traces:
+        if given.values("replicates") == [ONE_REPLAY]:
+            # The cells of a named workload stay, since they set the size of its cluster.
+            yield Setting("trace.replicates", given.own_cells if given.is_timed else None, None, of=given.name)
+    if any(given.values("replicates") for given in request.traces):
+        return
+    if request.has_seeds:  # they break ties, or select the cells of a named workload
+        for given in request.traces:
+            if given.own_cells:
+                yield Setting("trace.replicates", given.own_cells, _REASONS["cells"], of=given.name)
+        return
+
+    # Draws of a recorded trace would only give the error of one replay's value, with its one set of failures.
+    if question.topic is OUTAGES and _draws_failures(request):
+        yield Setting("axes.seed", list(range(1, DRAWS + 1)), "each seed draws other failures, which all policies meet")
+        return
+    if request.rolls_out_requests:
+        seeds = list(range(1, fewest_replicates(max(len(question.metrics), rival_count)) + 1))
+        yield Setting("axes.seed", seeds, "one rollout is judged, and a seed breaks ties between equally good nodes")
+        return
+
+    # Periods cover the whole trace, so none could be added for more precision.
+    method = "draws" if request.purpose is Purpose.PRECISION else question.replicates
+    replicates = None
+    if request.is_timed and request.purpose is not Purpose.TABLES:
+        replicates = _shared_replicates(request, method)
+    if replicates is None:
+        yield _seeds(request, question, rival_count)
+        return
+    if obstacle := _obstacle_to_periods(request, facts, question, replicates):
+        draws = _shared_replicates(request, "draws")
+        consequence = "It cannot be resampled either"
+        if draws is not None and _is_resampled(request, draws):
+            option = advice(request.given, "--draws 0", "replicates: {draws: 0}")
+            consequence = f"Going on with draws, which {option} skips"
+            replicates = draws
+        yield WarningRecord("no-periods", f"{obstacle}. {consequence}")
+
+    kind = next(iter(replicates))
+    varied = "rollouts" if all(given.has_rollouts for given in request.traces) else kind
+    yield Setting("trace.replicates", replicates, _REASONS[varied])
+    is_resampled = _is_resampled(request, replicates)
+    if request.is_search and (is_resampled or kind == "separate_periods"):
+        yield Setting("axes.seed", [RECORDED_SEED], "the trace itself gives the value")
+    elif is_resampled and _tests_waits(request, question) and not _anyone_waits(facts):
+        yield Setting("axes.seed", [RECORDED_SEED], "no job waits, so only the trace itself is replayed")
+
+
+def _has_failures(request: Request) -> bool:
+    return any(node_failures(cluster, "schedule") for cluster in request.workload.clusters)
+
+
+def _draws_failures(request: Request) -> bool:
+    clusters = request.workload.clusters
+    scheduled = [target for cluster in clusters for target in node_failures(cluster, "schedule")]
+    return any(node_failures(cluster, "rates") for cluster in clusters) or any(one.get("share") for one in scheduled)
+
+
+def _obstacle_to_periods(request: Request, facts: Facts, question: Question, replicates: dict[str, Any]) -> str:
+    """Say why periods cannot test the waits of a study; "" if they can, or need not."""
+    if request.purpose is Purpose.PRECISION or not _tests_waits(request, question):
+        return ""
+    if not _anyone_waits(facts) or facts.open:
+        return ""
+    if "periods" in replicates:
+        return facts.get(Fact.PERIODS, "")
+    if _is_resampled(request, replicates) and question.replicates == "periods":
+        return f"the trace is too short for periods: it has fewer than {PERIODS['periods'].fewest_jobs} jobs"
+    return ""
+
+
+def _shared_replicates(request: Request, method: str) -> dict[str, Any] | None:
+    """Return replicates that suit all traces, which share their seeds."""
+    for tried in (method, "draws", "windows"):
+        first, *others = [given.suggest_replicates(DRAWS, tried) for given in request.traces]
+        if all(other == first for other in others):
+            return first
+        if all(list(one or ()) == ["draws"] for one in (first, *others)):  # some need fewer
+            return {"draws": DRAWS}
+    return None
+
+
+def _is_resampled(request: Request, replicates: dict[str, Any]) -> bool:
+    if "resample" in replicates:
+        return True
+    return "draws" in replicates and not any(given.is_generated or given.has_rollouts for given in request.traces)
+
+
+def _tests_waits(request: Request, question: Question) -> bool:
+    return request.is_timed and question.topic is WAITS and not request.is_search
+
+
+def _anyone_waits(facts: Facts) -> bool:
+    return bool(facts.waits().share or facts.get(Fact.OTHERS_WAIT, True))
+
+
+def _seeds(request: Request, question: Question, rival_count: int) -> Setting:
+    modes = {given.mode for given in request.traces}
+    reason = "a seed breaks ties between equally good nodes"
+    if request.purpose is Purpose.TABLES or (modes == {"snapshot"} and question.topic is not TRAFFIC):
+        count = _FEW_SEEDS
+    elif modes == {"inflate"}:
+        count = fewest_replicates(max(len(question.metrics), rival_count if request.studied else 1))
+        reason = "a seed draws the order of the pods, and fewer could give no verdict"
+    else:
+        count = _SEEDS
+    return Setting("axes.seed", list(range(1, count + 1)), reason)

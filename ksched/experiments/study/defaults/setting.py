@@ -1,0 +1,230 @@
+"""The defaults of a study's cluster and replay, which are the same for all its policies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from ksched.common.warning_record import WarningRecord
+from ksched.errors import InputError
+from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
+from ksched.experiments.study.draft import Setting, Step
+from ksched.experiments.study.facts import Facts
+from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, GivenTrace, Request
+from ksched.report.analysis.primary import own_metrics
+from ksched.runs.policies.names import QUEUE_POLICIES, implied_estimates
+from ksched.traces.named_workloads import is_named_workload
+from ksched.traces.price_table import price_table
+from ksched.traces.recorded_placement import start_nodes
+from ksched.traces.scaled_pools import recorded_autoscaler
+from ksched.traces.times import first_submission, last_time, services
+from ksched.traces.trace import valid
+from ksched.traces.traits import has_services, has_virtual_machines
+from ksched.traces.usage_windows import has_pod_usage
+
+JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
+"""As in benchmark suite 3."""
+
+
+def choose_kubernetes(request: Request) -> Iterator[Step]:
+    """Model the version that the cluster had."""
+    if request.traits.kubernetes and not request.cluster_values("kubernetes"):
+        yield Setting("kubernetes", request.traits.kubernetes, "the recorded nodes have this version")
+
+
+def choose_scaler(request: Request) -> tuple[str, list[Step]]:
+    """Find the autoscaler. Plugins and NodePools get a choice of machines, unless the trace had its own."""
+    baseline = request.policies.get(request.baseline)
+    given = [baseline and baseline.autoscaler, *request.cluster_values("autoscaling.scaler")]
+    kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in given]
+    is_derived = any(request.cluster_values("autoscaling.recorded"))
+    if is_derived:
+        kinds += [recorded_autoscaler(one.trace) for one in request.traces]
+    known = next(filter(None, kinds), None)
+    scaler = "karpenter" if known == "karpenter" else "cluster-autoscaler"
+    if known or not is_derived or not all(price_table(one.trace) for one in request.traces):
+        return scaler, []
+    if request.is_search and request.given.tune is None:  # the candidates are not known yet
+        text = (
+            "all candidates run under the cluster-autoscaler, which keeps to the trace's machines, whereas a "
+            "comparison gives NodePools and an autoscaler's plugins Karpenter; set `autoscaling.scaler`"
+        )
+        return scaler, [WarningRecord("assumed-autoscaler", text)]
+    if any(policy.chooses_machines for policy in request.schedulers):
+        reason = "the trace shows no autoscaler, and this one buys from the whole price table"
+        return "karpenter", [Setting(f"{request.feature_key('autoscaling')}.scaler", "karpenter", reason)]
+    return scaler, []
+
+
+def choose_interruption_rules(request: Request, facts: Facts) -> Iterator[Step]:
+    """Give a job that is stopped the same cost, whether a policy, an autoscaler or the descheduler stops it."""
+    if not request.is_timed:
+        return
+    values = request.cluster_values
+    evicts = any(any(values(f"autoscaling.{key}")) for key in ("recorded", "scaler", "descheduler"))
+    rule, reason = _interruption_rule(request, facts, evicts)
+    if rule and not values("on_preemption"):
+        yield Setting("cluster.on_preemption", rule, reason)
+    if rule and evicts and not values("autoscaling.on_eviction"):
+        yield Setting(f"{request.feature_key('autoscaling')}.on_eviction", rule, reason)
+    # Without a rule, the overheads act only on the candidates of a search that suspend jobs.
+    may_resume = rule == "resume" or (request.is_search and not (rule or request.has_quotas))
+    if may_resume and not values("job_overheads"):
+        yield Setting("cluster.job_overheads", JOB_OVERHEADS, "resuming a job is not free")
+
+
+def _interruption_rule(request: Request, facts: Facts, evicts: bool) -> tuple[str, str]:
+    """Return "resume" or "restart" with its reason, or "" if no rule is needed."""
+    given = {*request.cluster_values("on_preemption"), *request.cluster_values("autoscaling.on_eviction")}
+    if len(given) > 1:  # the user compares rules
+        return "", ""
+    if given:
+        return given.pop(), "an eviction and a preemption cost the same"
+    # An autoscaler acts under the baseline too, so its rule must not depend on the policy under study.
+    if evicts and all(has_virtual_machines(one.trace) for one in request.traces):
+        return "resume", "a virtual machine keeps its work when it moves"
+    if evicts:
+        return "restart", "an evicted pod loses its work, whoever evicts it"
+
+    planners = {label for label, policy in request.policies.items() if "jobs" in policy.points}
+    if not planners:
+        return "", ""
+    if not request.has_quotas:
+        return "resume", "a policy may suspend jobs, and all policies get the same rule"
+    if stops(request, facts).suspensions or planners - {request.baseline, *request.studied}:
+        return "restart", "Kueue restarts a preempted job, and all policies get the same rule"
+    return "", ""
+
+
+def choose_usage(request: Request, asked: Asked) -> Iterator[Step]:
+    """Replay the usage that a trace has, and let it slow the jobs of an overloaded node."""
+    measured = [given for given in request.traces if has_pod_usage(given.trace)]
+    if not (request.is_timed and measured):
+        return
+    if not any("usage" in cell.cluster.data for cell in request.cells):
+        # The first metrics of a cluster that starts with running pods are unknown, and not zero.
+        is_empty = not any(_starts_as_recorded(request, given, asked) for given in request.traces)
+        yield Setting("cluster.usage", {"warm_start": is_empty}, "the trace has measured usage")
+        if any(_has_peaks_of_services(given) for given in measured):
+            yield Setting("cluster.usage.memory_peaks", True, "a request has to cover the peak, and not the mean")
+    elif not request.cluster_values("usage"):
+        return
+    if not request.cluster_values("run_time.overload") and not all(services(given.trace).all() for given in measured):
+        yield Setting("cluster.run_time.overload", True, "a job that gets too little CPU takes longer")
+
+
+def _has_peaks_of_services(given: GivenTrace) -> bool:
+    """Return whether to replay peaks. A batch job has one for its whole run, which would overstate its usage."""
+    usage = given.trace.table("usage")
+    return usage is not None and given.traits.has_lasting_usage and usage["mem_max"].null_count < usage.num_rows
+
+
+def choose_rollout(request: Request) -> Iterator[Step]:
+    """Split a history, so that no request is judged on the samples from which it was computed."""
+    if not (request.sets_requests and request.suits_rollout):
+        return
+    if rollout := request.usual_rollout:
+        reason = "the first half teaches the policy, and the second tests it"
+        yield Setting("cluster.right_sizing.after", rollout["after"], reason)
+        if "warm_up" in rollout:
+            reason = "days that only teach the policy need no replay"
+            yield Setting("cluster.right_sizing.warm_up", rollout["warm_up"], reason)
+        return
+    # A cluster's running pods would never be sized. Those of a table can all be created, with the policy's requests.
+    if request.traits.is_cluster:
+        first_h, last_h = request.usage_hours
+        raise InputError(
+            f"the history has {max(last_h - first_h, 0):.3g} h of usage, which is too short to find requests and test "
+            f"them: that takes at least {MIN_HOURS_TO_SPLIT} h",
+            where=request.traces[0].name,
+            hint="import two days or, better, two weeks; the key `right_sizing: {after: 1h}` overrides this",
+        )
+
+
+def choose_traffic_interval(request: Request) -> Iterator[Step]:
+    """Keep the tables of traffic small, which have rows for each call and interval."""
+    if not (request.is_timed and request.cluster_values("traffic.calls")) or request.cluster_values("traffic.interval"):
+        return
+    if any(given.values("replay.horizon") for given in request.traces):
+        return
+    ends = {given: given.trace.manifest.t_end_us or last_time(given.trace.pods) for given in request.traces}
+    hours = min(end_us - first_submission(given.trace) for given, end_us in ends.items()) / 3.6e9
+    if hours > 12:
+        interval = "1h" if hours > 72 else "10m"
+        yield Setting(f"{request.feature_key('traffic')}.interval", interval, "the trace is long")
+
+
+def choose_risk_limits(request: Request) -> Iterator[Step]:
+    """Keep a policy from winning by what it risks."""
+    if "risk_limits" in request.keys or not request.is_timed:
+        return
+    has_risks = any(has_pod_usage(given.trace) or has_services(given.trace) for given in request.traces)
+    if has_risks or request.cluster_values("usage"):
+        yield Setting("risk_limits", {}, "a policy that risks much more than the baseline cannot win")
+
+
+def choose_replay(request: Request, asked: Asked, given: GivenTrace) -> Iterator[Step]:
+    """Choose the keys of one trace's replay."""
+    for key, value, reason in _replay_keys(request, asked, given):
+        if not given.values(f"replay.{key}"):
+            yield Setting(f"trace.replay.{key}", value, reason, of=given.name)
+
+
+def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[tuple[str, Any, str]]:
+    has_policies = request.is_search or bool(request.schedulers)
+    if given.is_timed and (has_policies or has_queue_policies(request, asked.question)):
+        yield "estimates", *choose_estimates(request)
+    if _starts_as_recorded(request, given, asked):
+        yield "start", "recorded", "a new scheduler finds the running pods on their nodes"
+    if given.is_timed and is_named_workload(given.trace) and not request.cluster_values("autoscaling.descheduler"):
+        yield "expand", "pods", "Job objects only cost time on a named workload"
+    if given.filled_resource not in (None, "gpu"):
+        yield "resource", given.filled_resource, "it is the scarcest resource"
+    # No shipped metric reads the decisions, but a user's may.
+    if has_policies and given.mode != "snapshot" and not own_metrics(request.metrics.known):
+        yield "decisions", "none", "the results are equal, and `explain` simulates a run again"
+
+
+def choose_estimates(request: Request) -> tuple[str, str]:
+    """Return the source of the run time estimates, and its reason."""
+    if (own := request.traces[0].keys.replay.estimates) is not None:
+        return own.source, "the first trace has them"
+    names = [name for policy in request.policies.values() for name in policy.names if name in QUEUE_POLICIES]
+    if implied := implied_estimates(names, request.given.document.where(("axes", "policy"))):
+        return implied, "a policy's name asks for them"
+    if any(policy.keys.get("oracle") for policy in request.policies.values()):
+        return "run-time", "a policy is an oracle"
+    if all(valid(given.trace.workloads, "requested_runtime_us").all() for given in request.traces):
+        return "requested", "every job has a time limit"
+    return "run-time", "some jobs have no time limit; the answer names a policy that reads the true times"
+
+
+def _starts_as_recorded(request: Request, given: GivenTrace, asked: Asked) -> bool:
+    if own := given.values("replay.start"):
+        return own == ["recorded"]
+    if not (given.is_timed and given.traits.is_running_today):
+        return False
+    # Without a rollout, only new pods get the policy's requests.
+    if given.traits.has_placed_services and request.sets_requests and not request.rolls_out_requests:
+        return False
+    if given.values("replicates.cells"):  # a cell lacks most of the recorded nodes
+        return False
+    # A cluster that a policy has filled itself may leave it nothing to move.
+    if asked.question.topic.is_about_times and not asked.probes_moves:
+        return False
+    return bool(start_nodes(given.trace))
+
+
+def measures_a_saving(request: Request, asked: Asked) -> bool:
+    """Return whether the nodes of a recorded cluster are in question, from the placement that it had."""
+    if asked.question.topic.is_about_times:
+        return False
+    return all(_starts_as_recorded(request, given, asked) for given in request.traces)
+
+
+def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:
+    """Add the replays from an empty cluster to a saving."""
+    if request.rolls_out_requests:  # that places the pods again already
+        return
+    if measures_a_saving(request, asked) and not request.is_search and "placed_again" not in request.keys:
+        yield Setting("placed_again", True, "a saving grows as running pods are replaced")

@@ -1,0 +1,212 @@
+"""Measure the facts that a study's defaults depend on. These replays are runs of the study, so most are reused."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+from statistics import fmean
+from typing import Any
+
+import numpy as np
+
+from ksched.common.significance import fewest_replicates
+from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
+from ksched.experiments.plan import Plan
+from ksched.experiments.study.defaults import Study
+from ksched.experiments.study.defaults.policies import PACKING
+from ksched.experiments.study.facts import Fact, Moves, RecordMatch, Stops, Waits
+from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
+from ksched.report.analysis.grid import Grid, baseline_of
+from ksched.report.analysis.periods import period_waits
+from ksched.report.analysis.risks import RiskLimits, mean_harms, overload_of
+from ksched.report.answer.service_sentences import harm_text
+from ksched.report.data.batches import batch_end_us
+from ksched.report.data.results import Results, Run, RunTables
+from ksched.report.data.windows import PERIOD, whole_replay
+from ksched.report.metrics.interruptions import moved_pods
+from ksched.report.metrics.outcomes import waiting_share
+from ksched.report.metrics.registry import Metric, part_of
+from ksched.report.page.numbers import shared_scale
+
+Runner = Callable[[Plan], Results]
+
+
+class FirstReplays:
+    """The replays of a study's first seed, which is the trace itself wherever that is replayed whole."""
+
+    def __init__(
+        self, study: Study, metrics: Mapping[str, Metric], plan: Callable[[Experiment], Plan], run: Runner
+    ) -> None:
+        self._study = study
+        self._metrics = metrics
+        self._plan = plan
+        self._run = run
+
+    def measure(self, fact: Fact) -> Any:
+        """Make the replays that reveal a fact, and return it."""
+        measures: dict[Fact, Callable[[], Any]] = {
+            Fact.WAITS: self._waits,
+            Fact.OVERLOAD: self._overload,
+            Fact.BATCH: self._is_batch,
+            Fact.STOPS: self._stops,
+            Fact.RECORD: self._record,
+            Fact.MOVES: self._moves,
+            Fact.MATCHED_MOVES: self._moves,
+            Fact.OTHERS_WAIT: self._others_wait,
+            Fact.PERIODS: self._periods,
+        }
+        return measures[fact]()
+
+    def _waits(self) -> Waits:
+        replays = self._of_baseline()
+        overload = _overload_in(replays)
+        if share := max(map(waiting_share, replays)):
+            return Waits(share, 0.0, overload)
+        profiles = map(workload_profile, replays)
+        loads = [load for profile in profiles if profile.span_s for load in profile.load.values()]
+        return Waits(0.0, max(loads, default=0.0), overload)
+
+    def _overload(self) -> str:
+        return _overload_in(self._of_baseline())
+
+    def _is_batch(self) -> bool:
+        return all(batch_end_us(replay) is not None for replay in self._of_baseline())
+
+    def _of_baseline(self) -> list[RunTables]:
+        return self._replays({axis: [value] for axis, value in self._study.experiment.baseline.items()})
+
+    def _others_wait(self) -> bool:
+        leading = {*self._study.experiment.axis_values["policy"][:2], *self._study.studied}
+        return any(map(waiting_share, self._replays({"policy": leading})))
+
+    def _stops(self) -> Stops:
+        replays = self._replays({"policy": self._study.studied})
+        suspensions = sum(count_suspensions(replay.run) for replay in replays)
+        return Stops(suspensions, sum(_own_moves(replay)[0] for replay in replays))
+
+    def _moves(self) -> Moves:
+        study = self._study
+        replays = self._replays({"policy": (*study.studied, *study.movers)})
+        rivals = [replay for replay in replays if replay.run.axes["policy"] in study.movers]
+        busiest = max((replay for replay in replays if replay.run.axes["policy"] in study.studied), key=_move_rate)
+        _, times_us = _own_moves(busiest)
+        # Not every round of a policy moves a pod, so the short gaps tell how often it looks.
+        interval_s = float(np.quantile(np.diff(times_us, prepend=0), 0.1)) / 1e6 if len(times_us) else math.inf
+        return Moves(_move_rate(busiest), max(map(_move_rate, rivals)), interval_s)
+
+    def _record(self) -> RecordMatch:
+        experiment = self._study.experiment
+        name, _, part = self._study.question.metrics[0].partition(".")
+        metric = self._metrics[name]
+        assert metric.recorded is not None
+        # The user's policies stay, since other axes may refer to them.
+        keys = plain_keys(experiment)
+        packing = f"{PACKING}-as-baseline"
+        keys["axes"] = keys["axes"] | {"policy": keys["axes"]["policy"] | {packing: PACKING}}
+        spreading = experiment.baseline["policy"]
+        plan = self._plan(rewritten(experiment, keys, f"with {PACKING}"))
+        replays = first_replays(plan, self._run, {"policy": (spreading, packing)})
+        values = mean_by_policy(replays, metric, part)
+        recorded = fmean(part_of(metric.recorded(replay), part) for replay in replays)
+        return RecordMatch(recorded, values[spreading], values[packing])
+
+    def _periods(self) -> str:
+        return why_periods_fail(self._run(self._plan(self._study.experiment)))
+
+    def _replays(self, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
+        return first_replays(self._plan(self._study.experiment), self._run, wanted)
+
+
+def _overload_in(replays: list[RunTables]) -> str:
+    return next(filter(None, map(overload_of, replays)), "")
+
+
+def first_replays(plan: Plan, run: Runner, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
+    """Make the runs of the first seed whose axes have the ``wanted`` values."""
+    wanted = {**wanted, SEED: plan.experiment.axis_values[SEED][:1]}
+
+    def is_wanted(cell: Mapping[str, str]) -> bool:
+        return all(cell[axis] in values for axis, values in wanted.items())
+
+    selected = tuple(planned.spec for planned in plan.runs if any(map(is_wanted, planned.cells)))
+    results = run(replace(plan, selected=selected, places_again=False))
+    runs = [one for one in results.finished if is_wanted(one.axes)]
+    return list(map(whole_tables, runs))
+
+
+def whole_tables(run: Run) -> RunTables:
+    """Return the tables of a run or, if it is a window, those of its whole replay."""
+    return RunTables(whole_replay(run) if run.is_window_of_replay else run)
+
+
+def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
+    """Name a metric and each policy's value; "" if none has one."""
+    values = mean_by_policy(replays, metric, part)
+    if all(map(math.isnan, values.values())):
+        return ""
+    scale = shared_scale(metric.unit_of(part), values.values())
+    figures = ", ".join(f"{policy} {scale.value(value)}" for policy, value in values.items())
+    return f"{metric.noun(part)}: {figures}"
+
+
+def describe_first_saving(replays: list[RunTables], metric: Metric, part: str) -> str:
+    """Give each policy's value, and the service that loses most. The first replay is the baseline's."""
+    limits = RiskLimits(replays[0])
+    harms = [harm for replay in replays[1:] for harm in mean_harms([limits.harms(replay)]) if harm.is_notable]
+    risk = harm_text(max(harms, key=lambda harm: harm.severity)) if harms else "no service loses CPU or uptime"
+    return f"first replay, {describe_values(replays, metric, part)}; {risk}"
+
+
+def mean_by_policy(replays: list[RunTables], metric: Metric, part: str) -> dict[str, float]:
+    """Average a metric over each policy's replays."""
+    values: dict[str, list[float]] = {}
+    for replay in replays:
+        values.setdefault(replay.run.axes["policy"], []).append(metric(replay).get(part, math.nan))
+    return {policy: fmean(own) for policy, own in values.items()}
+
+
+def _own_moves(replay: RunTables) -> tuple[int, np.ndarray[Any, Any]]:
+    """Count the pods that a job policy moved, and list the times at which it stopped any."""
+    events = replay.optional("job_events")
+    if events is None:
+        return 0, np.empty(0)
+    stops = events[events["action"].isin(["migrate", "suspend"]) & (events["plugin"] != "Kueue")]
+    # An autoscaler moves pods too, and a suspended job may return to its node.
+    moves = min(int(stops["size"].clip(lower=1).sum()), int(moved_pods(replay).get("", 0)))
+    return moves, np.unique(stops["t_us"])
+
+
+def _move_rate(replay: RunTables) -> float:
+    """Return a job policy's moves per 100 submitted pods."""
+    rows = replay.replica_rows
+    return 100 * _own_moves(replay)[0] / max(len(np.unique(rows[rows >= 0])), 1)
+
+
+def why_periods_fail(results: Results) -> str:
+    """Say why the periods of finished replays cannot give the verdicts that were asked for; "" if they can."""
+    grid = Grid(results, baseline_of(results, None))
+    # Among many shipped policies, one that congests the cluster is not worth the draws of all.
+    deciding = grid.policies if results.plan.get("focus") else (grid.baseline,)
+    most_periods = 0
+    for workload in grid.workloads:
+        totals_s = []
+        for policy in grid.policies:
+            periods = grid.runs_of(workload, policy)
+            waits = period_waits(RunTables(whole_replay(periods[0])), periods)
+            totals_s.append(waits.totals_s)
+            if waits.is_congested and policy in deciding:
+                load = f" at load {workload}" if len(grid.workloads) > 1 else ""
+                late = f"{waits.crossing:.0%} of the waiting falls after the end of the job's period"
+                return f"the trace is too congested for periods: under {policy}{load}, {late}"
+        most_periods = max(most_periods, int(np.any(totals_s, axis=0).sum()))
+    if most_periods < fewest_replicates():
+        return (
+            f"the trace is too short for periods: jobs wait in {most_periods}, and a test needs {fewest_replicates()}"
+        )
+    return ""
+
+
+def has_periods(plan: Plan, kind: str = PERIOD) -> bool:
+    """Return whether some run of a plan is measured in periods of this kind."""
+    return any(spec.config.get("replicate", {}).get("kind") == kind for spec in plan.selected)

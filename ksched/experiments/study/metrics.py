@@ -1,0 +1,104 @@
+"""Resolve the metrics that an experiment names, and refuse those that it cannot have, before its first run."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable
+from functools import partial
+
+from ksched.errors import InputError
+from ksched.experiments.file import Experiment
+from ksched.experiments.plan import Plan
+from ksched.experiments.study.policy_traits import preference_scores
+from ksched.objects import allocatable_amounts, node_devices
+from ksched.objects.resources import EPHEMERAL_STORAGE
+from ksched.report.analysis.primary import NamedMetrics, resolve_metrics
+from ksched.report.metrics.needs import Content, Need, Setting, needs_of_part
+from ksched.report.metrics.registry import Function, Metric, is_shipped
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.source import trace_of
+from ksched.traces import Trace
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.nodes import cluster_nodes, later_nodes
+from ksched.traces.pod_metadata import gang_count
+from ksched.traces.scaled_pools import recorded_nodes
+from ksched.traces.times import services
+from ksched.traces.trace import per_trace
+
+
+def experiment_metrics(
+    experiment: Experiment, more: Iterable[Metric | Function] = (), named: Iterable[str] | None = None, where: str = ""
+) -> NamedMetrics:
+    """Load an experiment's metrics and ``more``. Resolve its primary ones, or those ``named`` at ``where``."""
+    written = experiment.document
+    return resolve_metrics(
+        written.data.get("metrics", ()),
+        written.data.get("primary", ()) if named is None else named,
+        more,
+        folder=experiment.folder,
+        where=lambda key: where if where and key == "primary" else written.where((key,)),
+    )
+
+
+def goal_of(experiment: Experiment, text: str, more: Iterable[Metric | Function], where: str) -> Metric:
+    """Resolve a metric to optimize; raise InputError unless it has a direction."""
+    known, (name,) = experiment_metrics(experiment, more, [text], where)
+    goal = known[name.partition(".")[0]]
+    if goal.better == "none":
+        raise InputError(
+            f"the metric {goal.name!r} does not declare whether lower or higher is better",
+            where=where,
+            hint='define it with @ksched.report.metric(..., better="lower") or "higher"',
+        )
+    return goal
+
+
+def require_values(plan: Plan, metrics: NamedMetrics, where: str) -> None:
+    """Raise InputError if no run of a plan can have the first of some metrics, and warn of such a later one.
+
+    A later one takes nothing from the answer, so an experiment that lists one still runs.
+    """
+    known, names = metrics
+    for name in names:
+        metric, _, part = name.partition(".")
+        if need := _unmet_need(plan, known[metric], part):
+            problem = f"the metric {name} needs {need.what}, which this experiment lacks"
+            if name == names[0]:
+                raise InputError(problem, where=where, hint=f"{need.remedy}; or choose another metric")
+            warnings.warn(f"{where}: {problem}: {need.remedy}", stacklevel=2)
+
+
+def _unmet_need(plan: Plan, metric: Metric, part: str) -> Need | None:
+    needs = list(metric.needs)
+    if is_shipped(metric):  # a user's metric may mean something else by a part called gpu
+        needs += needs_of_part(part)
+    unmet = None
+    for spec in plan.selected:
+        setting = Setting(spec.config, plan.experiment.document.data, plan.features, partial(_trace_has, spec))
+        unmet = next((need for need in needs if not need.is_met(setting)), None)
+        if unmet is None:
+            break
+    return unmet
+
+
+def _trace_has(spec: RunSpec, content: Content) -> bool:
+    return content in _contents(trace_of(spec))
+
+
+@per_trace
+def _contents(trace: Trace) -> set[Content]:
+    nodes = [*cluster_nodes(trace), *later_nodes(trace)]
+    scores = preference_scores(trace)
+    present: dict[Content, object] = {
+        "gpu": any(node_devices(node).count for node in nodes),
+        "disk": any(allocatable_amounts(node.status).get(EPHEMERAL_STORAGE) for node in nodes),
+        "soft taints": "TaintToleration" in scores or "node_events" in trace.tables(),
+        "preferred affinity": "NodeAffinity" in scores,
+        "prices": not trace.nodes["price"].null_count,
+        "services": services(trace).any(),
+        "gangs": gang_count(trace) or is_cluster(trace),  # a cluster's pods may name a group in a label
+        "recorded nodes": recorded_nodes(trace) is not None,
+    }
+    columns: tuple[Content, ...] = ("deadline", "user", "tenant", "queue")
+    present |= {name: trace.workloads[name].null_count < trace.workloads.num_rows for name in columns}
+    return {content for content, is_present in present.items() if is_present}

@@ -1,0 +1,282 @@
+"""Turn an experiment into the plan that runs: resolve its defaults, and measure the facts that they depend on.
+
+Resolving needs the metrics, and so pandas. It is imported late, since a run with fixed defaults does without.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ksched.common import features
+from ksched.common.files import scratch_folder
+from ksched.common.nouns import count
+from ksched.common.plugin_warnings import is_about_plugin
+from ksched.common.result_directory.layout import ResultDirectory
+from ksched.common.stored_notes import run_warnings
+from ksched.common.warning_record import WarningRecord
+from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
+from ksched.experiments.plan import Plan, check_size, make_plan, with_follow_ups
+from ksched.experiments.reuse import current_state, is_outdated
+from ksched.experiments.store import ResultStore
+from ksched.experiments.study.facts import Fact, Message, Purpose
+from ksched.experiments.study.fixed_defaults import fixed_defaults_warning
+from ksched.experiments.study.outlook import StudyOutlook
+from ksched.experiments.study.running import run_plan
+from ksched.experiments.sweep import Sweep, with_earlier_runs
+from ksched.experiments.workloads import Workloads
+from ksched.question import WAITS
+from ksched.traces.replicates import RECORDED_SEED
+
+if TYPE_CHECKING:
+    from ksched.experiments.study.defaults import Study
+    from ksched.report.analysis.primary import NamedMetrics
+    from ksched.report.data.results import Results
+    from ksched.report.metrics.registry import Function, Metric
+
+
+_LONG_WAIT_S = 1800
+
+
+def to_stderr(text: Message) -> None:
+    """Print a line of a study's messages."""
+    sys.stderr.write(f"{text}\n")
+
+
+class _NotStored(Exception):
+    """A first replay has not been made yet."""
+
+
+class Planner:
+    """Plans one experiment. Without ``defaults: auto``, there is nothing to resolve or to settle.
+
+    Args:
+        given: The experiment as the user wrote it.
+        data: The folder of public traces.
+        purpose: What the caller does with the runs.
+        metrics: Metrics that the experiment does not list.
+        many: Whether to allow more runs than the usual limit.
+        notify: Gets each message once; None for no messages.
+
+    Attributes:
+        study: The resolved study, given the facts so far; None without ``defaults: auto``.
+        run_ids: The runs that its first replays have made.
+        outlook: For :func:`run_plan`, if all runs of the study are to be made.
+    """
+
+    def __init__(
+        self,
+        given: Experiment,
+        *,
+        data: Path | str | None = None,
+        purpose: Purpose = Purpose.VERDICT,
+        metrics: Iterable[Metric | Function] = (),
+        many: bool = True,
+        notify: Callable[[Message], None] | None = None,
+    ) -> None:
+        check_size(given, many)
+        self._given = given
+        self._data = None if data is None else Path(data)
+        self._metrics = tuple(metrics)
+        self._notify = notify
+        self._notified: set[Message] = set()
+        self._workloads = Workloads(given.folder, self._data)
+        self._plans: dict[tuple[str, ...], Plan] = {}
+        self._facts: dict[Fact, Any] = {}
+        self.run_ids: list[str] = []
+        self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self._named_metrics)
+        self.study: Study | None = None
+        if given.defaults == "auto":
+            from ksched.experiments.study.request import Request
+
+            self._request = Request(given, self._workloads, purpose, self._metrics)
+            self._resolve()
+
+    @property
+    def experiment(self) -> Experiment:
+        """The experiment with all its keys."""
+        return self._given if self.study is None else self.study.experiment
+
+    @property
+    def open_facts(self) -> tuple[Fact, ...]:
+        """The facts that are still assumed."""
+        return () if self.study is None else self.study.open_facts
+
+    def plan(self, only: Iterable[str] = ()) -> Plan:
+        """Plan the experiment, and select some runs as :func:`make_plan` does."""
+        plan = self._plan(self.experiment, tuple(only))
+        self._send(choice.reason for choice in plan.choices)
+        return plan
+
+    def settle(self, run: Callable[[Plan], Sweep]) -> None:
+        """Make the first replays with ``run``, until no choice rests on an assumption."""
+        while self.study is not None and self.study.open_facts:
+            from ksched.experiments.study.first_replays import FirstReplays
+
+            fact = self.study.open_facts[0]
+            replays = FirstReplays(self.study, self._request.metrics.known, self._plan, self._counting(run))
+            self._facts[fact] = replays.measure(fact)
+            self._resolve()
+
+    def try_requests(self, run: Callable[[Plan], Sweep], workers: int) -> None:
+        """Replay the baseline and the policies that set requests once, and send what they saved and risked.
+
+        A policy that could not act is thus reported before the other runs.
+        """
+        study = self.study
+        if study is None or not (study.sizers and study.question.metrics) or self._notify is None:
+            return
+        from ksched.experiments.study.first_replays import describe_first_saving, first_replays
+
+        plan = self.plan()
+        if len(plan.experiment.axis_values[SEED]) == 1:
+            return
+        made_before = len(self.run_ids)
+        policies = (study.baseline.label, *study.sizers)
+        self.outlook.shows_values = False
+        started = time.monotonic()
+        replays = first_replays(plan, self._counting(run), {"policy": policies})
+        round_s = time.monotonic() - started
+        for replay in replays:
+            self._send(record for record in run_warnings(replay.run.facts) if is_about_plugin(record))
+        if len(self.run_ids) > made_before and len(replays) == len(policies):
+            name, _, part = study.question.metrics[0].partition(".")
+            replays.sort(key=lambda replay: policies.index(replay.run.axes["policy"]))
+            self._send([describe_first_saving(replays, self._request.metrics.known[name], part)])
+            # The other runs are taken to be like these. The patches of each policy are replayed too.
+            later_runs = len(plan.due) - len(replays) + len(study.sizers) * len(plan.experiment.axis_values[SEED])
+            self._send(
+                _long_wait(
+                    self._given, later_runs, later_runs * round_s / max(workers, len(self.run_ids) - made_before)
+                )
+            )
+
+    def recall(self, directory: Path) -> None:
+        """Settle as far as the finished runs of a result directory allow. Nothing is simulated, or written there."""
+        stored = ResultDirectory(directory)
+
+        def reopen(plan: Plan) -> Sweep:
+            if any(current_state(spec, stored) != "done" for spec in plan.selected):
+                raise _NotStored
+            return run_in_scratch(plan, cache=stored.run_folder(plan.selected[0].run_id).parent)
+
+        with suppress(_NotStored):
+            self.settle(reopen)
+
+    def preview(self, run: Callable[[Plan], Sweep]) -> None:
+        """Replay the trace itself under every policy, and send its values before the runs that only test them."""
+        if self.study is None or not self.study.question.metrics or self.study.question.topic is WAITS:
+            return
+        if self.study.sizers:
+            return
+        from ksched.experiments.study.first_replays import describe_values, first_replays
+
+        plan = self.plan()
+        first_seed, *other_seeds = plan.experiment.axis_values[SEED]
+        if first_seed != str(RECORDED_SEED) or not other_seeds:
+            return
+        name, _, part = self.study.question.metrics[0].partition(".")
+        metric = self._request.metrics.known[name]
+        made_before = len(self.run_ids)
+        replays = first_replays(plan, self._counting(run), {})
+        if len(self.run_ids) == made_before or len(replays) > len(plan.experiment.axis_values["policy"]):
+            return
+        if values := describe_values(replays, metric, part):
+            self.outlook.shows_values = False
+            kind = plan.selected[0].config.get("replicate", {}).get("kind", "seed")
+            self._send([f"{values}; testing that over {count(len(other_seeds), kind)}"])
+
+    def finish(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
+        """Make the follow-ups of the last sweep with ``run``, and count them and the first replays among its runs.
+
+        Also warn if fixed defaults changed its answer.
+        """
+        sweep = self._follow_up(sweep, run)
+        if self._notify is not None and not sweep.result.failed:
+            warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, self._named_metrics)
+            self._send([WarningRecord("fixed-defaults", warning)] if warning else [])
+        return with_earlier_runs(sweep, self.run_ids)
+
+    def _follow_up(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
+        """Test what the runs have advised, until no feature asks for more."""
+        advisers = features.advisers(sweep.plan.features)
+        while advisers and not sweep.result.failed:
+            results = sweep.results
+            wanted = [follow_up for module in advisers for follow_up in module.follow_ups(results)]
+            if not wanted:
+                break
+            plan = with_follow_ups(sweep.plan, wanted, self._workloads)
+            self._workloads.release()
+            self.run_ids += sweep.result.done
+            sweep = run(plan)
+        return sweep
+
+    def _named_metrics(self) -> NamedMetrics:
+        from ksched.experiments.study.metrics import experiment_metrics
+
+        return experiment_metrics(self.experiment, self._metrics)
+
+    def _counting(self, run: Callable[[Plan], Sweep]) -> Callable[[Plan], Results]:
+        """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails."""
+
+        def run_and_open(plan: Plan) -> Results:
+            sweep = run(plan)
+            sweep.raise_failures()
+            self.run_ids += sweep.result.done
+            return sweep.results
+
+        return run_and_open
+
+    def _resolve(self) -> None:
+        from ksched.experiments.study.defaults import resolve
+
+        self.study = resolve(self._request, self._facts)
+        self._send(self.study.messages)
+
+    def _plan(self, experiment: Experiment, only: tuple[str, ...] = ()) -> Plan:
+        key = (experiment.document.text, str(experiment.asks), *only)
+        if key not in self._plans:
+            self._plans[key] = make_plan(experiment, only=only, data=self._data, many=True, workloads=self._workloads)
+            self._workloads.release()
+        return self._plans[key]
+
+    def _send(self, messages: Iterable[Message]) -> None:
+        for message in messages:
+            if self._notify is not None and message not in self._notified:
+                self._notified.add(message)
+                self._notify(message)
+
+
+def _long_wait(given: Experiment, runs: int, seconds: float) -> list[Message]:
+    """Name the ways to an earlier answer, if it will take long."""
+    from ksched.experiments.study.flags import advice
+
+    if seconds < _LONG_WAIT_S:
+        return []
+    once = advice(given, "--draws 0", "replicates: {draws: 0}")
+    no_rival = advice(given, "--rival none", "rivals: []")
+    wait = (
+        f"at this pace, the other {runs} replays take about {seconds / 60:.0f} min, and Ctrl-C keeps the finished ones"
+    )
+    return [f"{wait}; {once} and {no_rival} need fewer, and --executor dask://HOST:PORT uses more machines"]
+
+
+def run_in_scratch(plan: Plan, **options: Any) -> Sweep:
+    """Run a plan in a directory that lasts until Python exits, with the ``options`` of :func:`run_plan`."""
+    options = {"jobs": 1, "progress": False, "cache": scratch_folder() / "runs", **options}
+    return run_plan(plan, _scratch_directory(plan), find_divergences=False, **options)
+
+
+def _scratch_directory(plan: Plan) -> Path:
+    """Choose a directory in which the plan replaces no run that an earlier result reads."""
+    name = plan.experiment.document.text + canonical_json(plan.to_json())
+    while True:
+        name = sha256(name)[:ID_LENGTH]
+        store = ResultStore(scratch_folder() / name)
+        if not any(is_outdated(spec, store.facts(spec.run_id)) for spec in plan.selected):
+            return store.root

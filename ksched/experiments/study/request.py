@@ -1,0 +1,283 @@
+"""What a study is resolved from: the user's keys, and the traces and policies that they name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from copy import copy
+from functools import cache, cached_property
+from typing import Any
+
+from ksched.common.documents import validated
+from ksched.errors import InputError
+from ksched.experiments.expand import Cell, Fragment, expand_first_seed
+from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.study.facts import Purpose
+from ksched.experiments.study.metrics import experiment_metrics
+from ksched.experiments.study.policy_traits import PolicyTraits, policy_traits
+from ksched.experiments.workloads import TraceFragment, Workloads, study_traits
+from ksched.question import Workload, shared_traits, workload_of
+from ksched.report.metrics.registry import Function, Metric
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.policies import ClusterTraits
+from ksched.runs.policies.recorded_queues import KUEUE
+from ksched.traces.edit.prices import priced
+from ksched.traces.edit.rollouts import has_rollouts
+from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.load import capacities, requests
+from ksched.traces.replicates import own_cells, suggest_replicates
+from ksched.traces.times import services, usage_span
+from ksched.traces.trace import Trace, valid, workload_rows
+
+ONE_REPLAY = {"draws": 0}
+"""The ``replicates`` that ask for no verdict."""
+MIN_HOURS_TO_SPLIT = 24
+"""Shorter usage may lack the daily peak in both of its halves."""
+_WARM_UP = "6h"
+"""An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
+_US_PER_HOUR = 3.6e9
+
+
+class GivenTrace:
+    """One value of the axis ``trace``. If other axes change it, its first variant stands for all.
+
+    Attributes:
+        trace: Its tables, after the edits.
+        mode: Its replay mode; "" if another axis varies that.
+        keys: Its first variant, without the key ``replicates``.
+        highest_load: The greatest factor on its arrival rate.
+        own_cells: The ``replicates`` of a named workload that has cells; otherwise None.
+        suggest_replicates: :func:`ksched.traces.replicates.suggest_replicates` for this trace.
+    """
+
+    def __init__(self, name: str, fragments: list[Fragment], workloads: Workloads, experiment: Experiment) -> None:
+        self.name = name
+        self._fragments = fragments
+        variants = [validated(TraceFragment, one.with_keys({"replicates": None})) for one in fragments]
+        self.keys = variants[0]
+        self.highest_load = max(variant.edit.load or 1 for variant in variants)
+        source = workloads.unedited(self.keys, fragments[0].where())
+        try:
+            self.trace = workloads.edited(self.keys)
+        except InputError:
+            if experiment.prices and self.keys.edit.nodes is None:
+                _check_prices(source, self.keys.edit.located(experiment.folder).prices, experiment)
+            raise
+        self.traits = study_traits(self.trace)
+        self.is_generated = source.manifest.generator is not None
+        self.has_rollouts = bool(has_rollouts(source.workloads).any())
+        modes = {variant.replay.mode or self.trace.manifest.replay_mode for variant in variants}
+        self.mode = modes.pop() if len(modes) == 1 else ""
+        if self.mode == "snapshot" and is_cluster(self.trace):
+            require_nodes(self.trace)
+        self.cluster = ClusterTraits.of_trace(self.trace).in_replay({"mode": self.mode, "gpus": self.keys.replay.gpus})
+        # A generator draws first, and the edits follow.
+        sampled = source if self.is_generated else self.trace
+        self.own_cells = own_cells(sampled)
+        self.suggest_replicates = cache(lambda draws, method: suggest_replicates(sampled, draws, method=method))
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether it is replayed by its own clock."""
+        return self.mode == "timestamp"
+
+    @property
+    def is_recorded_batch(self) -> bool:
+        """Whether it is a log of jobs that run to completion."""
+        if self.is_generated or is_cluster(self.trace) or not self.is_timed:
+            return False
+        completes = valid(self.trace.pods, "run_us") & ~services(self.trace)[workload_rows(self.trace)]
+        return bool(completes.mean() > 0.9)
+
+    @cached_property
+    def filled_resource(self) -> str | None:
+        """The resource to fill: GPUs if pods request any, otherwise the one with the highest relative demand."""
+        if self.mode != "inflate":
+            return None
+        if self.keys.replay.resource:
+            return self.keys.replay.resource
+        capacity = capacities(self.trace)
+        demand = {name: asked.sum() / capacity[name] for name, asked in requests(self.trace).items() if capacity[name]}
+        if demand.get("gpu"):
+            return "gpu"
+        return max(demand, key=demand.__getitem__, default="cpu")
+
+    def values(self, key: str) -> list[Any]:
+        """List the distinct values that the user gave to a dotted key."""
+        return _values(self._fragments, key)
+
+
+def _check_prices(trace: Trace, prices: Mapping[str, float] | str, experiment: Experiment) -> None:
+    """Report a mistake in the prices at the key or option that gave them, unless it is in their file."""
+    try:
+        priced(trace.tables(), prices)
+    except InputError as error:
+        where = error.where or experiment.document.where(("prices",))
+        raise InputError(error.message, where=where, hint=error.hint) from None
+
+
+class Request:
+    """An experiment with ``defaults: auto``, and what its keys name. All of it is read once.
+
+    Attributes:
+        metrics: The known metrics, and the primary ones that the user named.
+        traits: Those that all traces share.
+        policies: The policies that the user listed, by label.
+        cells: The cells of the first seed.
+        baseline: The label of the baseline among them; "" if it is still to be chosen.
+    """
+
+    def __init__(
+        self, given: Experiment, workloads: Workloads, purpose: Purpose, more_metrics: Iterable[Metric | Function] = ()
+    ) -> None:
+        self.given = given
+        self.purpose = purpose
+        self.metrics = experiment_metrics(given, more_metrics)
+        if given.tune is not None and not self.metrics.names:
+            self.metrics = experiment_metrics(
+                given, named=given.tune.goal, where=given.document.where(("tune", "goal"))
+            )
+        self.cells = expand_first_seed(given)
+        self._clusters = _distinct(cell.cluster for cell in self.cells)
+        versions = [validated(ClusterOptions, fragment).kubernetes for fragment in self._clusters]
+        self.traces = [
+            GivenTrace(name, _distinct(cell.trace for cell in self._cells_with("trace", name)), workloads, given)
+            for name in given.axis_values["trace"]
+        ]
+        self.traits = shared_traits([one.traits for one in self.traces])
+        self._kubernetes = versions[0] if self.cluster_values("kubernetes") else self.traits.kubernetes or None
+        listed = [value.name for value in given.axes["policy"].values if value.at]
+        self.policies = {label: self._traits_of(label) for label in listed}
+        self.is_search = purpose is Purpose.SEARCH
+        self.is_timed = all(one.is_timed for one in self.traces)
+        self.has_quotas = any(one.cluster.enforces_quotas for one in self.traces)
+        self.studies_quotas = "quotas" in self.keys.get("studies", ())
+        self.compares_policies = given.baseline.keys() == {"policy"}
+        self.baseline = ""
+        self._subjects = listed
+        if self.compares_policies:
+            labels = [label for label in listed if label not in (given.rivals or ())]
+            self._subjects = list(given.focus or labels)
+            if self.keys.get("baseline"):
+                self.baseline = given.baseline["policy"]
+            elif len(labels) > 1 and labels[0] not in given.focus:
+                self.baseline = labels[0]
+
+    def with_baseline(self, label: str) -> Request:
+        """Return a copy in which the baseline has been chosen."""
+        chosen = copy(self)
+        chosen.baseline = label
+        return chosen
+
+    @property
+    def studied(self) -> dict[str, PolicyTraits]:
+        """The policies under study. The other listed ones are the baseline and rivals."""
+        return {label: self.policies[label] for label in self._subjects if label != self.baseline}
+
+    @property
+    def schedulers(self) -> list[PolicyTraits]:
+        """The policies under study, without those that only change quotas."""
+        studied = self.studied.values()
+        return [policy for policy in studied if not (self.studies_quotas and policy.keys.get("plugins") == [KUEUE])]
+
+    @property
+    def is_survey(self) -> bool:
+        """Whether no policy is under study, so that shipped ones are compared."""
+        return not (self.is_search or self.given.focus or self.studied)
+
+    @cached_property
+    def workload(self) -> Workload:
+        """What its traces can be asked, before any replay."""
+        replays = {one.name: {"mode": one.mode, "resource": one.filled_resource} for one in self.traces}
+        configs = [{"replay": replays[cell.axes["trace"]], "cluster": cell.cluster.data} for cell in self.cells]
+        return workload_of(self.traits, configs, self.keys)
+
+    @property
+    def sets_requests(self) -> bool:
+        """Whether a listed policy sets requests."""
+        return any(policy.sizing for policy in self.policies.values())
+
+    @cached_property
+    def usage_hours(self) -> tuple[float, float]:
+        """When the usage that all traces have begins and ends."""
+        spans = [usage_span(given.trace) for given in self.traces]
+        return max(first for first, _ in spans) / _US_PER_HOUR, min(last for _, last in spans) / _US_PER_HOUR
+
+    @cached_property
+    def suits_rollout(self) -> bool:
+        """Whether the defaults would roll out the requests of a policy."""
+        if not (self.is_timed and self.traits.has_lasting_usage):
+            return False
+        if any("right_sizing" in cell.cluster.data for cell in self.cells):
+            return False
+        return all(value in (None, ONE_REPLAY) for given in self.traces for value in given.values("replicates"))
+
+    @property
+    def usual_rollout(self) -> dict[str, str] | None:
+        """The keys of a rollout in the middle of the usage; None unless that suits the study, and is long enough."""
+        if not self.suits_rollout:
+            return None
+        first_h, last_h = self.usage_hours
+        if round(last_h - first_h) < MIN_HOURS_TO_SPLIT:
+            return None
+        after_h = round((first_h + last_h) / 2)
+        if after_h <= MIN_HOURS_TO_SPLIT or self._needs_whole_replay():
+            return {"after": f"{after_h}h"}
+        return {"after": f"{after_h}h", "warm_up": _WARM_UP}
+
+    def _needs_whole_replay(self) -> bool:
+        """Return whether something counts its times from the start, or is learned from the replay itself."""
+        if any(map(self.cluster_values, ("faults", "traffic", "usage"))) or "energy" in self.workload.keys:
+            return True
+        if any(given.values("replay.horizon") for given in self.traces):
+            return True
+        return any(valid(given.trace.workloads, "deps").any() for given in self.traces)
+
+    @cached_property
+    def rolls_out_requests(self) -> bool:
+        """Whether new requests are rolled out once."""
+        return bool(self.cluster_values("right_sizing") or (self.sets_requests and self.usual_rollout))
+
+    def feature_key(self, name: str) -> str:
+        """Return the dotted key of a feature's options, which may be at the top level or in the cluster."""
+        axis = self.given.axes.get(name)
+        return name if axis and axis.target == name else f"cluster.{name}"
+
+    @property
+    def keys(self) -> Mapping[str, Any]:
+        """The top-level keys that the user set."""
+        return dict(self.given.document.data)
+
+    @property
+    def has_seeds(self) -> bool:
+        """Whether the user chose the seeds."""
+        if self.given.tune is not None and SEED in self.given.tune.train:
+            return True
+        return bool(self.given.axes[SEED].values[0].at)
+
+    def cluster_values(self, key: str) -> list[Any]:
+        """List the distinct values that the user gave to a dotted key of the cluster."""
+        return [value for value in _values(self._clusters, key) if value is not None]
+
+    def _cells_with(self, axis: str, value: str) -> list[Cell]:
+        return [cell for cell in self.cells if cell.axes[axis] == value]
+
+    def _traits_of(self, label: str) -> PolicyTraits:
+        """Join the traits of the variants that other axes make of a policy."""
+        fragments = _distinct(cell.policy for cell in self._cells_with("policy", label))
+        cluster = self.traces[0].cluster
+        variants = [policy_traits(one, self.given.folder, cluster, self._kubernetes) for one in fragments]
+        return variants[0]._replace(
+            points=frozenset().union(*(variant.points for variant in variants)),
+            lacks_scores=all(variant.lacks_scores for variant in variants),
+        )
+
+
+def _distinct(fragments: Iterable[Fragment]) -> list[Fragment]:
+    return list({repr(fragment.data): fragment for fragment in fragments}.values())
+
+
+def _values(fragments: Iterable[Fragment], key: str) -> list[Any]:
+    values: list[Any] = [fragment.data for fragment in fragments]
+    for step in key.split("."):
+        values = [value[step] for value in values if isinstance(value, dict) and step in value]
+    return list({repr(value): value for value in values}.values())

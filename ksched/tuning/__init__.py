@@ -1,5 +1,0 @@
-"""Tuning of a policy's arguments and weights, with held-out evaluation (extra ``tune``)."""
-
-from ksched.tuning.tuned import Tuned, tune
-
-__all__ = ["Tuned", "tune"]
