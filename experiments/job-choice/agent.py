@@ -5,7 +5,7 @@ import torch
 from torch import nn
 
 from ksched.framework import InputFile
-from ksched.framework.job_choice import JobChooser
+from ksched.framework.jobs.job_choice import JobChooser
 from ksched_plugins.plugin_args import PluginArgs
 
 SUMMARY = 5 + 2 * 5

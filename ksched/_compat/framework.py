@@ -11,10 +11,10 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import CallArgs, PreFilterOutcome
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, wants_score
 from ksched.framework.decide.uncached import is_dormant
-from ksched.framework.extenders import Extenders
+from ksched.framework.diagnostics.mistakes import plugin_error
+from ksched.framework.extensions.extenders import Extenders
 from ksched.framework.framework import Framework
 from ksched.framework.jobs.plan import JobPlan
-from ksched.framework.mistakes import plugin_error
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.preempt.preemption import DryRuns, RowMemory
 from ksched.framework.preempt.what_if import WhatIf, nominated_everywhere

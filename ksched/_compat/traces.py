@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ksched.errors import InputError
-from ksched.traces.replay import Expand, OrderFunction, Replay, inflate, snapshot, timestamp
+from ksched.traces.replaying.replay import Expand, OrderFunction, Replay, inflate, snapshot, timestamp
 from ksched.traces.trace import Trace, column
 
 

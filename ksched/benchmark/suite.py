@@ -22,7 +22,7 @@ from ksched.question import IDLE
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, metric
 from ksched.traces.formats import trace_format
-from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload
+from ksched.traces.named.named_workloads import NAMED_WORKLOADS, NamedWorkload
 from ksched.traces.sources import DATA_VARIABLE, data_folder
 
 DEFAULT = "default"

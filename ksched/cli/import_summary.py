@@ -7,8 +7,8 @@ import pandas as pd
 
 from ksched.common import nouns
 from ksched.common.terminal import Console, print_table
+from ksched.traces.analysis.load import requests
 from ksched.traces.build import US_PER_S
-from ksched.traces.load import requests
 from ksched.traces.trace import Array, Trace, column, valid
 
 FIRST_JOBS = 3

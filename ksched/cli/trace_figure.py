@@ -9,7 +9,7 @@ import pandas as pd
 
 from ksched.report.charts.figure import PALETTE, Figure, Spec, csv_data
 from ksched.report.charts.spec import mark, number
-from ksched.traces.measures import WEEKDAYS, Jobs
+from ksched.traces.analysis.measures import WEEKDAYS, Jobs
 
 WIDTH, HEIGHT = 230, 150
 STEPS = 200

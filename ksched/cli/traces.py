@@ -18,7 +18,7 @@ from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
-    from ksched.traces.data_sets import DataSet
+    from ksched.traces.download.data_sets import DataSet
 
 app = typer.Typer(help="Inspect, validate, import, edit and generate workload traces.", no_args_is_help=True)
 
@@ -119,7 +119,7 @@ def describe(
     from ksched.cli.trace_figure import workload
     from ksched.report.charts.figure import pdf
     from ksched.traces import load_trace
-    from ksched.traces.measures import jobs, measures
+    from ksched.traces.analysis.measures import jobs, measures
 
     loaded = load_trace(trace, data=data)
     path = output or Path(f"{loaded.name}.svg")
@@ -153,7 +153,7 @@ def fit(
     import yaml
 
     from ksched.traces import load_trace
-    from ksched.traces.fit import fit as fitted
+    from ksched.traces.analysis.fit import fit as fitted
 
     with Console(stderr=True).status(f"fitting {trace}"):
         made = fitted(load_trace(trace, data=data), seed=seed)
@@ -193,7 +193,8 @@ def fetch(
 
     The cache is $KSCHED_CACHE (default: ~/.cache/ksched). $KSCHED_TRACE_MIRROR replaces GitHub as the server.
     """
-    from ksched.traces import downloads, load_trace
+    from ksched.traces import load_trace
+    from ksched.traces.download import downloads
 
     data_set = _data_set_named(name)
     folder = downloads.fetch(data_set)
@@ -206,8 +207,8 @@ def fetch(
 
 def _data_set_named(name: str) -> DataSet:
     """Find a download by its own name, or by that of its trace or named workload."""
-    from ksched.traces.data_sets import DATA_SETS, data_set_of, source_hint
-    from ksched.traces.named_workloads import NAMED_WORKLOADS
+    from ksched.traces.download.data_sets import DATA_SETS, data_set_of, source_hint
+    from ksched.traces.named.named_workloads import NAMED_WORKLOADS
 
     if name in NAMED_WORKLOADS:
         return NAMED_WORKLOADS[name].data_set
@@ -230,7 +231,7 @@ def list_traces(
 ) -> None:
     """List the built-in traces, the named workloads, and the public traces in the data folder or the cache."""
     from ksched.traces import available_traces
-    from ksched.traces.named_workloads import NAMED_WORKLOADS
+    from ksched.traces.named.named_workloads import NAMED_WORKLOADS
     from ksched.traces.sources import data_folder
 
     if formats:
@@ -271,7 +272,7 @@ def _list_formats() -> None:
 def info(trace: TraceName, data: RawData = None) -> None:
     """Show a trace's provenance, size, time span, capacity and demand."""
     from ksched.traces import load_trace
-    from ksched.traces.load import RESOURCES, capacities, requests
+    from ksched.traces.analysis.load import RESOURCES, capacities, requests
     from ksched.traces.trace import column
 
     loaded = load_trace(trace, data=data)

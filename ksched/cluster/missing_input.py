@@ -8,7 +8,7 @@ from typing import cast
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision
-from ksched.framework.plugin_watch import unknown_names_of
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of
 from ksched.objects import Pod
 from ksched.tables.known_names import KnownNames
 from ksched.tables.unknown_names import UnknownNames

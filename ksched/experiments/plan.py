@@ -28,12 +28,12 @@ from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration, TieBreak
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.kubernetes.version import kubernetes_version
-from ksched.framework.requirements import (
+from ksched.framework.diagnostics.requirements import (
     check_group_placement,
     check_node_labels,
     check_scheduler_count,
 )
+from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.question import TraceTraits, shared_traits
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions

@@ -29,6 +29,8 @@ from ksched.runs.policies import ClusterTraits
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates
+from ksched.traces.analysis.load import requests
+from ksched.traces.analysis.traits import question_traits
 from ksched.traces.edit import TraceEdits
 from ksched.traces.edit.cells import cell_of
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
@@ -36,14 +38,12 @@ from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.kubernetes.scheduler_names import scheduler_names
-from ksched.traces.load import requests
-from ksched.traces.named_workloads import named_workload_of, origin_of
-from ksched.traces.nodes import cluster_nodes, later_nodes
+from ksched.traces.named.named_workloads import named_workload_of, origin_of
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
+from ksched.traces.replaying.service_identity import recorded_calls
 from ksched.traces.replicates import ReplicateOptions
-from ksched.traces.service_identity import recorded_calls
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
-from ksched.traces.traits import question_traits
 from ksched.traces.usage_windows import has_pod_usage
 
 
@@ -84,7 +84,7 @@ class TraceSummary:
     question_traits: TraceTraits = field(default_factory=TraceTraits)
     has_recorded_nodes: bool = False
     origin: str = ""
-    """See :attr:`ksched.traces.named_workloads.NamedWorkload.origin`."""
+    """See :attr:`ksched.traces.named.named_workloads.NamedWorkload.origin`."""
     assumed: dict[str, Any] = field(default_factory=dict, compare=False)
     """What is invented or scaled in it, as further keys of ``RunSpec.trace``."""
     has_warm_up: bool = False

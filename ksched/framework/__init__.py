@@ -5,10 +5,10 @@ Where to change what:
 - To add an extension point: ``protocols.py`` (the contract), ``framework.py`` (when it runs).
 - To add a declaration of plugins: one field of ``PluginRecord`` in ``plugin_record.py``, with a docstring, and ``make
   reference``; ``tests/unit/framework/test_declarations.py`` then tests it, and fails until some code uses it.
-- To extend a learner's observation: ``observation.py`` (nodes) and ``job_choice.py`` (jobs), which trained policies
+- To extend a learner's observation: ``observation.py`` (nodes) and ``jobs/job_choice.py`` (jobs), which trained policies
   also read.
-- To change batch placement: ``batch_plan.py``; ``queue_view.py`` shows other pods to plugins.
-- To warn of a mistake in a plugin's results: ``plugin_watch.py``.
+- To change batch placement: ``extensions/batch_plan.py``; ``queue_view.py`` shows other pods to plugins.
+- To warn of a mistake in a plugin's results: ``diagnostics/plugin_watch.py``.
 """
 
 from ksched.framework.cache import SchedulerCache
@@ -24,6 +24,8 @@ from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.decisions import Candidate, Decision, Outcome
 from ksched.framework.events import Action, ClusterEvent, EventToRegister
+from ksched.framework.extensions.requests import RunningWorkload
+from ksched.framework.extensions.scaling import ConsolidationProposal, OfferingView
 from ksched.framework.framework import Framework
 from ksched.framework.jobs.completed import CompletedJobs
 from ksched.framework.jobs.node_request import NodeRequest
@@ -34,8 +36,6 @@ from ksched.framework.normalizers import BestOnlyNormalizer, DefaultNormalizer, 
 from ksched.framework.protocols import Handle, PostFilterResult, PreFilterResult, Reject, Rejections
 from ksched.framework.queue import QueuedPod, QueueOptions, SchedulingQueue
 from ksched.framework.queue_view import Batch
-from ksched.framework.requests import RunningWorkload
-from ksched.framework.scaling import ConsolidationProposal, OfferingView
 from ksched.framework.status import Code, Status
 
 __all__ = [

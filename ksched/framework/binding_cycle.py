@@ -12,12 +12,12 @@ from typing import Any
 
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
-from ksched.framework.extender_transport import ExtenderError
-from ksched.framework.extenders import Extenders
+from ksched.framework.diagnostics.mistakes import wrong_answer
+from ksched.framework.diagnostics.plugin_watch import observe_held_gang
+from ksched.framework.extensions.extender_transport import ExtenderError
+from ksched.framework.extensions.extenders import Extenders
 from ksched.framework.jobs.node_limits import NodeLimits
-from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.plugin_watch import observe_held_gang
 from ksched.framework.protocols import Handle
 from ksched.framework.status import Code, Status
 from ksched.tables import Memo, PodView, SpecInfo

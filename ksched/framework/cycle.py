@@ -10,8 +10,8 @@ import numpy as np
 
 from ksched.common import randomness
 from ksched.errors import PluginError
+from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.listers import Listers
-from ksched.framework.plugin_values import Scalar
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject, PodSpec
 from ksched.tables import NodeTable, NodeView, PodView, unknown_names

@@ -14,9 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.framework.batch_plan import BatchPlan
 from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
-from ksched.framework.claimed_gpus import show_claimed_gpus
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
@@ -30,18 +28,20 @@ from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
+from ksched.framework.devices.claimed_gpus import show_claimed_gpus
+from ksched.framework.devices.served_resources import ServedResources
+from ksched.framework.diagnostics.plugin_watch import observed_sort_key
 from ksched.framework.events import EventToRegister
-from ksched.framework.extender_transport import ExtenderError
-from ksched.framework.extenders import EXTENDER
+from ksched.framework.extensions.batch_plan import BatchPlan
+from ksched.framework.extensions.extender_transport import ExtenderError
+from ksched.framework.extensions.extenders import EXTENDER
 from ksched.framework.listers import Listers
 from ksched.framework.plugin_record import changes_since, read_again
-from ksched.framework.plugin_watch import observed_sort_key
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.preemption import DryRuns, Failure
 from ksched.framework.preempt.what_if import NominatedPass, WhatIf, nominated_everywhere
 from ksched.framework.protocols import PostFilterResult
 from ksched.framework.queue_view import OtherPodsView
-from ksched.framework.served_resources import ServedResources
 from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.objects import Node

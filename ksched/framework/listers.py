@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, TypeVar
 
-from ksched.framework.gangs import Gangs
-from ksched.framework.plugin_values import PluginValues, Scalar
+from ksched.framework.diagnostics.plugin_values import PluginValues, Scalar
+from ksched.framework.groups.gangs import Gangs
 from ksched.framework.pod_groups import PodGroups
 from ksched.objects import KubeObject
 

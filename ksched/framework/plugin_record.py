@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from ksched.errors import KschedError
 from ksched.framework.descheduling import STRATEGY_POINTS
-from ksched.framework.mistakes import hooks, plugin_error
+from ksched.framework.diagnostics.mistakes import hooks, plugin_error
 from ksched.framework.normalizers import Normalizer
 from ksched.framework.protocols import JOB_STAGES, POINTS, has_method, is_shipped
 from ksched.tables import PodView

@@ -46,11 +46,11 @@ from ksched.tables import EndedPod, ExpectedPod, NodeView, PlacedPod, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 if TYPE_CHECKING:
+    from ksched.framework.extensions.requests import RunningWorkload
+    from ksched.framework.extensions.scaling import ConsolidationProposal, OfferingView
     from ksched.framework.jobs.plan import JobPlan
     from ksched.framework.jobs.table import JobTable
     from ksched.framework.queue_view import Batch
-    from ksched.framework.requests import RunningWorkload
-    from ksched.framework.scaling import ConsolidationProposal, OfferingView
 
 Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
 
@@ -123,7 +123,7 @@ class JobPolicy(Protocol):
     In an experiment without ``on_preemption``, ``saves_work = False`` says that stopped jobs keep only their
     checkpoints. ``named_owners`` lists pairs of a column and a value from its arguments, such as ``("user", "ann")``;
     a run warns of those that no job has.
-    A method ``connect_workloads(workloads)`` receives a :class:`ksched.framework.workloads.Workloads`.
+    A method ``connect_workloads(workloads)`` receives a :class:`ksched.framework.jobs.workloads.Workloads`.
     ``restricts_nodes = True`` lets an "admit" policy call ``plan.require_labels``.
 
     One "topology" policy chooses the nodes of the jobs that the others start; alone, jobs start by priority and age.

@@ -17,7 +17,7 @@ try:
 except ImportError as error:
     raise InputError("gymnasium is not installed", where="ksched.gym", hint="pip install 'ksched[rl]'") from error
 
-from ksched.framework.job_choice import JobChooser
+from ksched.framework.jobs.job_choice import JobChooser
 from ksched.gym.base import CALLER
 from ksched.gym.environment import ID, SchedulingEnv
 from ksched.gym.jobs import JOB_ID, JobSchedulingEnv

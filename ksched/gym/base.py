@@ -21,7 +21,7 @@ from ksched.experiments.plan import make_plan
 from ksched.experiments.study.loading import load_experiment
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
-from ksched.framework.job_choice import is_valid
+from ksched.framework.jobs.job_choice import is_valid
 from ksched.gym.rewards import Episode, OfResults, Step, reward_of
 from ksched.runs.direct.cluster import full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers

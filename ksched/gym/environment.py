@@ -13,7 +13,7 @@ from ksched.cluster.scheduler.stepper import Stepper
 from ksched.errors import InputError
 from ksched.framework import Cycle, Outcome, Status
 from ksched.framework.decisions import Ranking
-from ksched.framework.job_choice import is_valid
+from ksched.framework.jobs.job_choice import is_valid
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step

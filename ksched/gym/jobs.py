@@ -12,7 +12,7 @@ from typing import Any
 from ksched.errors import InputError
 from ksched.framework import JobTable
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
+from ksched.framework.jobs.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.run_spec import RunSpec

@@ -32,8 +32,8 @@ from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.gangs import tracked_gang
-from ksched.framework.plugin_watch import unknown_names_of
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of
+from ksched.framework.groups.gangs import tracked_gang
 from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe

@@ -23,10 +23,10 @@ from ksched.framework import (
     PostFilterResult,
     Status,
 )
+from ksched.framework.diagnostics.metering import override_methods
+from ksched.framework.diagnostics.mistakes import plugin_error
 from ksched.framework.events import OnlyPods, QueueingHint
 from ksched.framework.jobs.store import Job, JobStore
-from ksched.framework.metering import override_methods
-from ksched.framework.mistakes import plugin_error
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import Handle
 from ksched.live.diagnostics import describe

@@ -19,7 +19,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from types import FrameType
 from typing import Self
 
-from ksched.framework.mistakes import hooks
+from ksched.framework.diagnostics.mistakes import hooks
 from ksched.live.leadership import RENEW_DEADLINE_S
 from ksched.tables import PodView
 

@@ -39,9 +39,9 @@ from ksched.question import MEAN_WAIT, TraceTraits, usual_metrics, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.traces import load_trace
+from ksched.traces.analysis.traits import question_traits
 from ksched.traces.edit import edit_trace
 from ksched.traces.replicates import RECORDED_SEED
-from ksched.traces.traits import question_traits
 
 _SOURCE = "candidate.py"
 _MEAN_JCT = "job_completion_mean"

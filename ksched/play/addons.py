@@ -9,7 +9,7 @@ from typing import Any
 
 from ksched.common.documents import read_documents
 from ksched.errors import InputError
-from ksched.framework.gangs import tracked_gang
+from ksched.framework.groups.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName
 from ksched.objects import Job, KubeObject, Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL

@@ -14,7 +14,7 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.features.faults.feature import FaultsFeature
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.plugin_watch import unknown_names_of
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of
 from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node, Pod
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.applying import apply_step

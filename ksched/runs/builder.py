@@ -21,7 +21,7 @@ from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
 from ksched.runs.workloads import PodObservers, RowClient, WorkloadClient
 from ksched.sim.kernel import SECOND, Kernel
-from ksched.traces.pod_templates import with_images
+from ksched.traces.replaying.pod_templates import with_images
 
 if TYPE_CHECKING:
     from ksched.runs.jobs.ledger import JobLedger

@@ -17,9 +17,9 @@ from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.runs.estimates import Estimates
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.critical_path import critical_path_us
-from ksched.traces.named_workloads import has_synthetic_requests
-from ksched.traces.recorded_placement import start_nodes
-from ksched.traces.recorded_sizing import service_names_by_job
+from ksched.traces.named.named_workloads import has_synthetic_requests
+from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.recorded.recorded_sizing import service_names_by_job
 from ksched.traces.times import observed_span
 
 

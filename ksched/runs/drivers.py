@@ -36,7 +36,7 @@ from ksched.runs.source import Source
 from ksched.runs.workloads import RowClient
 from ksched.sim.kernel import HOUR, SECOND
 from ksched.traces.kubernetes.recorded import daemon_pods, is_cluster
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.replay import Arrival
 from ksched.traces.times import observed_span
 
 GAP = SECOND

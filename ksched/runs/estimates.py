@@ -11,11 +11,11 @@ from pydantic import Field, model_validator
 from ksched.common import randomness
 from ksched.common.options import Options
 from ksched.objects.wellknown import ESTIMATED_RUN
-from ksched.traces.named_workloads import is_named_workload
-from ksched.traces.pod_metadata import seconds_text
-from ksched.traces.pod_templates import with_pods
-from ksched.traces.replay import Arrival, Replay
-from ksched.traces.run_time_history import RunTimeHistory
+from ksched.traces.named.named_workloads import is_named_workload
+from ksched.traces.replaying.pod_metadata import seconds_text
+from ksched.traces.replaying.pod_templates import with_pods
+from ksched.traces.replaying.replay import Arrival, Replay
+from ksched.traces.replaying.run_time_history import RunTimeHistory
 from ksched.traces.trace import Trace, column, valid
 from ksched.units import SECOND
 

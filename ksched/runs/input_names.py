@@ -9,7 +9,7 @@ from ksched.tables import NodeTable
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster, origins_of
-from ksched.traces.pod_metadata import metadata_keys
+from ksched.traces.replaying.pod_metadata import metadata_keys
 from ksched.traces.schema import ReplayMode
 
 

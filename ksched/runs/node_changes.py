@@ -14,8 +14,8 @@ from ksched.runs.builder import AssembledCluster
 from ksched.runs.jobs.interruptions import EVICTION, NODE_LEFT, SCALE_DOWN, Interruption
 from ksched.runs.jobs.ledger import Attempt, JobLedger, Replica
 from ksched.sim.kernel import SECOND
-from ksched.traces.nodes import NodeChange
 from ksched.traces.pools import is_cordoned
+from ksched.traces.replaying.nodes import NodeChange
 from ksched.traces.schema import Departure
 
 _RETRY = 5 * SECOND

@@ -14,7 +14,7 @@ from ksched.framework.preempt.budgets import budgets_selecting
 from ksched.objects import KubeObject, Pod, PodDisruptionBudget
 from ksched.runs.source import Source
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.replay import Arrival
 
 
 class OwnerScales:

@@ -11,7 +11,7 @@ from ksched.common.nouns import count
 from ksched.objects import ObjectMeta, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX, WORKLOAD_ANNOTATION
 from ksched.tables import NodeTable
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.replay import Arrival
 
 
 class RecordedStart:

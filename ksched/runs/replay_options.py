@@ -12,10 +12,10 @@ from ksched.errors import InputError
 from ksched.runs.estimates import Estimates, with_estimates
 from ksched.sim.delays import Duration
 from ksched.traces import Trace
-from ksched.traces.fgd_order import fgd_order
-from ksched.traces.recorded_placement import start_nodes
-from ksched.traces.replay import OrderFunction, Replay, inflate, shuffle_then_sample, snapshot, timestamp
-from ksched.traces.specs import DEFAULT_MAX_PODS
+from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.replaying.fgd_order import fgd_order
+from ksched.traces.replaying.replay import OrderFunction, Replay, inflate, shuffle_then_sample, snapshot, timestamp
+from ksched.traces.replaying.specs import DEFAULT_MAX_PODS
 
 Mode = Literal["timestamp", "inflate", "snapshot"]
 _DEFAULTS: dict[str, dict[str, Any]] = {

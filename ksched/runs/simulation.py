@@ -23,11 +23,11 @@ from ksched.framework.configure.global_generators import seed_generators
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
+from ksched.framework.diagnostics.metering import Meter
+from ksched.framework.diagnostics.plugin_values import PluginValues
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of, watching_plugins
 from ksched.framework.jobs.confirmed_starts import ForgottenStart
-from ksched.framework.metering import Meter
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.plugin_values import PluginValues
-from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
@@ -51,12 +51,12 @@ from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
-from ksched.traces.load import missing_requests
-from ksched.traces.nodes import cluster_nodes, later_nodes
-from ksched.traces.recorded_placement import pools_and_prices, recorded_usage
-from ksched.traces.recorded_schedule import never_ran, recorded_schedule
-from ksched.traces.remarks import remarks
-from ksched.traces.scaled_pools import recorded_nodes
+from ksched.traces.analysis.load import missing_requests
+from ksched.traces.recorded.recorded_placement import pools_and_prices, recorded_usage
+from ksched.traces.recorded.recorded_schedule import never_ran, recorded_schedule
+from ksched.traces.recorded.scaled_pools import recorded_nodes
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
+from ksched.traces.replaying.remarks import remarks
 
 _MANY_PODS = 200_000
 """Pods from which a run's memory matters more than the caches that the next run could reuse."""

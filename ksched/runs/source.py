@@ -19,7 +19,6 @@ from ksched.runs.replay_options import claims_gpus, depends_on_seed, make_replay
 from ksched.runs.run_spec import RunSpec, TraceWindow
 from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
-from ksched.traces.gpu_claims import claimable, claimable_node
 from ksched.traces.kubernetes.recorded import (
     BudgetChange,
     Daemon,
@@ -30,11 +29,12 @@ from ksched.traces.kubernetes.recorded import (
     recorded_objects,
 )
 from ksched.traces.kubernetes.scheduler_names import with_profiles
-from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes, published_objects
-from ksched.traces.replay import Replay
+from ksched.traces.recorded.scaled_pools import recorded_autoscaler
+from ksched.traces.replaying.gpu_claims import claimable, claimable_node
+from ksched.traces.replaying.nodes import NodeChange, cluster_nodes, node_changes, published_objects
+from ksched.traces.replaying.replay import Replay
+from ksched.traces.replaying.specs import priority_classes, shapes_of
 from ksched.traces.replicates import build_trace, cut_window
-from ksched.traces.scaled_pools import recorded_autoscaler
-from ksched.traces.specs import priority_classes, shapes_of
 from ksched.traces.times import starts_late
 from ksched.traces.trace import forget_traces, per_trace
 

@@ -12,7 +12,7 @@ from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.objects import KubeObject, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.replay import Arrival
 
 
 class WorkloadClient(PersistentClient):

@@ -19,8 +19,8 @@ from ksched.experiments.inspection.chosen_policy import choose_policy
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
+from ksched.framework.diagnostics.plugin_watch import PluginWatch
 from ksched.framework.explain.twin import with_plugin
-from ksched.framework.plugin_watch import PluginWatch
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered

@@ -2,7 +2,7 @@
 
 Where to change what:
 
-- To download a public trace, or name a workload: ``data_sets.py`` and ``named_workloads.py``.
+- To download a public trace, or name a workload: ``download/data_sets.py`` and ``named/named_workloads.py``.
 """
 
 from __future__ import annotations

@@ -27,9 +27,9 @@ from ksched.common import limits
 from ksched.common.randomness import trace_generator
 from ksched.errors import InputError
 from ksched.objects.wellknown import ZONE_LABEL
+from ksched.traces.analysis.load import concurrency
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.generator_config import GeneratorConfig, Pool, Shape, WorkClass
-from ksched.traces.load import concurrency
 from ksched.traces.schema import (
     NODES,
     PODS,

@@ -21,11 +21,11 @@ from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.edit.tables import pods_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.known_files import dump_paths
-from ksched.traces.named_workloads import DAY_S, NamedWorkload, named_workload_of
+from ksched.traces.named.named_workloads import DAY_S, NamedWorkload, named_workload_of
+from ksched.traces.named.workload_cache import cached_trace
 from ksched.traces.sources import load_trace, provide_files, workload_named
 from ksched.traces.times import arrival_times, first_submission, observed_end
 from ksched.traces.trace import Trace
-from ksched.traces.workload_cache import cached_trace
 
 GENERATED = "generate:"
 """Prefix of a trace source that consists of generator settings, as JSON."""

@@ -12,19 +12,19 @@ from pathlib import Path
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
-from ksched.traces.data_sets import DATA_SETS, DataSet, data_set_of, source_hint
-from ksched.traces.downloads import cache_folder, fetch, missing_files, remembered_sha256, terms_of_use
+from ksched.traces.download.data_sets import DATA_SETS, DataSet, data_set_of, source_hint
+from ksched.traces.download.downloads import cache_folder, fetch, missing_files, remembered_sha256, terms_of_use
 from ksched.traces.formats import TraceFormat, format_names, found_files, trace_format
 from ksched.traces.known_files import FROM_PROMETHEUS, dump_paths, refuse_known_file
-from ksched.traces.named_workloads import (
+from ksched.traces.named.named_workloads import (
     NAMED_WORKLOADS,
     NamedWorkload,
     ServiceWorkload,
     TrafficWorkload,
     build_workload,
 )
+from ksched.traces.named.workload_cache import cached_trace
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
-from ksched.traces.workload_cache import cached_trace
 
 DATA_VARIABLE = "KSCHED_DATA"
 PATH_VARIABLE = "KSCHED_TRACES"
@@ -204,11 +204,11 @@ def _built_workload(workload: NamedWorkload, folder: Path, digest: str) -> Trace
 
     def build() -> Trace:
         if isinstance(workload, ServiceWorkload):
-            from ksched.traces.service_workloads import build_services  # the edits import this module
+            from ksched.traces.named.service_workloads import build_services  # the edits import this module
 
             return build_services(workload, take_source)
         if isinstance(workload, TrafficWorkload):
-            from ksched.traces.service_workloads import build_with_traffic
+            from ksched.traces.named.service_workloads import build_with_traffic
 
             return build_with_traffic(workload, take_source())
         return build_workload(workload, _source_trace(workload.source, folder, digest))

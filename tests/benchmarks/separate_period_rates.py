@@ -36,10 +36,10 @@ from ksched.report.analysis.collection import collect
 from ksched.report.analysis.estimates import estimate, pair_values
 from ksched.report.analysis.grid import Grid
 from ksched.report.metrics.registry import all_metrics
+from ksched.traces.analysis.load import requests
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.load import requests
-from ksched.traces.named_workloads import NAMED_WORKLOADS
+from ksched.traces.named.named_workloads import NAMED_WORKLOADS
 from ksched.traces.pools import NodePools
 from ksched.traces.trace import column, valid
 

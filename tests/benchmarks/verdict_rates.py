@@ -14,9 +14,9 @@ import pandas as pd
 
 import ksched
 from ksched.report.statistics.trace_bootstrap import trace_change
+from ksched.traces.analysis.load import requests
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.resampling import BLOCKS
-from ksched.traces.load import requests
 from ksched.traces.trace import column, workload_rows
 
 DAY = 86_400

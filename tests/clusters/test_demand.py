@@ -14,7 +14,7 @@ from ksched.objects import pod_requests
 from ksched.sizing.pools.cluster import SizedCluster
 from ksched.traces import write_trace
 from ksched.traces.kubernetes.recorded import unmodelled_constraints
-from ksched.traces.replay import snapshot_pods
+from ksched.traces.replaying.replay import snapshot_pods
 from tests.clusters.dumps import HOST, Dump, container
 from tests.clusters.test_dump_files import printed, small
 

@@ -11,7 +11,7 @@ import ksched
 from ksched.errors import InputError
 from ksched.report.analysis.conflicts import rule_warnings
 from ksched.report.page.overview import describe_workload
-from ksched.traces.remarks import remarks
+from ksched.traces.replaying.remarks import remarks
 from tests.clusters.test_recorded_queues import FLAVOR, LOCAL, history, kueue, queue
 from tests.unit.traces.test_history import event, node, on, pod, started, text_of
 from tests.unit.traces.test_history_jobs import QUEUED, job, ran

@@ -9,11 +9,11 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
+from ksched.traces.analysis.load import offered_load
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.load import offered_load
-from ksched.traces.nodes import cluster_nodes
 from ksched.traces.pools import NodePools
-from ksched.traces.remarks import remarks
+from ksched.traces.replaying.nodes import cluster_nodes
+from ksched.traces.replaying.remarks import remarks
 from ksched.traces.schema import WorkloadKind
 from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, cordon
 from tests.unit.messages import Mentions

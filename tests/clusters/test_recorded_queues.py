@@ -20,7 +20,7 @@ from ksched.traces.kubernetes.cluster_record import ClusterRecord
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.queue_configuration import QueueUse
 from ksched.traces.kubernetes.recorded import recorded_queues
-from ksched.traces.replay import snapshot_pods
+from ksched.traces.replaying.replay import snapshot_pods
 from tests.clusters.record_kueue import planned_jobs
 from tests.clusters.test_allowed_fields import snapshot
 from tests.clusters.test_dump_files import printed

@@ -10,7 +10,7 @@ pytest.importorskip("gymnasium", reason="needs the extra rl")
 
 import ksched.gym
 from ksched.errors import InputError
-from ksched.framework.job_choice import JobChooser
+from ksched.framework.jobs.job_choice import JobChooser
 from ksched.gym.base import Episodes
 from ksched.gym.rewards import OfResults
 from ksched.runs.simulation import simulate

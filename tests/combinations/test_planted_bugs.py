@@ -86,7 +86,9 @@ BUGS = {
     "a flavor's labels are ignored": Bug(
         "placement", "kueue_flavors", "ksched.framework.jobs.plan.JobPlan.require_labels", do_nothing
     ),
-    "gangs start pod by pod": Bug("gangs", "gangs", "ksched.traces.pod_metadata.PodMetadata.of_many", ignore_gangs),
+    "gangs start pod by pod": Bug(
+        "gangs", "gangs", "ksched.traces.replaying.pod_metadata.PodMetadata.of_many", ignore_gangs
+    ),
     "a required rack is ignored": Bug(
         "racks", "gangs required_rack", "ksched.framework.jobs.planner.Planner.chosen_fit", do_nothing
     ),

@@ -11,7 +11,7 @@ from ksched.experiments.inline import Inputs
 from ksched.framework.configure import registry
 from ksched.framework.configure.configuration import ExtenderSpec
 from ksched.framework.configure.private_copy import PrivateCopy
-from ksched.framework.extender_transport import transport
+from ksched.framework.extensions.extender_transport import transport
 from tests.determinism import test_fresh_plugins
 from tests.determinism.test_fresh_plugins import submitted
 

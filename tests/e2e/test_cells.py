@@ -15,7 +15,7 @@ from ksched.experiments import load_experiment
 from ksched.report.page.screen import one_screen
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.cells import deal_jobs
-from ksched.traces.nodes import cluster_nodes
+from ksched.traces.replaying.nodes import cluster_nodes
 from ksched.traces.trace import column
 from tests.e2e.recordings import Recording
 

@@ -12,7 +12,7 @@ from ksched.live.recording_file import RecordingFile
 from ksched.testing import make_node, make_pod
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.chosen_annotations import KEPT_ANNOTATIONS, keeping_annotations
-from ksched.traces.nodes import cluster_nodes
+from ksched.traces.replaying.nodes import cluster_nodes
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,8 @@ from ksched.errors import InputError
 from ksched.traces import write_trace
 from ksched.traces.check.usage import implausible
 from ksched.traces.prometheus.conversion import read_prometheus
-from ksched.traces.recorded_sizing import recorded_owners
-from ksched.traces.specs import shapes_of
+from ksched.traces.recorded.recorded_sizing import recorded_owners
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.trace import Trace, with_column
 from tests.conftest import require
 from tests.prometheus import cluster

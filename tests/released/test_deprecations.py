@@ -48,7 +48,7 @@ def warned(source):
     [
         ("\nfrom ksched.framework.registry import find", 2, "ksched.framework.configure.registry"),
         ("import ksched.cluster.scheduler as s\ns.SchedulerConfig", 2, "scheduler_model.SchedulerModel"),
-        ("from ksched.traces.replay import replay", 1, "timestamp, inflate or snapshot"),
+        ("from ksched.traces.replaying.replay import replay", 1, "timestamp, inflate or snapshot"),
         ("from ksched_plugins.queues.job_preemption import select_victims", 1, "plan.start"),
         ("from ksched_plugins.backfilling.forecast import CapacityForecast", 1, "since ksched 0.6.0; use Backfill"),
         ("framework.asked('bind', pod)", 1, "Framework.plugins_for"),

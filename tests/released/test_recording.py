@@ -7,7 +7,7 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.traces.remarks import remarks
+from ksched.traces.replaying.remarks import remarks
 from tests.released.imported_traces import placements
 
 FOLDER = Path(__file__).parent / "0.5.0" / "imported"

@@ -22,7 +22,7 @@ from ksched.framework.events import (
     UNSCHEDULED_POD_ADD,
     UNSCHEDULED_POD_DELETE,
 )
-from ksched.framework.gangs import tracked_gang
+from ksched.framework.groups.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests

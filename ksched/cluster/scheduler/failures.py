@@ -12,7 +12,7 @@ from ksched.cluster.scheduler.loop import SchedulingLoop
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Code, Outcome, QueuedPod, Status
 from ksched.framework.events import ASSIGNED_POD_DELETE
-from ksched.framework.quorum import coscheduling_group
+from ksched.framework.groups.quorum import coscheduling_group
 from ksched.tables import PodView
 
 

@@ -18,7 +18,7 @@ from ksched.cluster.scheduler.schedule_one import SchedulingCycles
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, Framework, Outcome, PostFilterResult, QueuedPod, Rejection, Status
 from ksched.framework.binding_cycle import failure
-from ksched.framework.group_placement import GroupPlacementPlugins
+from ksched.framework.groups.group_placement import GroupPlacementPlugins
 from ksched.framework.pod_groups import (
     PLACEMENT,
     GroupName,

@@ -30,7 +30,7 @@ from ksched.framework import (
     SchedulerConfiguration,
     Status,
 )
-from ksched.framework.requirements import check_scheduler_count
+from ksched.framework.diagnostics.requirements import check_scheduler_count
 from ksched.framework.shortcuts import Shortcut
 from ksched.sim.delays import Sampler
 from ksched.sim.kernel import Kernel

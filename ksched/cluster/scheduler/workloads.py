@@ -1,4 +1,4 @@
-"""The scheduler's implementation of :class:`ksched.framework.workloads.Workloads`."""
+"""The scheduler's implementation of :class:`ksched.framework.jobs.workloads.Workloads`."""
 
 from __future__ import annotations
 

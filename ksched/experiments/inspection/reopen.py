@@ -21,7 +21,7 @@ from ksched.common.result_directory.layout import ResultDirectory, planned_ids
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import describe_run
-from ksched.traces.specs import object_name
+from ksched.traces.replaying.specs import object_name
 
 RowFilter = Callable[[pa.RecordBatch], pa.BooleanArray]
 

@@ -8,8 +8,8 @@ import pyarrow as pa
 
 from ksched.common.garbage import rare_collections
 from ksched.experiments.inspection.session import RunSession
+from ksched.framework.diagnostics.plugin_watch import PluginWatch
 from ksched.framework.explain.explanation import Explanation
-from ksched.framework.plugin_watch import PluginWatch
 from ksched.runs.recording.plugin_effects import count_effects, effects_table
 from ksched.runs.run_spec import RunSpec
 

@@ -19,9 +19,9 @@ from ksched.runs.run_spec import RunSpec
 from ksched.runs.source import trace_of
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.nodes import cluster_nodes, later_nodes
-from ksched.traces.pod_metadata import gang_count
-from ksched.traces.scaled_pools import recorded_nodes
+from ksched.traces.recorded.scaled_pools import recorded_nodes
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
+from ksched.traces.replaying.pod_metadata import gang_count
 from ksched.traces.times import services
 from ksched.traces.trace import per_trace
 

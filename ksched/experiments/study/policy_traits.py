@@ -18,7 +18,7 @@ from ksched.runs.policies import ClusterTraits, CompletedPolicy, Policy, PolicyF
 from ksched.runs.policies.names import DEFAULT, absolute_reference, expand_profile_name, plugins_of
 from ksched.runs.recording.preferences import Preferences, soft_taints
 from ksched.runs.source import expected_pods
-from ksched.traces.nodes import cluster_nodes, later_nodes
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.trace import Trace, per_trace
 
 _SETTINGS = "autoscaler"

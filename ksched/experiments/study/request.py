@@ -20,10 +20,10 @@ from ksched.report.metrics.registry import Function, Metric
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.policies import ClusterTraits
 from ksched.runs.policies.recorded_queues import KUEUE
+from ksched.traces.analysis.load import capacities, requests
 from ksched.traces.edit.prices import priced
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
-from ksched.traces.load import capacities, requests
 from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.times import services, usage_span
 from ksched.traces.trace import Trace, valid, workload_rows

@@ -9,7 +9,7 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.traces.load import requests
+from ksched.traces.analysis.load import requests
 from ksched.traces.trace import Trace, column, workload_rows
 
 _NEARLY_ALL = 0.9

@@ -27,9 +27,9 @@ from ksched.features.autoscaling.recorded import (
     without_nodes,
 )
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
+from ksched.framework.extensions.strategy_args import ported_args
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.plugin_record import read_plugin
-from ksched.framework.strategy_args import ported_args
 from ksched.objects import CPU, MEMORY, node_devices
 from ksched.objects.core.node import Node
 from ksched.objects.resources import allocatable_amounts
@@ -41,9 +41,9 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import Source, expected_pods
 from ksched.tables import ExpectedPod, SpecInfo
-from ksched.traces.pod_metadata import gang_count
+from ksched.traces.analysis.traits import has_virtual_machines
+from ksched.traces.replaying.pod_metadata import gang_count
 from ksched.traces.trace import column
-from ksched.traces.traits import has_virtual_machines
 
 if TYPE_CHECKING:
     from ksched.features.autoscaling.descheduler.descheduler import Strategy

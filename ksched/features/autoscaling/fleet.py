@@ -34,11 +34,11 @@ from ksched.runs.scaler_options.karpenter import KarpenterOptions, NodePool
 from ksched.runs.scaler_options.settings import ScalerOptions, with_settings
 from ksched.tables.node_view import annotated_price
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_node_pools
-from ksched.traces.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
-from ksched.traces.pod_metadata import label_text
 from ksched.traces.pools import NodePools, lasting_taints
 from ksched.traces.price_table import PriceTable, capacity_type_of, price_table
-from ksched.traces.scaled_pools import ScaledPool, node_ages_us
+from ksched.traces.recorded.scaled_pools import ScaledPool, node_ages_us
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
+from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.times import first_submission
 
 _MOST_NAMES = 4

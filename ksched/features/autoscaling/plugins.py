@@ -16,9 +16,9 @@ from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
 from ksched.features.autoscaling.offerings import Offerings
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_of_node
 from ksched.framework.decide.invoke import ignoring_division_by_zero
-from ksched.framework.mistakes import line_of, wrong_answer
+from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
+from ksched.framework.extensions.scaling import ConsolidationProposal, OfferingView, Purchase
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.scaling import ConsolidationProposal, OfferingView, Purchase
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray
 

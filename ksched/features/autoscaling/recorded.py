@@ -22,11 +22,11 @@ from ksched.sim.delays import Constant
 from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
 from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
-from ksched.traces.nodes import cluster_nodes, node_names
-from ksched.traces.pod_templates import with_pods
 from ksched.traces.price_table import RESERVED, capacity_type_of, price_table
-from ksched.traces.replay import Arrival, Replay
-from ksched.traces.scaled_pools import ScaledPool, recorded_autoscaler, scaled_pools
+from ksched.traces.recorded.scaled_pools import ScaledPool, recorded_autoscaler, scaled_pools
+from ksched.traces.replaying.nodes import cluster_nodes, node_names
+from ksched.traces.replaying.pod_templates import with_pods
+from ksched.traces.replaying.replay import Arrival, Replay
 
 UNBOUNDED = limits.NODES.maximum
 _LONGEST_NAME = 50

@@ -23,7 +23,7 @@ from ksched.runs.jobs.run_end import SETTLE
 from ksched.runs.recording.recorder import Recorder
 from ksched.tables import SpecInfo
 from ksched.traces import Trace
-from ksched.traces.pod_metadata import label_text
+from ksched.traces.replaying.pod_metadata import label_text
 from ksched.units import HOUR, MINUTE
 
 if TYPE_CHECKING:

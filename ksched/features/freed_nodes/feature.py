@@ -13,10 +13,10 @@ from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import scheduled_trace
 from ksched.traces.kubernetes.recorded import is_cluster, workload_titles
-from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pools import NodePools
-from ksched.traces.replay import snapshot_pods
-from ksched.traces.specs import object_name
+from ksched.traces.replaying.nodes import cluster_nodes, node_names
+from ksched.traces.replaying.replay import snapshot_pods
+from ksched.traces.replaying.specs import object_name
 from ksched.traces.times import daemon_rows, services
 from ksched.traces.trace import workload_rows
 

@@ -24,7 +24,7 @@ from ksched.traces.kubernetes.device_claims import EXTENDED_CLAIM
 from ksched.traces.kubernetes.pod_specs import spec_columns
 from ksched.traces.kubernetes.recorded import origins_of, recorded_nodes
 from ksched.traces.kubernetes.reduction import SCHEDULER, Json, has_restricting_volumes, reduced_spec
-from ksched.traces.replay import snapshot_pods
+from ksched.traces.replaying.replay import snapshot_pods
 from ksched.traces.trace import Trace, per_trace
 
 

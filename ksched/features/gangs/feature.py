@@ -23,10 +23,10 @@ from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.traces import Trace
-from ksched.traces.pod_metadata import gang_count
-from ksched.traces.pod_templates import pods_of, with_pods
-from ksched.traces.replay import Arrival, Replay
-from ksched.traces.specs import object_name
+from ksched.traces.replaying.pod_metadata import gang_count
+from ksched.traces.replaying.pod_templates import pods_of, with_pods
+from ksched.traces.replaying.replay import Arrival, Replay
+from ksched.traces.replaying.specs import object_name
 from ksched.traces.trace import column
 
 _GROUP = "pods"

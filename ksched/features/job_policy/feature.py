@@ -28,10 +28,10 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.delays import Duration
 from ksched.tables import PodView
-from ksched.traces.pod_metadata import LABELS
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival
-from ksched.traces.specs import object_name
+from ksched.traces.replaying.pod_metadata import LABELS
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival
+from ksched.traces.replaying.specs import object_name
 from ksched.units import SECOND
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from ksched.cluster.scheduler.workloads import LostPods
 from ksched.objects import Deployment
 from ksched.runs.jobs.interruptions import Interruption
 from ksched.runs.jobs.ledger import Attempt, JobLedger, Replica
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.replay import Arrival
 
 
 class LedgerLostPods(LostPods):

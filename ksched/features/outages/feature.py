@@ -13,9 +13,9 @@ from ksched.objects import Pod
 from ksched.objects.job_identity import job_name
 from ksched.objects.machinery.meta import condition_of
 from ksched.runs.feature import Feature
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival
-from ksched.traces.traits import has_services
+from ksched.traces.analysis.traits import has_services
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival
 
 if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from ksched.features.right_sizing.objections import Objection
 from ksched.features.right_sizing.safeguards import Decision, Safeguards
 from ksched.features.right_sizing.templates import resources_by_container
+from ksched.framework.extensions.requests import Sizes, ask_requests, with_requests
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.requests import Sizes, ask_requests, with_requests
 from ksched.objects import Pod, PodSpec
 from ksched.objects.wellknown import OWNER_ANNOTATION
 from ksched.tables import Memo, PodView, SpecInfo
-from ksched.traces.recorded_sizing import RecordedOwner
-from ksched.traces.service_identity import ServiceId
+from ksched.traces.recorded.recorded_sizing import RecordedOwner
+from ksched.traces.replaying.service_identity import ServiceId
 
 if TYPE_CHECKING:
     from ksched.cluster.kubelet.execution.usage import Usage

@@ -16,7 +16,7 @@ from ksched.features.right_sizing.templates import Template, resources_by_contai
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import is_sidecar, lasting_containers
 from ksched.tables import PodView
-from ksched.traces.service_identity import ServiceId
+from ksched.traces.replaying.service_identity import ServiceId
 
 _UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _SCHEMA = pa.schema(

@@ -31,7 +31,7 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.sim.delays import Duration
 from ksched.tables.unknown_names import UnknownNames
 from ksched.tables.usage_history import showing
-from ksched.traces.recorded_sizing import recorded_owners, service_names
+from ksched.traces.recorded.recorded_sizing import recorded_owners, service_names
 
 _MOST_NAMED = 5
 _KEEPING = {

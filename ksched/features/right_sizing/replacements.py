@@ -10,8 +10,8 @@ import numpy as np
 
 from ksched.cluster.priorities import PERIODIC
 from ksched.features.right_sizing.admission import Sizer
+from ksched.framework.extensions.requests import ask_replacements
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.requests import ask_replacements
 from ksched.objects.job_identity import job_name
 from ksched.objects.protection import Protection, protections
 from ksched.runs.jobs import interruptions
@@ -19,8 +19,8 @@ from ksched.runs.jobs.ledger import Attempt, JobLedger
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival
 
 if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster
@@ -41,7 +41,7 @@ class _Placed(NamedTuple):
 
 
 class Workload:
-    """The :class:`~ksched.framework.requests.RunningWorkload` of one job."""
+    """The :class:`~ksched.framework.extensions.requests.RunningWorkload` of one job."""
 
     def __init__(self, kernel: Kernel) -> None:
         self.replicas = 0

@@ -19,14 +19,14 @@ from ksched.features.right_sizing.templates import (
     recorded_admission,
 )
 from ksched.features.usage.recorded import Recorded
-from ksched.framework.requests import RESOURCES, Sizes, with_requests, within_limits
+from ksched.framework.extensions.requests import RESOURCES, Sizes, with_requests, within_limits
 from ksched.objects import CPU, MEMORY, PodSpec
 from ksched.objects.core.limits import LimitRange, ResourceQuota
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import amounts, container_requests, lasting_containers, shown
 from ksched.objects.validation.names import dns_subdomain
-from ksched.traces.recorded_sizing import RecordedOwner
-from ksched.traces.service_identity import ServiceId
+from ksched.traces.recorded.recorded_sizing import RecordedOwner
+from ksched.traces.replaying.service_identity import ServiceId
 from ksched.traces.trace import Trace
 
 PATCHED_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")

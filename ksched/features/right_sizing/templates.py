@@ -19,10 +19,10 @@ from ksched.objects.resources import amounts, container_requests, lasting_contai
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.traces.kubernetes.controllers import recorded_controllers
 from ksched.traces.kubernetes.recorded import is_cluster, origins_of, pods_per_row
-from ksched.traces.nodes import cluster_nodes
-from ksched.traces.recorded_sizing import RecordedOwner, recorded_owners
-from ksched.traces.service_identity import ServiceId
-from ksched.traces.specs import shapes_of
+from ksched.traces.recorded.recorded_sizing import RecordedOwner, recorded_owners
+from ksched.traces.replaying.nodes import cluster_nodes
+from ksched.traces.replaying.service_identity import ServiceId
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import observed_end, services
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 

@@ -25,7 +25,7 @@ from ksched.runs.recording.pod_log import PodLog
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import expected_pods
 from ksched.tables import WHOLE, NodeTable, PodView
-from ksched.traces.pod_metadata import gang_count, has_pod_key, node_limits
+from ksched.traces.replaying.pod_metadata import gang_count, has_pod_key, node_limits
 
 Devices = tuple[int, ...]
 Check = Callable[[PodView, int, Devices], str | None]

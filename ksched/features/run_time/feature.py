@@ -29,7 +29,7 @@ from ksched.features.run_time.models import (
 )
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.framework.configure.registry import load_class, source_hash
-from ksched.framework.requirements import check_node_label
+from ksched.framework.diagnostics.requirements import check_node_label
 from ksched.objects import Node
 from ksched.objects.scaling import WORKER_OF
 from ksched.runs.feature import Feature

@@ -18,8 +18,8 @@ from ksched.objects.node_labels import resolve_label
 from ksched.objects.resources import CPU
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve, scaling_annotation
 from ksched.objects.wellknown import APP_LABEL, GANG_MIN, MODEL
-from ksched.traces.pod_templates import pods_of, with_pods
-from ksched.traces.replay import Arrival, Replay
+from ksched.traces.replaying.pod_templates import pods_of, with_pods
+from ksched.traces.replaying.replay import Arrival, Replay
 from ksched.traces.rows import Rows, read_csv
 from ksched.traces.trace import Trace, column
 

@@ -12,7 +12,7 @@ from pydantic import Field
 from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.cluster import Cluster
 from ksched.common.options import Options
-from ksched.framework.requirements import check_node_label
+from ksched.framework.diagnostics.requirements import check_node_label
 from ksched.objects import Node
 from ksched.objects.node_labels import topology_label
 from ksched.runs.feature import Feature

@@ -20,11 +20,11 @@ from ksched.objects.wellknown import APP_LABEL, DEFAULT_NAMESPACE
 from ksched.tables.network import JobKey, Link
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.pod_metadata import label_text
-from ksched.traces.pod_templates import with_pods
-from ksched.traces.recorded_sizing import recorded_owners
-from ksched.traces.replay import Arrival, Replay
-from ksched.traces.specs import object_name
+from ksched.traces.recorded.recorded_sizing import recorded_owners
+from ksched.traces.replaying.pod_metadata import label_text
+from ksched.traces.replaying.pod_templates import with_pods
+from ksched.traces.replaying.replay import Arrival, Replay
+from ksched.traces.replaying.specs import object_name
 from ksched.traces.times import first_submission, recorded_stays, services
 from ksched.traces.trace import column, workload_rows
 

@@ -23,9 +23,9 @@ from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.tables import PodView
 from ksched.traces.kubernetes.recorded import daemons
-from ksched.traces.recorded_sizing import recorded_owners
-from ksched.traces.replay import Arrival
-from ksched.traces.specs import shapes_of
+from ksched.traces.recorded.recorded_sizing import recorded_owners
+from ksched.traces.replaying.replay import Arrival
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import first_submission, starts_late
 from ksched.traces.trace import Trace
 from ksched.units import HOUR

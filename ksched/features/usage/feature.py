@@ -27,8 +27,8 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.tables.unknown_names import UnknownNames
 from ksched.tables.usage_history import showing
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival
 from ksched.traces.times import starts_late
 
 

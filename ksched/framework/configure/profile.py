@@ -30,7 +30,7 @@ from ksched.framework.configure.input_files import check_files, file_hashes, loc
 from ksched.framework.configure.other_tools import foreign_plugin
 from ksched.framework.configure.plugin_sources import read_source
 from ksched.framework.configure.registry import PluginClass
-from ksched.framework.extender_transport import extender_hashes
+from ksched.framework.extensions.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import GROUP_POINTS, OUTER_POINTS, POINTS, REQUESTS, SCALING_POINTS

@@ -21,8 +21,8 @@ from ksched.framework.configure.plugin_modules import import_module, load_file, 
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.configure.private_copy import active_copy, originals
 from ksched.framework.descheduling import STRATEGY_POINTS
+from ksched.framework.diagnostics.mistakes import check_methods, meant_methods
 from ksched.framework.kubernetes.version import DEFAULT, Features
-from ksched.framework.mistakes import check_methods, meant_methods
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import OUTER_POINTS, POINTS, has_method, weak_cache
 

@@ -13,7 +13,7 @@ import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.framework.mistakes import wrong_answer
+from ksched.framework.diagnostics.mistakes import wrong_answer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import PreFilterResult
 from ksched.framework.status import Code, Status

@@ -10,10 +10,10 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
-from ksched.framework.mistakes import line_of, wrong_answer
+from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
+from ksched.framework.diagnostics.plugin_watch import observe_scores
 from ksched.framework.normalizers import MAX_NODE_SCORE
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.plugin_watch import observe_scores
 from ksched.tables import NodeView
 
 Raw = npt.NDArray[Any]

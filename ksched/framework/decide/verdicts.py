@@ -15,7 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
-from ksched.framework.mistakes import line_of, wrong_answer
+from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import FilterResult, Reject, Rejections
 from ksched.framework.status import Code, Status

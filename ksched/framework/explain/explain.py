@@ -20,8 +20,8 @@ from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.decisions import Decision, ScoreDetail
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import Obstacle, find_nearest, find_obstacles, find_shortage
-from ksched.framework.extender_transport import ExtenderError
-from ksched.framework.extenders import EXTENDER
+from ksched.framework.extensions.extender_transport import ExtenderError
+from ksched.framework.extensions.extenders import EXTENDER
 from ksched.framework.framework import Framework
 from ksched.framework.status import Status
 from ksched.tables import NodeView, PodView

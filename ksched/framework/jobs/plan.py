@@ -10,12 +10,12 @@ import numpy.typing as npt
 
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import PluginError
+from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.jobs.capacity import NOWHERE, DeviceChoices
 from ksched.framework.jobs.filling import fill_free_capacity, fill_in_turns, outranked
 from ksched.framework.jobs.fitting import NO_CAPACITY, fit_job
 from ksched.framework.jobs.moves import move_jobs
 from ksched.framework.jobs.plan_state import NO_ROWS, Change, PlanState
-from ksched.framework.plugin_values import Scalar
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.units import SECOND
 

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from ksched.errors import PluginError
+from ksched.framework.diagnostics.mistakes import line_of
 from ksched.framework.jobs.capacity import DeviceChoices, Devices, Placement
 from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.table import JobTable
-from ksched.framework.mistakes import line_of
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray

@@ -9,7 +9,9 @@ import numpy as np
 
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.group_placement import GroupPlacementPlugins
+from ksched.framework.diagnostics.mistakes import wrong_answer
+from ksched.framework.diagnostics.plugin_values import PluginValues
+from ksched.framework.groups.group_placement import GroupPlacementPlugins
 from ksched.framework.jobs.capacity import CapacityModel, count_on_devices
 from ksched.framework.jobs.confirmed_starts import ConfirmedStarts
 from ksched.framework.jobs.fitting import NO_CAPACITY
@@ -20,9 +22,7 @@ from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
-from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.plugin_values import PluginValues
 from ksched.framework.pod_groups import GroupName, PodGroupInfo
 from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import JOB_STAGES

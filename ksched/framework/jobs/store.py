@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ksched.framework.groups.quorum import quorum
 from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
 from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.jobs.states import GONE, WAITING, JobStates
 from ksched.framework.listers import Listers
-from ksched.framework.quorum import quorum
 from ksched.objects import CPU, Node
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve

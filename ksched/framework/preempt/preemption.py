@@ -17,7 +17,7 @@ from ksched.framework.decide.evaluation import DecidingPlugins, Filtered
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict, Verdicts
 from ksched.framework.eviction_order import EvictionOrder
-from ksched.framework.extenders import Extenders
+from ksched.framework.extensions.extenders import Extenders
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.what_if import NodeTrial, TouchedRows, WhatIf
 from ksched.framework.protocols import Trials, Victims

@@ -36,9 +36,9 @@ from ksched.runs.workloads import WorkloadClient
 from ksched.sim.kernel import Kernel
 from ksched.tables.pod_view import completion_index
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival, PodRows
-from ksched.traces.service_identity import table_identities
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival, PodRows
+from ksched.traces.replaying.service_identity import table_identities
 from ksched.traces.times import daemon_rows
 
 COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")

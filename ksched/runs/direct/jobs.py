@@ -27,7 +27,7 @@ from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.direct.pod_row import Submission
 from ksched.runs.direct.store import Owner, PodStore, StoredPod, is_active
 from ksched.sim.kernel import SECOND
-from ksched.traces.replay import PodRows
+from ksched.traces.replaying.replay import PodRows
 
 _REFERENCE = OwnerReference(
     api_version=Job.API_VERSION, kind=Job.KIND, name="", uid="", controller=True, block_owner_deletion=True

@@ -25,7 +25,7 @@ from ksched.runs.direct.store import PodStore, RowOwner, StoredPod
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import SECOND
 from ksched.tables import compile_spec
-from ksched.traces.replay import Arrival, PodRows, RowMetadata
+from ksched.traces.replaying.replay import Arrival, PodRows, RowMetadata
 from ksched.traces.trace import Trace, per_trace
 
 if TYPE_CHECKING:

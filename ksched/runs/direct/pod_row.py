@@ -10,7 +10,7 @@ from ksched.objects import Pod, PodSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, GANG, GANG_MIN, JOB_ANNOTATION
 from ksched.tables import PodView, SpecInfo, unknown_names
 from ksched.tables.unknown_names import watched
-from ksched.traces.replay import Arrival, PodRows
+from ksched.traces.replaying.replay import Arrival, PodRows
 from ksched.units import SECOND
 
 if TYPE_CHECKING:

@@ -21,7 +21,7 @@ from ksched.runs.direct.pod_row import PodRow, Submission
 from ksched.runs.direct.store import PodStore
 from ksched.runs.jobs.ledger import Gang, JobLedger
 from ksched.runs.recording.recorder import Recorder
-from ksched.traces.replay import Arrival, PodRows
+from ksched.traces.replaying.replay import Arrival, PodRows
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster

@@ -6,7 +6,7 @@ from graphlib import TopologicalSorter
 
 import numpy as np
 
-from ksched.traces.dependencies import dependencies
+from ksched.traces.replaying.dependencies import dependencies
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, per_trace, workload_rows
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from ksched.cluster.priorities import SUBMIT
 from ksched.runs.jobs.run_end import RunEnd
 from ksched.sim.kernel import Kernel
-from ksched.traces.replay import Arrival, Replay
+from ksched.traces.replaying.replay import Arrival, Replay
 
 
 class Dependencies:

@@ -23,8 +23,8 @@ from ksched.runs.jobs.logs import LossLog, ReplicaLog
 from ksched.runs.recording.pod_log import PodLog
 from ksched.tables import PodView, SpecInfo, compile_spec
 from ksched.tables.pod_view import completion_index
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival
 from ksched.units import SECOND
 
 if TYPE_CHECKING:

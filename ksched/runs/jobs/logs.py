@@ -19,7 +19,7 @@ from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers,
 from ksched.runs.recording.pod_log import requested
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView, SpecInfo
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.replay import Arrival
 
 _GROWTH = 1024
 """Rows by which the columns grow that are filled in when a replica ends."""

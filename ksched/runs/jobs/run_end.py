@@ -15,8 +15,8 @@ from ksched.runs.feature import Feature
 from ksched.runs.jobs.ledger import JobLedger, Replica
 from ksched.sim.kernel import HOUR, MINUTE, Timer
 from ksched.tables import compile_spec
-from ksched.traces.pod_templates import pods_of
-from ksched.traces.replay import Arrival
+from ksched.traces.replaying.pod_templates import pods_of
+from ksched.traces.replaying.replay import Arrival
 
 SETTLE = 6 * MINUTE
 """Idle time after which every waiting pod has had the scheduler's periodic retry (five minutes, checked every 30 s)."""

@@ -14,10 +14,10 @@ from ksched.objects.resources import pod_limits, pod_requests
 from ksched.objects.wellknown import DEFAULT_SCHEDULER, GANG
 from ksched.runs.replay_options import claims_gpus
 from ksched.traces import Trace
+from ksched.traces.analysis.load import requests
 from ksched.traces.kubernetes.recorded import recorded_queues
 from ksched.traces.kubernetes.scheduler_names import scheduler_names
-from ksched.traces.load import requests
-from ksched.traces.pod_metadata import gang_count, node_limits
+from ksched.traces.replaying.pod_metadata import gang_count, node_limits
 from ksched.traces.trace import column
 
 

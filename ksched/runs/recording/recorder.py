@@ -31,7 +31,7 @@ from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler
 from ksched.tables import NodeTable
 from ksched.traces import Trace
 from ksched.traces.edit.resampling import undrawn_names
-from ksched.traces.specs import object_name
+from ksched.traces.replaying.specs import object_name
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column, valid
 

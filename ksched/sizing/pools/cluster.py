@@ -34,9 +34,9 @@ from ksched.traces.kubernetes.recorded import (
     recorded_objects,
     workload_titles,
 )
-from ksched.traces.nodes import cluster_nodes, node_objects, published_objects, there_at_start
 from ksched.traces.pools import NodePools, Row, is_cordoned, lasting_taints, pool_label
-from ksched.traces.replay import snapshot_pods
+from ksched.traces.replaying.nodes import cluster_nodes, node_objects, published_objects, there_at_start
+from ksched.traces.replaying.replay import snapshot_pods
 from ksched.traces.trace import column, workload_rows
 
 Sizes = tuple[int, ...]

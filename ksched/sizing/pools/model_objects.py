@@ -26,8 +26,8 @@ from ksched.runs.restored import as_running
 from ksched.sizing.pools.budgets import is_ready
 from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.traces.kubernetes.controllers import recorded_controllers
-from ksched.traces.nodes import CORDON_TAINT
-from ksched.traces.specs import priority_classes
+from ksched.traces.replaying.nodes import CORDON_TAINT
+from ksched.traces.replaying.specs import priority_classes
 
 REPLICA = "ksched.dev/replica"
 """The annotation of a pod and of its replacements that has the key of their replica."""

@@ -27,7 +27,7 @@ from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.tables import NodeView, PodSelector, PodView
 from ksched.tables.affinity_terms import terms_of
 from ksched.tables.arrays import IntArray
-from ksched.traces.nodes import CORDON_TAINT
+from ksched.traces.replaying.nodes import CORDON_TAINT
 
 _UNREACHABLE = Taint(key=UNREACHABLE_TAINT, effect=NO_SCHEDULE)
 _UNSCHEDULABLE = Taint(key=CORDON_TAINT, effect=NO_SCHEDULE)

@@ -20,8 +20,8 @@ from ksched.framework import TieBreak
 from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.profile import Profile
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of, watching_plugins
 from ksched.framework.kubernetes.version import version_of_nodes
-from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
 from ksched.objects import Node
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.wellknown import PRICE_ANNOTATION, ZONE_LABEL
@@ -43,8 +43,8 @@ from ksched.traces import Trace
 from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, jobs_without_failure_policies
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.kubernetes.scheduler_names import with_profiles
-from ksched.traces.nodes import cluster_nodes
-from ksched.traces.remarks import remarks
+from ksched.traces.replaying.nodes import cluster_nodes
+from ksched.traces.replaying.remarks import remarks
 
 ALL_PLACED = "unscheduled_pods<=0"
 SEEDS = (1, 2, 3)

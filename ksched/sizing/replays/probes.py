@@ -29,7 +29,7 @@ from ksched.sizing.targets import Point, Target, measure
 from ksched.traces import Trace
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind, resized
 from ksched.traces.edit.scaling import NodeCounts
-from ksched.traces.recorded_schedule import never_ran_replicas, recorded_schedule
+from ksched.traces.recorded.recorded_schedule import never_ran_replicas, recorded_schedule
 from ksched.traces.replicates import suggest_replicates
 from ksched.traces.trace import column
 

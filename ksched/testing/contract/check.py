@@ -22,7 +22,7 @@ from typing import Any, TextIO
 from ksched.errors import InputError, KschedError
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass, find
-from ksched.framework.mistakes import check_methods, definition, line_of, meant_methods, misspelt
+from ksched.framework.diagnostics.mistakes import check_methods, definition, line_of, meant_methods, misspelt
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import POINTS
 from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undeclared_filter

@@ -23,8 +23,14 @@ import numpy as np
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass
-from ksched.framework.mistakes import wrong_answer
-from ksched.framework.plugin_watch import ScoreRange, final_score_method, has_nan, nan_rank_warning, watching_plugins
+from ksched.framework.diagnostics.mistakes import wrong_answer
+from ksched.framework.diagnostics.plugin_watch import (
+    ScoreRange,
+    final_score_method,
+    has_nan,
+    nan_rank_warning,
+    watching_plugins,
+)
 from ksched.framework.protocols import REQUESTS, SCALING_POINTS
 from ksched.framework.status import Status
 from ksched.tables import EndedPod, NodeTable, NodeView, PodView, UnknownName, noting_unknown_names

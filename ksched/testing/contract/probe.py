@@ -15,13 +15,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ksched.framework.batch_plan import checked_rows
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.columns import FilterColumn, ScoreColumn
 from ksched.framework.decide.evaluation import PreFilterOutcome, merge
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.signatures import local_wants_score
 from ksched.framework.decide.verdicts import Verdicts
+from ksched.framework.extensions.batch_plan import checked_rows
 from ksched.framework.listers import Listers
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.queue import QueuedPod

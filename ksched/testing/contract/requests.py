@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.framework.configure.registry import PluginClass
+from ksched.framework.extensions.requests import ask_replacements, ask_requests
 from ksched.framework.plugin_record import read_plugin
-from ksched.framework.requests import ask_replacements, ask_requests
 from ksched.objects.wellknown import JOB_ANNOTATION
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray

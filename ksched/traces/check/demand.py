@@ -11,13 +11,13 @@ from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.kinds import default, violations
 from ksched.objects.resources import shown
 from ksched.question import MEAN_WAIT
+from ksched.traces.analysis.load import RESOURCES, Curve, Intervals, capacities, offered_load, requests
 from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster, obstacle, wanted_labels
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.check.room import Room, room, stays
-from ksched.traces.load import RESOURCES, Curve, Intervals, capacities, offered_load, requests
-from ksched.traces.named_workloads import named_workload_of
-from ksched.traces.nodes import cluster_nodes, later_nodes, node_changes
-from ksched.traces.specs import priority_classes
+from ksched.traces.named.named_workloads import named_workload_of
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes, node_changes
+from ksched.traces.replaying.specs import priority_classes
 from ksched.traces.trace import Trace, column
 
 ENOUGH = 0.9

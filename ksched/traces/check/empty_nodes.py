@@ -11,7 +11,7 @@ from ksched.objects.core.tolerations import find_untolerated
 from ksched.objects.gpu import MODEL_LABEL
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.traces.specs import cluster_nodes, shapes_of
+from ksched.traces.replaying.specs import cluster_nodes, shapes_of
 from ksched.traces.trace import Array, Trace, per_trace
 
 BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")

@@ -9,9 +9,9 @@ import pyarrow as pa
 
 from ksched.objects import PodSpec
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
+from ksched.traces.analysis.load import Intervals
 from ksched.traces.build import US_PER_S
 from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster
-from ksched.traces.load import Intervals
 from ksched.traces.times import cut_off, services
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 

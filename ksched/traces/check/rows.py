@@ -12,9 +12,9 @@ import numpy as np
 
 from ksched.common import nouns
 from ksched.objects.resources import shown
+from ksched.traces.analysis.load import lifetimes, missing_requests, requests
 from ksched.traces.check.finding import Finding, Severity, pod_row
 from ksched.traces.edit.rollouts import has_rollouts
-from ksched.traces.load import lifetimes, missing_requests, requests
 from ksched.traces.schema import JOINED_ROWS, EndState, Quality
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows

@@ -11,7 +11,7 @@ from scipy.sparse.csgraph import breadth_first_order, connected_components
 
 from ksched.common import nouns
 from ksched.traces.check.finding import Finding
-from ksched.traces.remarks import left_out
+from ksched.traces.replaying.remarks import left_out
 from ksched.traces.trace import Trace, column, logical_pods, workload_rows
 
 MOST_NAMED = 8

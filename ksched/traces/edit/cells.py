@@ -13,8 +13,8 @@ from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.tables import Change, Tables, keep_nodes, keep_pods
-from ksched.traces.pod_metadata import BATCH_LABEL, POD_LABELS
 from ksched.traces.pools import NodePools, Row, numbered
+from ksched.traces.replaying.pod_metadata import BATCH_LABEL, POD_LABELS
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import Array, column, with_column, workload_rows
 

@@ -16,8 +16,8 @@ from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import texts_of
 from ksched.traces.edit.scaling import NodeCounts, scaled
 from ksched.traces.edit.tables import Change, Tables, keep_nodes
-from ksched.traces.nodes import partition_label
 from ksched.traces.pools import NodePools, described, pool_label
+from ksched.traces.replaying.nodes import partition_label
 from ksched.traces.schema import NODES
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, column

@@ -16,7 +16,7 @@ from ksched.traces.edit.jobs import matching_jobs, parse_share, random_ranks
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
 from ksched.traces.edit.scaling import free_name
 from ksched.traces.edit.tables import Change, Tables
-from ksched.traces.pod_metadata import POD_LABELS
+from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
 

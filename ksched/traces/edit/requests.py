@@ -19,7 +19,7 @@ from ksched.objects import PodSpec, pod_requests
 from ksched.objects.resources import lasting_containers
 from ksched.traces.edit.tables import Change, Tables
 from ksched.traces.kubernetes.reduction import Json, at, canonical
-from ksched.traces.nodes import whole_millicores
+from ksched.traces.replaying.nodes import whole_millicores
 from ksched.traces.schema import USAGE, QosClass
 from ksched.traces.trace import Array, column, valid, with_column
 from ksched.traces.usage_windows import (

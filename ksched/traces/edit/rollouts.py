@@ -12,7 +12,7 @@ from ksched.common import randomness
 from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.traces.edit.tables import ENDLESS, Change, Tables
-from ksched.traces.service_identity import source_facts
+from ksched.traces.replaying.service_identity import source_facts
 from ksched.traces.trace import Array, column, with_column, workload_rows
 from ksched.traces.usage_windows import pod_rows
 

@@ -12,9 +12,9 @@ from typing import NamedTuple
 import numpy as np
 import pyarrow as pa
 
+from ksched.traces.analysis.load import concurrency
 from ksched.traces.edit.tables import ENDLESS, Tables, keep_nodes
 from ksched.traces.kubernetes.reduction import canonical
-from ksched.traces.load import concurrency
 from ksched.traces.pools import NodePools, Row, numbered
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.times import last_time

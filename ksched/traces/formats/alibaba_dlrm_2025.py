@@ -19,10 +19,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.traces.analysis.load import concurrency
 from ksched.traces.formats.raw_files import file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.load import concurrency
-from ksched.traces.nodes import DEFAULT_MAX_PODS
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS
 from ksched.traces.trace import Trace
 
 COLUMNS = {

@@ -23,7 +23,7 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.formats.raw_files import beside, file_format, fixed_files, identical_hosts, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.pod_metadata import BATCH_LABEL, POD_LABELS
+from ksched.traces.replaying.pod_metadata import BATCH_LABEL, POD_LABELS
 from ksched.traces.rows import Rows
 from ksched.traces.trace import Array, Trace, column, with_column
 

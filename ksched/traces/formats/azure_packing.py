@@ -22,7 +22,7 @@ from ksched.traces.formats import found_files
 from ksched.traces.formats.raw_files import file_format, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.node_list import nodes_needed
-from ksched.traces.nodes import VM_SLOTS
+from ksched.traces.replaying.nodes import VM_SLOTS
 from ksched.traces.trace import Trace
 
 DAY = 86_400

@@ -19,8 +19,8 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S, table_of
 from ksched.traces.formats import found_files
 from ksched.traces.formats.raw_files import file_format
+from ksched.traces.replaying.service_identity import CALLS, IDENTITY, ServiceId
 from ksched.traces.schema import NODES, PODS, WORKLOADS, Manifest, SourceFile, WorkloadKind
-from ksched.traces.service_identity import CALLS, IDENTITY, ServiceId
 from ksched.traces.trace import Trace
 
 _LARGEST = (128_000, 1 << 40)

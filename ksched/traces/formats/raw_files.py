@@ -18,7 +18,7 @@ from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.node_list import proposed_nodes
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.jobs.vocabulary import UNITS
-from ksched.traces.nodes import VM_SLOTS
+from ksched.traces.replaying.nodes import VM_SLOTS
 from ksched.traces.rows import Rows
 from ksched.traces.schema import Quality, SourceFile
 from ksched.traces.trace import Array, Trace, column, with_column

@@ -21,7 +21,7 @@ from ksched.common.csv_files import read_numbers
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import file_format, located, named_files, spread
 from ksched.traces.jobs import from_jobs
-from ksched.traces.nodes import DEFAULT_MAX_PODS
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS
 from ksched.traces.trace import Trace
 
 FIELDS = (

@@ -19,10 +19,10 @@ from ksched.traces.kubernetes.daemon_sets import DaemonTemplate, daemon_template
 from ksched.traces.kubernetes.daemon_versions import DaemonPod
 from ksched.traces.kubernetes.measurements import NODE_MEMORY, WHOLE_POD, Measured, Windows, on_nodes, usage_table
 from ksched.traces.kubernetes.reduction import Json, canonical
-from ksched.traces.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
+from ksched.traces.replaying.service_identity import ServiceId, table_identities, valid_namespace
+from ksched.traces.replaying.specs import object_name, shapes_of
 from ksched.traces.schema import TEMPLATES, WorkloadKind
-from ksched.traces.service_identity import ServiceId, table_identities, valid_namespace
-from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.trace import FROM_TABLE, Array, Trace, column, with_column, workload_rows
 from ksched.traces.usage_windows import concatenated, name_codes, pod_rows, selected
 

@@ -6,7 +6,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.nodes import DEFAULT_MAX_PODS, whole_millicores
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, whole_millicores
 from ksched.traces.trace import Array, column, with_column
 
 _CORE = 1000

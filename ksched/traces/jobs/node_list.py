@@ -21,6 +21,7 @@ from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
+from ksched.traces.analysis.load import concurrency
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.job_rows import JobRows, codes
@@ -30,8 +31,7 @@ from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usual_columns import Taken, assign, capacity_type, usual_names
 from ksched.traces.jobs.vocabulary import NODE_COLUMNS
-from ksched.traces.load import concurrency
-from ksched.traces.nodes import DEFAULT_MAX_PODS, valid_label
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, valid_label
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import NODES
 

@@ -22,7 +22,7 @@ from ksched.traces.jobs.placement import gpu_resource
 from ksched.traces.jobs.usual_columns import assign
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS, UNITS
 from ksched.traces.known_files import SINFO_HINT
-from ksched.traces.nodes import DEFAULT_MAX_PODS, partition_label, valid_label
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, partition_label, valid_label
 from ksched.traces.rows import Array, Rows, matches
 
 SACCT_HINT = (

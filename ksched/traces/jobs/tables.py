@@ -25,8 +25,8 @@ from ksched.traces.jobs.placement import (
     valid_node_name,
 )
 from ksched.traces.jobs.vocabulary import LIMITS, STATES, YES
-from ksched.traces.nodes import valid_label
-from ksched.traces.pod_metadata import POD_LABELS
+from ksched.traces.replaying.nodes import valid_label
+from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.rows import model_lists, translated
 from ksched.traces.schema import PODS, WORKLOADS, EndState, WorkloadKind
 from ksched.traces.trace import Array

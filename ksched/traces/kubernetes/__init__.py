@@ -10,5 +10,5 @@ Where to change what:
   policies, and ``plugins/ksched_plugins/shares/lenders.py`` replays their lifetimes.
 - To let another value follow a history: ``budget_history.py`` is an example, and ``fixed_values.py`` warns of the rest.
 - To change how a recorded node leaves: ``departures.py``, replayed by ``ksched/runs/node_changes.py``;
-  ``ksched/traces/scaled_pools.py`` derives node groups.
+  ``ksched/traces/recorded/scaled_pools.py`` derives node groups.
 """

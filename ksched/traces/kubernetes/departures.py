@@ -17,7 +17,7 @@ from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.traces.kubernetes.cluster_record import RecordedPod
 from ksched.traces.kubernetes.reduction import Json, picked
 from ksched.traces.kubernetes.states import RESOLUTION_S
-from ksched.traces.nodes import CORDON_TAINT, EVICTION_US, NOT_READY_TAINT
+from ksched.traces.replaying.nodes import CORDON_TAINT, EVICTION_US, NOT_READY_TAINT
 from ksched.traces.schema import Departure, NodeEventKind
 
 _FAILURE_TAINTS = (

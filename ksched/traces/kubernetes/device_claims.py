@@ -26,7 +26,7 @@ from ksched.objects.gpu_drivers import suggests_gpus
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
-from ksched.traces.nodes import device_pool
+from ksched.traces.replaying.nodes import device_pool
 
 _FIRST_MINOR = 34
 """The first Kubernetes whose default profile has DynamicResources."""

@@ -1,7 +1,7 @@
 """What a history knows about the sizes of its pods, and how that goes into a trace.
 
 Usage becomes the table ``usage``. The rest goes into ``workloads.source_meta``, where every edit keeps it, and where
-:mod:`ksched.traces.recorded_sizing` reads it.
+:mod:`ksched.traces.recorded.recorded_sizing` reads it.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, amount
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_annotations
-from ksched.traces.nodes import CORDON_TAINT
+from ksched.traces.replaying.nodes import CORDON_TAINT
 from ksched.traces.schema import NodeEventKind
 
 _CONDITION_TAINTS = tuple(

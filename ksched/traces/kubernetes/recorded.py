@@ -43,7 +43,7 @@ from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_
 from ksched.traces.kubernetes.queue_lifetimes import move_absences
 from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, KUEUE_CONFIGURATION, NODE_POOL, GroupKind
 from ksched.traces.kubernetes.reduction import SCHEDULER, at
-from ksched.traces.specs import object_name, shapes_of
+from ksched.traces.replaying.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
 from ksched.traces.trace import is_cluster as is_cluster

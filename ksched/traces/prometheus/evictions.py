@@ -18,10 +18,10 @@ from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.traces.kubernetes.cluster_record import NODE_BOUND
 from ksched.traces.kubernetes.departures import DRAIN_S, EVICTED
 from ksched.traces.kubernetes.states import RESOLUTION_S
-from ksched.traces.nodes import CORDON_TAINT, NOT_READY_TAINT
 from ksched.traces.prometheus.coverage import Coverage
 from ksched.traces.prometheus.node_series import TAINTS, NodeSeries, Period, SeenNode
 from ksched.traces.prometheus.pod_series import SeenPod
+from ksched.traces.replaying.nodes import CORDON_TAINT, NOT_READY_TAINT
 
 
 class Life(NamedTuple):

@@ -14,7 +14,6 @@ from ksched.objects.protection import KARPENTER_TAINT, REMOVAL_TAINTS
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, NODE_POOL_LABEL
 from ksched.traces.kubernetes.node_history import NodeHistory
 from ksched.traces.kubernetes.reduction import Json, at
-from ksched.traces.nodes import CORDON_TAINT
 from ksched.traces.pools import is_passing_taint, lasting_taints
 from ksched.traces.prometheus.coverage import Coverage
 from ksched.traces.prometheus.gone_nodes import GoneNodes, Machine, Size
@@ -22,6 +21,7 @@ from ksched.traces.prometheus.label_evidence import PodSelectors, Selector
 from ksched.traces.prometheus.losses import NodeGuesses
 from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.node_series import TAINTS, NodeSeries, Period, SeenNode, Taint
+from ksched.traces.replaying.nodes import CORDON_TAINT
 
 
 class NodeManifests:

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ksched.objects.wellknown import NODE_POOL_LABEL, ZONE_LABEL
-from ksched.traces.nodes import CORDON_TAINT, NOT_READY_TAINT
 from ksched.traces.prometheus.coverage import Coverage
 from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.pod_series import prefixed_labels
 from ksched.traces.prometheus.queries import Labels, Queries, Span, own_label
+from ksched.traces.replaying.nodes import CORDON_TAINT, NOT_READY_TAINT
 
 ALLOCATABLE = "kube_node_status_allocatable"
 TAINTS = "kube_node_spec_taint"

@@ -13,7 +13,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import Batch, Cycle, EventToRegister, Status
-from ksched.framework.batch_plan import ROOM
+from ksched.framework.extensions.batch_plan import ROOM
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, IntArray
 from ksched_plugins.batches.best_fit_decreasing import PlannedPod, largest_first

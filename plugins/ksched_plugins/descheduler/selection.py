@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pydantic import model_validator
 
 from ksched.framework.descheduling import Selector
-from ksched.framework.strategy_args import StrategyArgs
+from ksched.framework.extensions.strategy_args import StrategyArgs
 from ksched.objects.core.pod import ContainerStateTerminated, ContainerStatus
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs

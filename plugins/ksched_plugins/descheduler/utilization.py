@@ -8,7 +8,7 @@ import numpy as np
 from pydantic import field_validator
 
 from ksched.framework.descheduling import DeschedulingCycle
-from ksched.framework.strategy_args import StrategyArgs
+from ksched.framework.extensions.strategy_args import StrategyArgs
 from ksched.objects import CPU, MEMORY, PODS, Taint
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, PREFER_NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView

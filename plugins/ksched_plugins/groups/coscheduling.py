@@ -25,9 +25,9 @@ from ksched.framework import (
     Status,
 )
 from ksched.framework.events import COSCHEDULING_GROUP_CHANGE, NODE, POD, UNSCHEDULED_POD_DELETE, OnlyPods
+from ksched.framework.groups.quorum import coscheduling_group, quorum
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
-from ksched.framework.quorum import coscheduling_group, quorum
 from ksched.objects import PODS
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.job_identity import POD_GROUP_LABEL

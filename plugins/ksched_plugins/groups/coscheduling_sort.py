@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from ksched.framework.groups.quorum import coscheduling_group
 from ksched.framework.listers import Listers
-from ksched.framework.quorum import coscheduling_group
 from ksched.tables import PodView
 
 

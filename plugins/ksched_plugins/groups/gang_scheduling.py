@@ -19,9 +19,9 @@ from ksched.framework import (
     Status,
 )
 from ksched.framework.events import POD, POD_GROUP, UNSCHEDULED_POD, WORKLOAD
+from ksched.framework.groups.quorum import group_policy, quorum
 from ksched.framework.listers import Listers
 from ksched.framework.pod_groups import PLACEMENT, GroupName, GroupPods, PlacementProgress, PodGroupInfo
-from ksched.framework.quorum import group_policy, quorum
 from ksched.objects import Pod, PodGroup
 from ksched.tables import PodView
 from ksched.units import SECOND

@@ -26,7 +26,7 @@ from ksched.framework import (
     Status,
 )
 from ksched.framework.eviction_order import EvictionOrder, padded
-from ksched.framework.extender_transport import ExtenderError
+from ksched.framework.extensions.extender_transport import ExtenderError
 from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import PreemptionHelper, Victims
 from ksched.objects import Pod, PodDisruptionBudget

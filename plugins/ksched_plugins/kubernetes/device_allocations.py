@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeGuard
 
-from ksched.framework.claimed_devices import ClaimedDevices
+from ksched.framework.devices.claimed_devices import ClaimedDevices
 from ksched.framework.listers import Key, Listers, key_of
 from ksched.objects import IdentityCache, Node, Pod
 from ksched.objects.apis.devices import DeviceClaim, DeviceClass, ResourceClaim, ResourceSlice

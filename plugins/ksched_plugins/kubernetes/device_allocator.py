@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ksched.framework.claimed_devices import ClaimedDevices, DeviceId
+from ksched.framework.devices.claimed_devices import ClaimedDevices, DeviceId
 from ksched.objects import tolerates
 from ksched.objects.apis.device_selectors import CompilationError, SelectorError, selects
 from ksched.objects.apis.devices import (

@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from ksched.framework.claimed_devices import DeviceId
+from ksched.framework.devices.claimed_devices import DeviceId
 from ksched.objects import Node
 from ksched.objects.apis.device_selectors import DeviceShape, shape_of
 from ksched.objects.apis.devices import Device, DeviceCounterConsumption, ResourceSlice, reaches

@@ -28,10 +28,10 @@ from ksched.framework import (
     Reject,
     Status,
 )
+from ksched.framework.devices.served_resources import classes_by_resource
 from ksched.framework.events import DEVICE_CLASS, NODE, POD, RESOURCE_CLAIM, RESOURCE_SLICE, TARGET_POD
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import PreemptionHelper
-from ksched.framework.served_resources import classes_by_resource
 from ksched.objects import Pod
 from ksched.objects.apis.device_selectors import SelectorError
 from ksched.objects.apis.devices import DeviceClass, DeviceRequest, ResourceClaim

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ksched.framework.served_resources import CLASS_PREFIX
+from ksched.framework.devices.served_resources import CLASS_PREFIX
 from ksched.objects import Container, ObjectMeta, OwnerReference, Pod, amount, is_sidecar
 from ksched.objects.apis.devices import (
     EXACT_COUNT,

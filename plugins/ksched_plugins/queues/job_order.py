@@ -9,7 +9,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.plugin_watch import observe_rank
+from ksched.framework.diagnostics.plugin_watch import observe_rank
 from ksched.framework.protocols import has_method, is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, IntArray

@@ -9,7 +9,7 @@ from itertools import chain
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.workloads import Workloads
+from ksched.framework.jobs.workloads import Workloads
 from ksched.objects import Job
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION

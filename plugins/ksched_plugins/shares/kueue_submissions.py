@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ksched.framework.workloads import Workloads
+from ksched.framework.jobs.workloads import Workloads
 from ksched.objects import PODS, Deployment, Job, KubeObject, Namespace, Pod, ReplicaSet, StatefulSet
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.kueue_labels import (

@@ -4,7 +4,7 @@ import numpy as np
 
 from ksched.features.autoscaling.plugins import best_of
 from ksched.framework.configure.registry import find
-from ksched.framework.scaling import OfferingView, Purchase
+from ksched.framework.extensions.scaling import OfferingView, Purchase
 from ksched.runs.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
 from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table

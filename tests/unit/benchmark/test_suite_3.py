@@ -17,8 +17,8 @@ from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inline import Inputs
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import job_table
-from ksched.traces.named_workloads import DAY_S
-from tests.unit.traces.test_named_workloads import published_files
+from ksched.traces.named.named_workloads import DAY_S
+from tests.unit.traces.named.test_named_workloads import published_files
 
 MAIN, QUICK, HELD_OUT = (load_suite(3, stage) for stage in ("main", "quick", "held-out"))
 REAL = ["philly", "kth", "openb"]

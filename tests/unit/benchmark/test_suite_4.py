@@ -13,7 +13,7 @@ from ksched.benchmark.scorecard import Scorecard
 from ksched.benchmark.suite import load_suite
 from ksched.errors import InputError
 from ksched.experiments.study.defaults.setting import JOB_OVERHEADS
-from ksched.traces.data_sets import data_set_of
+from ksched.traces.download.data_sets import data_set_of
 
 MAIN, QUICK, HELD_OUT = (load_suite(4, stage) for stage in ("main", "quick", "held-out"))
 

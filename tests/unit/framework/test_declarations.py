@@ -13,7 +13,7 @@ import pytest
 import ksched
 from ksched.framework import Status, plugin_record
 from ksched.framework.configure import registry
-from ksched.framework.mistakes import hooks
+from ksched.framework.diagnostics.mistakes import hooks
 from ksched.framework.plugin_record import DECLARATIONS, PluginRecord, read_plugin
 from ksched.runs.policies.completion import keeping_gangs_whole
 from ksched.runs.run_spec import SchedulerSource

@@ -17,7 +17,7 @@ from gymnasium.utils.env_checker import check_env  # noqa: E402
 import ksched.gym  # noqa: E402
 from ksched.errors import InputError, PluginError  # noqa: E402
 from ksched.experiments.inspection.session import start_trace  # noqa: E402
-from ksched.framework.job_choice import JobChooser  # noqa: E402
+from ksched.framework.jobs.job_choice import JobChooser  # noqa: E402
 
 JOBS = pd.DataFrame(
     {"job": [*"abcde"], "submit": [0, 1, 1, 1, 1], "cpu": [2, 4, 2, 1, 1], "mem_gb": 1, "run": [100, 10, 50, 30, 20]}

@@ -13,7 +13,7 @@ from ksched.objects.wellknown import ARCH_LABEL, HOSTNAME_LABEL, OS_LABEL, REGIO
 from ksched.testing import make_node, make_pod
 from ksched.traces import from_jobs
 from ksched.traces.formats.kubectl import FORMAT
-from ksched.traces.nodes import cluster_nodes
+from ksched.traces.replaying.nodes import cluster_nodes
 
 KUBELET = {OS_LABEL: "linux", ARCH_LABEL: "amd64", "beta.kubernetes.io/os": "linux", "beta.kubernetes.io/arch": "amd64"}
 BARE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}

@@ -15,7 +15,7 @@ from ksched.report.answer.sentences import MISMATCH
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.screen import MOST_LINES, one_screen
 from ksched.traces import Trace, from_jobs, write_trace
-from ksched.traces.recorded_schedule import recorded_schedule
+from ksched.traces.recorded.recorded_schedule import recorded_schedule
 from ksched.traces.schema import EndState
 from ksched.traces.trace import with_column
 from tests.unit.report.answers import finding

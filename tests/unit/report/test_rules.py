@@ -6,7 +6,7 @@ import pytest
 
 import ksched
 from ksched.report.page.validity import warnings
-from ksched.traces.recorded_schedule import never_ran
+from ksched.traces.recorded.recorded_schedule import never_ran
 from ksched.traces.schema import EndState, WorkloadKind
 from tests.unit.experiments.small import S, experiment_file, make_trace
 from tests.unit.features.preemption.test_on_preemption import CHECKPOINTS, LONG_THEN_URGENT, OVERHEADS, POLICIES, REPLAY

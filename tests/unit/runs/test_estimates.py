@@ -17,7 +17,7 @@ from ksched.objects import Deployment, Job, Pod
 from ksched.runs.replay_options import ReplayOptions, make_replay
 from ksched.tables import PodView
 from ksched.traces import write_trace
-from ksched.traces.run_time_history import RunTimeHistory
+from ksched.traces.replaying.run_time_history import RunTimeHistory
 from ksched.traces.schema import WorkloadKind
 from ksched.units import SECOND
 from ksched_plugins.backfilling.backfill import Backfill

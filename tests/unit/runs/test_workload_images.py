@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from ksched.traces import load_trace
-from ksched.traces.pod_templates import with_images
-from ksched.traces.replay import timestamp
+from ksched.traces.replaying.pod_templates import with_images
+from ksched.traces.replaying.replay import timestamp
 from tests.unit.experiments.small import S, make_trace
 
 

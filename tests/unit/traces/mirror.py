@@ -8,7 +8,7 @@ from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
-from ksched.traces.data_sets import DATA_SETS
+from ksched.traces.download.data_sets import DATA_SETS
 
 PHILLY_JOBS = b"""timestamp,duration,num_gpus,gpu_time,cluster
 2017-01-01 00:00:00,60,1,60,vc

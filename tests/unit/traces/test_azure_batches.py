@@ -11,8 +11,8 @@ import ksched
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.traces.data_sets import DATA_SETS
-from ksched.traces.downloads import fetch
+from ksched.traces.download.data_sets import DATA_SETS
+from ksched.traces.download.downloads import fetch
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.formats import found_files
 from ksched.traces.times import cut_off

@@ -10,9 +10,9 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import load_trace
-from ksched.traces.replay import cluster_nodes
+from ksched.traces.replaying.replay import cluster_nodes
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.schema import EndState
-from ksched.traces.specs import shapes_of
 from tests.unit.messages import Mentions
 
 S = 1_000_000

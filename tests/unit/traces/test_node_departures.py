@@ -13,8 +13,8 @@ from ksched.report.answer.differences import recorded_value
 from ksched.report.answer.record import MetricColumn
 from ksched.traces import load_trace
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.nodes import node_changes
-from ksched.traces.scaled_pools import recorded_autoscaler, scaled_pools
+from ksched.traces.recorded.scaled_pools import recorded_autoscaler, scaled_pools
+from ksched.traces.replaying.nodes import node_changes
 
 from .test_history import REPLICA, event, node, on, pod, stamp, started, text_of
 

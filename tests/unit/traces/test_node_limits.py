@@ -4,7 +4,7 @@ import pytest
 
 import ksched
 from ksched.runs.policies.cluster_traits import ClusterTraits
-from ksched.traces.remarks import left_out
+from ksched.traces.replaying.remarks import left_out
 from tests.unit.traces.job_tables import column, imported, noted
 
 NODES = {"name": ["n"], "count": [3], "cpu": [64], "mem_gb": [64]}

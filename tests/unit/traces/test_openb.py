@@ -10,9 +10,9 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import available_traces, load_trace
+from ksched.traces.analysis.load import capacities, requests
 from ksched.traces.check import check
-from ksched.traces.load import capacities, requests
-from ksched.traces.replay import cluster_nodes, inflate
+from ksched.traces.replaying.replay import cluster_nodes, inflate
 from ksched.traces.schema import EndState, Quality
 from tests.unit.messages import Mentions
 

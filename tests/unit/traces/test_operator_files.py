@@ -13,8 +13,8 @@ from ksched.report.page.sections.times import recorded_section
 from ksched.traces import Trace, from_jobs
 from ksched.traces.check import check
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.recorded_schedule import recorded_schedule
-from ksched.traces.replay import snapshot
+from ksched.traces.recorded.recorded_schedule import recorded_schedule
+from ksched.traces.replaying.replay import snapshot
 from ksched.traces.sources import read_format
 from tests.unit.traces.test_import_spellings import GIB, replay
 

@@ -8,7 +8,7 @@ import ksched
 from ksched.errors import InputError
 from ksched.traces import Trace, from_jobs
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.specs import shapes_of
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.trace import with_column
 
 NODES = [

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.remarks import remarks
+from ksched.traces.replaying.remarks import remarks
 from tests.unit.traces.factories import trace
 
 CPU = {"cpu_milli": 8000.0, "memory_b": 2**35, "gpu_count": 0}

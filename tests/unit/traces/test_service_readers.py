@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 
 from ksched.errors import InputError
-from ksched.traces import downloads, load_trace
-from ksched.traces.data_sets import DATA_SETS
+from ksched.traces import load_trace
+from ksched.traces.download import downloads
+from ksched.traces.download.data_sets import DATA_SETS
 from ksched.traces.formats import trace_format
 from tests.unit.traces.mirror import serving
 from tests.unit.traces.service_files import machine, series, write_google

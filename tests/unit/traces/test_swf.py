@@ -9,7 +9,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import load_trace
-from ksched.traces.load import missing_requests
+from ksched.traces.analysis.load import missing_requests
 from ksched.traces.schema import EndState
 from tests.unit.messages import Mentions, count_of
 

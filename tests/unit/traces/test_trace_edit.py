@@ -11,8 +11,8 @@ import pytest
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan
 from ksched.traces import Trace, load_trace, write_trace
+from ksched.traces.analysis.load import lifetimes
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.load import lifetimes
 from ksched.traces.trace import column
 from tests.unit.messages import Mentions
 

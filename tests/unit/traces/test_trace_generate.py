@@ -12,10 +12,10 @@ from pydantic import ValidationError
 import ksched
 from ksched.errors import InputError
 from ksched.traces import load_trace
+from ksched.traces.analysis.load import capacities, offered_load
 from ksched.traces.check import check
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import DEFAULT_CLASSES, DEFAULT_POOLS, GeneratorConfig
-from ksched.traces.load import capacities, offered_load
 from ksched.traces.trace import column, valid
 from tests.unit.messages import pattern
 

@@ -145,7 +145,9 @@ def test_a_mistake_is_one_message_and_writes_nothing(what: str, words: list[str]
 
 @pytest.mark.slow
 def test_looking_at_traces_loads_neither_scipy_nor_altair() -> None:
-    code = "import sys, ksched.traces.replay, ksched.cli.traces; print({'scipy', 'altair'} & set(sys.modules))"
+    code = (
+        "import sys, ksched.traces.replaying.replay, ksched.cli.traces; print({'scipy', 'altair'} & set(sys.modules))"
+    )
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "set()\n"
 
 

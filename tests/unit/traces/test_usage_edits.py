@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.objects import pod_requests
 from ksched.traces import Trace, from_jobs, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.replay import snapshot_pods
+from ksched.traces.replaying.replay import snapshot_pods
 from ksched.traces.replicates import cut_window
 from ksched.traces.schema import USAGE, WorkloadKind
 from ksched.traces.trace import with_column

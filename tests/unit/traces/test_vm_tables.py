@@ -8,8 +8,8 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.nodes import cluster_nodes
-from ksched.traces.specs import shapes_of
+from ksched.traces.replaying.nodes import cluster_nodes
+from ksched.traces.replaying.specs import shapes_of
 from tests.unit.traces.job_tables import GIB, column, imported, noted
 
 

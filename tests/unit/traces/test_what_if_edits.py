@@ -10,7 +10,7 @@ from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.traces import from_jobs, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.nodes import cluster_nodes
+from ksched.traces.replaying.nodes import cluster_nodes
 
 NODES = [
     {"name": "cpu", "count": 8, "cpu": 8, "gpu": 0, "labels": "tier=a"},

@@ -13,12 +13,12 @@ from ksched.experiments.inspection.manifests.replicas import describe_replicas
 from ksched.experiments.inspection.manifests.target import PodToExplain, add_gang, find, next_pod
 from ksched.experiments.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
 from ksched.framework.configure.profile import Profile, SchedulerConfiguration, default_configuration
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of
 from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import Obstacle
 from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import version_of_nodes
-from ksched.framework.plugin_watch import unknown_names_of
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
 from ksched.objects.core.storage import CSINode

@@ -25,7 +25,7 @@ from ksched.cluster.quota import total_usage
 from ksched.experiments.inspection.manifests.dependents import with_dependents, with_uid
 from ksched.experiments.inspection.manifests.target import WORKLOADS
 from ksched.framework.configure.profile import SchedulerConfiguration
-from ksched.framework.gangs import tracked_gang
+from ksched.framework.groups.gangs import tracked_gang
 from ksched.objects import KubeObject, ObjectMeta, Pod, PriorityClass, default
 from ksched.objects.apis.apps import ControllerRevision, StatefulSet
 from ksched.objects.apis.scheduling import priority_class

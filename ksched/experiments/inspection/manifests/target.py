@@ -17,9 +17,9 @@ from ksched.cluster.controllers.common.pods import controller_reference, pod_fro
 from ksched.errors import InputError, nearest
 from ksched.experiments.inspection.manifests.objects import Manifests
 from ksched.framework.framework import Framework
-from ksched.framework.gangs import tracked_gang
+from ksched.framework.groups.gangs import tracked_gang
+from ksched.framework.groups.quorum import group_policy
 from ksched.framework.pod_groups import GroupName
-from ksched.framework.quorum import group_policy
 from ksched.objects import KubeObject, LabelSelectorMatcher, ObjectMeta, Pod, default
 from ksched.objects.apis.apps import (
     DaemonSet,

@@ -13,13 +13,13 @@ from ksched.experiments.study.facts import Facts
 from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, GivenTrace, Request
 from ksched.report.analysis.primary import own_metrics
 from ksched.runs.policies.names import QUEUE_POLICIES, implied_estimates
-from ksched.traces.named_workloads import is_named_workload
+from ksched.traces.analysis.traits import has_services, has_virtual_machines
+from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.price_table import price_table
-from ksched.traces.recorded_placement import start_nodes
-from ksched.traces.scaled_pools import recorded_autoscaler
+from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.recorded.scaled_pools import recorded_autoscaler
 from ksched.traces.times import first_submission, last_time, services
 from ksched.traces.trace import valid
-from ksched.traces.traits import has_services, has_virtual_machines
 from ksched.traces.usage_windows import has_pod_usage
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")

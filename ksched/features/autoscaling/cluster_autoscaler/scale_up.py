@@ -8,7 +8,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.offerings import Offerings
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials, kind_of
-from ksched.framework.scaling import Purchase
+from ksched.framework.extensions.scaling import Purchase
 from ksched.objects import CPU, MEMORY, allocatable_amounts
 from ksched.objects.core.node import Node
 from ksched.tables import PodView

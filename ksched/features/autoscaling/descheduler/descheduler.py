@@ -19,8 +19,8 @@ from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, 
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.descheduling import STRATEGY_POINTS, Eviction
+from ksched.framework.diagnostics.mistakes import plugin_error
 from ksched.framework.listers import Listers
-from ksched.framework.mistakes import plugin_error
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.objects.apis.scheduling import PriorityClass
 from ksched.objects.wellknown import FAILED

@@ -35,7 +35,7 @@ from ksched.features.autoscaling.descheduler.options import (
 )
 from ksched.framework.configure.registry import STRATEGIES, find
 from ksched.framework.descheduling import Selector
-from ksched.framework.strategy_args import ported_args
+from ksched.framework.extensions.strategy_args import ported_args
 from ksched.sim.delays import Duration
 
 KIND = "DeschedulerPolicy"

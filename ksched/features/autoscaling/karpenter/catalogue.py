@@ -25,8 +25,8 @@ from ksched.objects import CPU, MEMORY, Node, allocatable_amounts
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
 from ksched.traces import Trace
-from ksched.traces.nodes import node_of_row
 from ksched.traces.price_table import ON_DEMAND, RESERVED, PriceTable, capacity_type_of
+from ksched.traces.replaying.nodes import node_of_row
 
 _MIB = 1 << 20
 

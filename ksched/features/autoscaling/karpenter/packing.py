@@ -16,7 +16,7 @@ from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
 from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS
 from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
-from ksched.framework.scaling import Purchase
+from ksched.framework.extensions.scaling import Purchase
 from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm

@@ -31,8 +31,8 @@ from ksched.objects.wellknown import (
     NODE_POOL_LABEL,
 )
 from ksched.runs.scaler_options.karpenter import NodePool, Requirement
-from ksched.traces.pod_metadata import label_text
 from ksched.traces.price_table import SPOT
+from ksched.traces.replaying.pod_metadata import label_text
 
 _MOST_NAMES = 4
 _LIMITED = ("cpu", "memory", "ephemeral-storage", "pods", "nodes")

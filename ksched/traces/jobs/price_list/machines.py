@@ -23,8 +23,8 @@ from ksched.traces.jobs.vocabulary import (
     ARCHITECTURES,
     UNITS,
 )
-from ksched.traces.nodes import valid_label
 from ksched.traces.price_table import PricedNode, Row
+from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.rows import Array, Rows, matches, translated
 from ksched.traces.schema import PRICES
 from ksched.traces.validate import conform

@@ -19,8 +19,8 @@ from ksched.traces.jobs.usual_columns import Taken, capacity_type
 from ksched.traces.jobs.vocabulary import (
     UNITS,
 )
-from ksched.traces.nodes import valid_label
 from ksched.traces.price_table import PricedNode
+from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.rows import Array, Rows, matches
 
 _REMARKS = {

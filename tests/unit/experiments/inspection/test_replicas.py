@@ -5,7 +5,7 @@ import yaml
 
 import ksched
 from ksched.experiments.inspection.manifests import replicas
-from ksched.framework.extenders import Extender
+from ksched.framework.extensions.extenders import Extender
 from tests.unit.experiments.inspection.test_replicas_against_play import containers, manifest, node, remarks, workload
 from tests.unit.messages import Mentions
 

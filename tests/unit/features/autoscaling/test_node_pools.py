@@ -16,7 +16,7 @@ from ksched.runs.policies import ClusterTraits, complete, read_policy
 from ksched.traces import from_jobs
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.kubernetes.vendor_labels import SPOT_NODE
-from ksched.traces.nodes import cluster_nodes
+from ksched.traces.replaying.nodes import cluster_nodes
 from tests.unit.features.autoscaling.scaled import Scaled
 
 TYPE = "node.kubernetes.io/instance-type"

@@ -6,8 +6,8 @@ import pytest
 
 import ksched
 from ksched.errors import InputError, PluginError, PluginWarning
+from ksched.framework.extensions.requests import ask_requests
 from ksched.framework.plugin_record import read_plugin
-from ksched.framework.requests import ask_requests
 from ksched.objects import Pod
 from ksched.tables import PodView
 from tests.policies import configuration_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ksched.report.data.table_schema import RECORDED
 from ksched.runs.recording.recorder import submitter_table
-from ksched.traces.replay import timestamp
+from ksched.traces.replaying.replay import timestamp
 from tests.unit.traces.factories import S, trace
 
 

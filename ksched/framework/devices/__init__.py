@@ -1,0 +1,1 @@
+"""The devices that ResourceClaims and extended resources take."""

@@ -1,0 +1,1 @@
+"""Policies beyond filters and scores: extenders, batch placement, requests, autoscaling and descheduling."""

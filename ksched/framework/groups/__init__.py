@@ -1,0 +1,1 @@
+"""Gangs and other groups of pods: their members, quorum and placement."""

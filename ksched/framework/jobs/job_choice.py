@@ -1,0 +1,177 @@
+"""Job policies that start one job at a time, from the observation of a :mod:`ksched.gym` agent that chooses jobs."""
+
+from __future__ import annotations
+
+import math
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.errors import PluginError
+from ksched.framework.jobs.capacity import CapacityModel
+from ksched.framework.jobs.plan import JobPlan
+from ksched.framework.jobs.table import GPUS_PER_UNIT, JobTable
+from ksched.framework.observation import Float32Array
+from ksched.objects import CPU, MEMORY
+from ksched.tables import NODE, NodeView
+from ksched.tables.arrays import BoolArray, FloatArray, IntArray
+
+JOB_COLUMNS = ("fits", "wait", "estimate", "cpu", "memory", "gpu", "priority")
+"""Per job: whether it can start now, its wait and estimated remaining run time, its requests, and its priority."""
+CLUSTER_COLUMNS = ("free_cpu", "free_memory", "free_gpu", "waiting", "next_end")
+"""Free capacity, the length of the queue, and the estimated time until a running job ends."""
+WINDOW = 32
+_LOG_LONGEST = math.log1p(30 * 86_400)
+_PRIORITY_SCALE = 1000
+
+
+class Choice(NamedTuple):
+    """An observation, its valid actions, and the rows of the job table that fill the first slots."""
+
+    state: dict[str, Float32Array]
+    mask: BoolArray
+    rows: IntArray
+
+
+class JobChooser:
+    """The base class of a job policy that sees what an agent of ``ksched.gym.make(action="job")`` sees.
+
+    A subclass has a ``name`` and implements :meth:`choose`, which is called for as long as a waiting job fits. The
+    profile's scores place the pods. No job is preempted.
+
+    The state has numbers from 0 to 1. ``jobs`` float32[window, 7] has a row for each waiting job, oldest first, and
+    then zeros. If more jobs wait, the window has the oldest that fit, and then the oldest others.
+
+    | column of ``jobs`` | value |
+    |---|---|
+    | 0 | 1 if the job can start now |
+    | 1, 2 | its wait and its estimated remaining run time: log(1 + t) / log(1 + 30 days); 1 if unknown |
+    | 3, 4, 5 | the cpu, memory and GPUs of its waiting pods, as shares of the cluster |
+    | 6 | its priority p: 0.5 + 0.5 p / (abs(p) + 1000) |
+
+    ``cluster`` float32[5] has the unused shares of cpu, memory and GPUs (1 without any), n / (n + window) for n waiting
+    jobs, and the estimated time until a running job ends.
+
+    Attributes:
+        window: The number of slots for jobs. It must be the one that the agent was trained with.
+
+    Examples:
+        >>> import ksched
+        >>> from ksched.framework.jobs.job_choice import JobChooser
+        >>> class Oldest(JobChooser):
+        ...     name = "Oldest"
+        ...     def choose(self, state, mask):
+        ...         return mask.argmax()
+        >>> result = ksched.evaluate([Oldest], {"generate": {"nodes": 6, "pods": 20}}, progress=False)
+        >>> list(result.summary().index)
+        ['Oldest']
+    """
+
+    name: str
+    window = WINDOW
+    saves_work = False
+    _version: object = None
+
+    def choose(self, state: dict[str, Float32Array], mask: BoolArray) -> int:
+        """Choose the job to start next.
+
+        Args:
+            state: The observation.
+            mask: The valid actions, bool[window + 1]. Waiting is valid only while some job runs.
+
+        Returns:
+            A slot, or ``window`` to start nothing more until a job arrives or ends.
+        """
+        raise NotImplementedError
+
+    def _next_row(self, choice: Choice, jobs: JobTable) -> int | None:
+        action = self.choose(choice.state, choice.mask)
+        if np.ndim(action) or np.asarray(action).dtype.kind not in "iu" or not is_valid(action, choice.mask):
+            raise PluginError(
+                f"plugin {self.name}: choose returned {action!r}, expected one of {choice.mask.nonzero()[0].tolist()}",
+                hint="return the index of an action whose mask is True",
+            )
+        return None if action == self.window else choice.rows.item(action)
+
+    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        """Start the chosen jobs."""
+        plan.only_starts += type(self).plan_jobs is JobChooser.plan_jobs
+        rows = plan.waiting.nonzero()[0]
+        failed: list[int] = []
+        observer = None
+        while len(rows):
+            fits = plan.may_fit_on_nodes(rows)
+            if failed:
+                fits &= ~np.isin(rows, failed)
+            if not np.count_nonzero(fits):
+                return
+            observer = observer or _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
+            row = self._next_row(observer.choice(rows, fits, self.window), jobs)
+            if row is None:
+                return
+            if not plan.start(row):  # the mask does not cover topology constraints, or gangs whose pods differ
+                failed.append(row)
+            elif len(nodes) == 1:
+                rows = rows[rows != row]
+            else:  # what fits next depends on the nodes that the scores choose
+                plan.repeat()
+                return
+
+    def _state_of(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> dict[str, Float32Array]:
+        """Observe a plan in which no job needs to fit."""
+        rows = plan.waiting.nonzero()[0]
+        fits = plan.may_fit_on_nodes(rows) if len(rows) else np.zeros(0, np.bool_)
+        observer = _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
+        return observer.choice(rows, fits, self.window).state
+
+    def _shape_shares(self, capacity: CapacityModel, nodes: NodeView) -> FloatArray:
+        """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""
+        table = capacity.table
+        version = len(capacity.examples), table.structure, table.logs[NODE].position  # a new resource is a new shape
+        if version != self._version:
+            total = np.maximum([*nodes.allocatable_of((CPU, MEMORY)).sum(1), nodes.devices.count.sum()], 1)
+            units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in capacity.resources]
+            self._version, self._shares = version, capacity.requests @ (np.array(units) / total)
+        return np.asarray(self._shares)
+
+
+def is_valid(action: int | np.integer, mask: BoolArray) -> bool:
+    """Return whether an action is in range and its mask is True."""
+    return bool(0 <= action < len(mask) and mask[action])
+
+
+class _Observer:
+    """Builds the observations of one plan. What its starts do not change is computed once, for all jobs."""
+
+    def __init__(self, plan: JobPlan, jobs: JobTable, shape_shares: FloatArray) -> None:
+        self._sizes, self._pods, self._left_s = plan.sizes, jobs.pods, jobs.left_s
+        self._columns = columns = np.empty((len(JOB_COLUMNS), len(jobs)))
+        np.subtract(plan.now_s, jobs.submit_s + jobs.ran_s, columns[1])
+        columns[2] = self._left_s
+        columns[3:6] = shape_shares.take(jobs.shape, 0).T
+        if np.count_nonzero(priority := jobs.priority):
+            columns[6] = 0.5 + priority / (2 * (abs(priority) + _PRIORITY_SCALE))
+        else:
+            columns[6] = 0.5
+
+    def choice(self, rows: IntArray, fits: BoolArray, window: int) -> Choice:
+        """Observe the waiting ``rows``."""
+        sizes, waiting = self._sizes, len(rows)
+        if waiting > window:
+            shown = (~fits).argsort(kind="stable")[:window]
+            shown.sort()
+            rows, fits = rows[shown], fits[shown]
+        count, ends = len(rows), self._left_s[sizes.nonzero()].tolist()
+        mask = np.zeros(window + 1, np.bool_)
+        mask[:count], mask[window] = fits, bool(ends)
+        columns = self._columns.take(rows, 1)
+        times, shares = columns[1:3], columns[3:6]
+        columns[0] = fits
+        np.divide(np.log1p(np.maximum(times, 0, out=times), times), _LOG_LONGEST, times)
+        shares *= (self._pods - sizes)[rows]
+        table = np.zeros((window, len(JOB_COLUMNS)), np.float32)
+        table[:count] = np.minimum(columns, 1, out=columns).T
+        free = [max(1 - used, 0) for used in self._columns[3:6].dot(sizes).tolist()]
+        next_end = min(math.log1p(min(ends, default=math.inf)) / _LOG_LONGEST, 1)
+        cluster = np.array([*free, waiting / (waiting + window), next_end], np.float32)
+        return Choice({"cluster": cluster, "jobs": table}, mask, rows)

@@ -1,0 +1,64 @@
+"""The traits of a trace that choose the question of a comparison."""
+
+from __future__ import annotations
+
+from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
+from ksched.question import TraceTraits
+from ksched.traces.edit.rollouts import has_rollouts
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.named.named_workloads import named_workload_of
+from ksched.traces.pools import SIZE_TOLERANCE
+from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.replaying.nodes import VM_SLOTS, cluster_nodes
+from ksched.traces.schema import WorkloadKind
+from ksched.traces.times import has_sampled_services
+from ksched.traces.trace import Trace, column
+from ksched.traces.usage_windows import has_pod_usage
+
+_SIZES = {"gpu": "gpu_count", "cpu": "cpu_milli", "memory": "memory_b"}
+
+
+def question_traits(trace: Trace) -> TraceTraits:
+    """Describe a trace for :func:`ksched.question.workload_of`."""
+    named = named_workload_of(trace)
+    return TraceTraits(
+        own_metric="" if named is None else named.metric,
+        is_cluster=is_cluster(trace),
+        has_prices=bool(column(trace.nodes, "price").any()) and not trace.nodes["price"].null_count,
+        unequal_resources=_unequal_resources(trace),
+        has_services=has_services(trace),
+        has_placed_services=has_sampled_services(trace.manifest) and bool(start_nodes(trace)),
+        has_lasting_usage=_has_lasting_usage(trace),
+        has_zones=has_services(trace) and _has_zones(trace),
+    )
+
+
+def _has_zones(trace: Trace) -> bool:
+    labels = (node.metadata.labels for node in cluster_nodes(trace))
+    return len({(own.get(REGION_LABEL), own.get(ZONE_LABEL)) for own in labels}) > 1
+
+
+def _has_lasting_usage(trace: Trace) -> bool:
+    # A cluster's CronJobs and DaemonSets last too.
+    if not (has_services(trace) or is_cluster(trace)):
+        return False
+    return has_pod_usage(trace) and not has_rollouts(trace.workloads).any()
+
+
+def has_services(trace: Trace) -> bool:
+    """Return whether a trace has services other than DaemonSets."""
+    return bool((column(trace.workloads, "kind") == WorkloadKind.SERVICE.value).any())
+
+
+def _unequal_resources(trace: Trace) -> tuple[str, ...]:
+    """List the resources that the nodes have, the dearest first, if they differ in any."""
+    sizes = {name: column(trace.nodes, key) for name, key in _SIZES.items()}
+    sizes = {name: amounts for name, amounts in sizes.items() if amounts.any()}
+    if all(amounts.max() <= amounts.min() * (1 + SIZE_TOLERANCE) for amounts in sizes.values()):
+        return ()
+    return tuple(sizes)
+
+
+def has_virtual_machines(trace: Trace) -> bool:
+    """Return whether a trace's jobs are virtual machines, whose hosts have no limit on their number."""
+    return bool(trace.nodes.num_rows) and bool((column(trace.nodes, "max_pods") == VM_SLOTS).all())

@@ -1,0 +1,1 @@
+"""Where public data sets are published, and their download."""

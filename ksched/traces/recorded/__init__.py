@@ -1,0 +1,1 @@
+"""What a trace recorded of the real cluster: placements, waits, templates and scaling."""

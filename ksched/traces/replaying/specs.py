@@ -1,0 +1,342 @@
+"""Build one shared PodSpec for each shape: each distinct combination of the columns that go into a spec."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Mapping
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pydantic import ValidationError
+
+from ksched.errors import InputError
+from ksched.objects import PodSpec, PriorityClass, gpu_request, pod_requests
+from ksched.objects.apis.devices import ResourceClaimTemplate
+from ksched.objects.apis.scheduling import SYSTEM_CLASSES
+from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, MODEL_LABEL
+from ksched.objects.node_labels import PARTITION_LABEL
+from ksched.traces.build import MAX_US
+from ksched.traces.replaying.gpu_claims import GPU_CLAIM, gpu_template
+from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, cluster_nodes, names_gpus, whole_millicores
+from ksched.traces.schema import ConstraintOp
+from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
+
+IMAGE = "workload"
+_SYSTEM_CLASS_NAMES = {value: name for name, value in SYSTEM_CLASSES.items()}
+
+_NUMERIC = ("cpu_milli", "cpu_limit", "memory_b", "memory_limit", "disk_b", "gpu_count", "gpu_milli",
+            "constraint_set", "spec_ref")  # fmt: skip
+_SPEC_COLUMNS = [*_NUMERIC, "gpu_models", "extended", "affinity", "containers", "pod_id"]
+_BLOCK = 1024
+_VALID_NAME = re.compile(r"(?!-)[a-z0-9-]{1,50}(?<!-)")
+_INVALID_NAME = re.compile(r"[^a-z0-9-]+")
+_OPERATORS = {
+    ConstraintOp.EQ: "In",
+    ConstraintOp.IN: "In",
+    ConstraintOp.NE: "NotIn",
+    ConstraintOp.NOTIN: "NotIn",
+    ConstraintOp.EXISTS: "Exists",
+    ConstraintOp.NOTEXISTS: "DoesNotExist",
+    ConstraintOp.LT: "Lt",
+    ConstraintOp.LE: "Lt",
+    ConstraintOp.GT: "Gt",
+    ConstraintOp.GE: "Gt",
+}
+
+
+class Shapes:
+    """The distinct pod shapes of a trace.
+
+    ``code`` int32[pods] is each row's shape. ``first`` is each shape's first row, and ``count`` its number of rows.
+    """
+
+    def __init__(self, trace: Trace) -> None:
+        self._trace = trace
+        self._priority = _priorities(trace)
+        self._constraints = _constraint_terms(trace)
+        self._templates = _template_specs(trace)
+        self._names_gpus = names_gpus(trace)
+        self._specs: dict[tuple[int, str, bool], PodSpec] = {}
+        self._examples: dict[int, list[dict[str, Any]]] = {}
+        keys = _shape_keys(trace, self._priority)
+        _, first, code, count = np.unique(keys, return_index=True, return_inverse=True, return_counts=True)
+        self.code: Array = code.astype(np.int32)
+        self.first: Array = first
+        self.count: Array = count
+
+    def __len__(self) -> int:
+        return len(self.first)
+
+    def spec(self, shape: int, restart_policy: str = "Always", *, claims: bool = False) -> PodSpec:
+        """Return a shape's spec. Raise InputError for a row that Kubernetes cannot express.
+
+        With ``claims`` it claims its GPUs (:mod:`ksched.traces.replaying.gpu_claims`) and does not request them as a resource.
+        """
+        spec = self._specs.get((shape, restart_policy, claims))
+        if spec is None:
+            spec = self._specs[shape, restart_policy, claims] = self._build(shape, restart_policy, claims)
+        return spec
+
+    def gpu_templates(self) -> list[ResourceClaimTemplate]:
+        """List the claim templates that the specs refer to."""
+        wanted = self._trace.pods.select(["gpu_count", "gpu_milli", "gpu_models"]).take(self.first).to_pylist()
+        found = (_gpu_template(pod) for pod in wanted if pod["gpu_count"])
+        return list({template.name: template for template in found}.values())
+
+    def _example(self, shape: int) -> dict[str, Any]:
+        """Return the row of a shape's first pod. Arrow converts a block of rows almost as fast as one."""
+        block, position = divmod(shape, _BLOCK)
+        if block not in self._examples:
+            rows = self.first[block * _BLOCK : (block + 1) * _BLOCK]
+            self._examples[block] = self._trace.pods.select(_SPEC_COLUMNS).take(rows).to_pylist()
+        return dict(self._examples[block][position])
+
+    def _build(self, shape: int, restart_policy: str, claims: bool) -> PodSpec:
+        row, pod = int(self.first[shape]), self._example(shape)
+        data: dict[str, Any] = dict(self._templates.get(pod["spec_ref"], {}))
+        template = _gpu_template(pod) if claims and pod["gpu_count"] else None
+        if template is not None:
+            pod.update(gpu_count=None, gpu_models=None)
+        resources: dict[str, Any] = resources_of_row(pod)
+        if template is not None:
+            claim = {"name": GPU_CLAIM, "resourceClaimTemplateName": template.name}
+            data["resourceClaims"] = [*data.get("resourceClaims", ()), claim]
+            resources["claims"] = [{"name": GPU_CLAIM}]
+        container: dict[str, Any] = {"name": "main", "image": IMAGE}
+        if resources:
+            container["resources"] = resources
+        data.update(containers=[container], restartPolicy=restart_policy)
+        if pod["containers"]:
+            data |= self._recorded_containers(pod, container, claims_gpus=template is not None)
+        affinity = self._affinity(pod, data.get("affinity") or {})
+        if affinity:
+            data["affinity"] = affinity
+        if self._priority[1][row]:
+            data["priority"] = int(self._priority[0][row])
+            data["priorityClassName"] = priority_class_name(data["priority"], preempts=_preempts(data))
+            if data["priority"] in _SYSTEM_CLASS_NAMES:  # these classes always preempt
+                data.pop("preemptionPolicy", None)
+        try:
+            return PodSpec.model_validate(data)
+        except ValidationError as error:
+            fault = error.errors()[0]
+            place = ".".join(str(part) for part in fault["loc"])
+            text = f"row {row + 1} is not a valid pod spec: {place}: {fault['msg']}"
+            raise InputError(text, where=f"{self._trace.where}: pods") from None
+
+    def _recorded_containers(
+        self, pod: Mapping[str, Any], of_columns: dict[str, Any], *, claims_gpus: bool
+    ) -> dict[str, Any]:
+        """Return a Kubernetes pod's own containers or, if they contradict the columns, only their ports and image."""
+        where = f"{self._trace.where}: pods, column containers, pod_id {pod['pod_id']}"
+        recorded = _json_object(pod["containers"], where)
+        try:
+            own, plain = (PodSpec.model_validate(one) for one in (recorded, {"containers": [of_columns]}))
+        except ValidationError as error:
+            raise InputError(f"not the containers of a pod: {error.errors()[0]['msg']}", where=where) from None
+        asked = [{k: v for k, v in pod_requests(one).items() if v and k not in GPU_RESOURCES} for one in (own, plain)]
+        are_offered = self._names_gpus or not pod["gpu_count"] or GPU_MILLI in pod_requests(own)
+        keeps_gpus = gpu_request(own) == gpu_request(plain) and are_offered
+        if own.containers and asked[0] == asked[1] and keeps_gpus and not claims_gpus:
+            return recorded
+        ports = [port.to_dict() for container in own.containers for port in container.ports]
+        image = own.containers[0].image if own.containers else IMAGE
+        return {"containers": [{**of_columns, "image": image, **({"ports": ports} if ports else {})}]}
+
+    def _affinity(self, pod: Mapping[str, Any], of_template: dict[str, Any]) -> dict[str, Any]:
+        where = f"{self._trace.where}: pods, column affinity, pod_id {pod['pod_id']}"
+        affinity = _json_object(pod["affinity"], where) if pod["affinity"] else of_template
+        required, preferred = self._constraints.get(pod["constraint_set"], ([], []))
+        if pod["gpu_models"]:
+            required = [*required, {"key": MODEL_LABEL, "operator": "In", "values": list(pod["gpu_models"])}]
+        if not required and not preferred:
+            return affinity
+        node = dict(affinity.get("nodeAffinity", {}))
+        if required:
+            selector = node.get("requiredDuringSchedulingIgnoredDuringExecution", {"nodeSelectorTerms": [{}]})
+            # Terms are alternatives, so what the trace requires goes into each of them.
+            terms = [
+                {**term, "matchExpressions": [*term.get("matchExpressions", ()), *required]}
+                for term in selector["nodeSelectorTerms"]
+            ]
+            node["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": terms}
+        if preferred:
+            wishes = [{"weight": 1, "preference": {"matchExpressions": [r]}} for r in preferred]
+            key = "preferredDuringSchedulingIgnoredDuringExecution"
+            node[key] = [*node.get(key, ()), *wishes]
+        return {**affinity, "nodeAffinity": node}
+
+
+@per_trace
+def shapes_of(trace: Trace) -> Shapes:
+    """Return the cached shapes of a trace, so that its replays share their specs."""
+    return Shapes(trace)
+
+
+def _shape_keys(trace: Trace, priority: tuple[Array, Array]) -> Array:
+    """Label the rows so that those with the same shape are equal."""
+    pods = trace.pods
+    parts = [_codes(column(pods, name), valid(pods, name)) for name in _NUMERIC if pods[name].null_count < len(pods)]
+    parts.append(_codes(*priority))
+    parts.append(_text_codes(pc.binary_join(pods.column("gpu_models").combine_chunks(), "|")))
+    parts.append(_text_codes(pods.column("affinity").combine_chunks().cast(pa.utf8())))
+    if pods["containers"].null_count < pods.num_rows:
+        parts.append(_text_codes(pods["containers"].combine_chunks().cast(pa.utf8())))
+    extended = pods.column("extended")
+    if extended.null_count < pods.num_rows:
+        texts = [None if value is None else json.dumps(value) for value in extended.to_pylist()]
+        parts.append(_text_codes(pa.array(texts, pa.utf8())))
+    keys = np.zeros(pods.num_rows, dtype=np.int64)
+    for codes in parts:
+        keys = _ranks(keys * (int(codes.max(initial=0)) + 1) + codes)
+    return keys
+
+
+def _codes(values: Array, present: Array) -> Array:
+    return np.asarray(np.where(present, _ranks(values) + 1, 0))
+
+
+def _ranks(values: Array) -> Array:
+    """Rank each value among the distinct ones. There are few, so hashing beats sorting the column."""
+    return np.asarray(np.searchsorted(np.unique(pc.unique(pa.array(values)).to_numpy()), values))
+
+
+def _text_codes(texts: pa.Array) -> Array:
+    encoded = texts.dictionary_encode()
+    return np.asarray(pc.fill_null(encoded.indices, -1).to_numpy(zero_copy_only=False)).astype(np.int64) + 1
+
+
+def _priorities(trace: Trace) -> tuple[Array, Array]:
+    """Return (priority, known) per pod: its own, or else its workload's."""
+    pods, workloads = trace.pods, trace.workloads
+    rows = workload_rows(trace)
+    own, has_own = column(pods, "priority"), valid(pods, "priority")
+    values = np.where(has_own, own, column(workloads, "priority")[rows])
+    return values, has_own | valid(workloads, "priority")[rows]
+
+
+def _gpu_template(pod: Mapping[str, Any]) -> ResourceClaimTemplate:
+    return gpu_template(pod["gpu_count"], pod["gpu_milli"], tuple(pod["gpu_models"] or ()))
+
+
+def resources_of_row(pod: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+    """Return the requests and limits of one container that stands for a row of ``pods``."""
+    requests, limits = {}, {}
+    if pod["cpu_milli"] is not None:
+        requests["cpu"] = f"{whole_millicores(pod['cpu_milli'])}m"
+    if pod["cpu_limit"] is not None:
+        limits["cpu"] = f"{whole_millicores(pod['cpu_limit'])}m"
+    for name, request, limit in (("memory", "memory_b", "memory_limit"), ("ephemeral-storage", "disk_b", None)):
+        if pod[request] is not None:
+            requests[name] = str(pod[request])
+        if limit and pod[limit] is not None:
+            limits[name] = str(pod[limit])
+    # Extended resources cannot be overcommitted: the api-server wants limit and request equal.
+    if pod["gpu_count"]:
+        requests[GPU_MILLI] = limits[GPU_MILLI] = str(pod["gpu_count"] * pod["gpu_milli"])
+    for entry in pod["extended"] or ():
+        requests[entry["name"]] = limits[entry["name"]] = str(math.ceil(entry["qty"]))
+    return {name: values for name, values in (("requests", requests), ("limits", limits)) if values}
+
+
+def _constraint_terms(trace: Trace) -> dict[int, tuple[list[dict[str, Any]], list[dict[str, Any]]]]:
+    """Collect the required and preferred node selector requirements of each constraint set."""
+    table = trace.table("constraints")
+    sets: dict[int, tuple[list[dict[str, Any]], list[dict[str, Any]]]] = {}
+    for row, entry in enumerate(table.to_pylist() if table is not None else ()):
+        requirement = _requirement(entry, f"{trace.where}: constraints, row {row + 1}")
+        sets.setdefault(entry["constraint_set"], ([], []))[0 if entry["hard"] else 1].append(requirement)
+    return sets
+
+
+def _requirement(entry: Mapping[str, Any], where: str) -> dict[str, Any]:
+    op = ConstraintOp(entry["op"])
+    values = list(entry["values"] or ())
+    if op in (ConstraintOp.LT, ConstraintOp.LE, ConstraintOp.GT, ConstraintOp.GE):
+        try:
+            (bound,) = (int(value) for value in values)
+        except ValueError:
+            raise InputError(f"{op.name} needs one whole number, not {values}", where=where) from None
+        # Kubernetes has only the strict comparisons.
+        values = [str(bound + {ConstraintOp.LE: 1, ConstraintOp.GE: -1}.get(op, 0))]
+    requirement = {"key": entry["key"], "operator": _OPERATORS[op]}
+    return {**requirement, "values": values} if op not in (ConstraintOp.EXISTS, ConstraintOp.NOTEXISTS) else requirement
+
+
+def _template_specs(trace: Trace) -> dict[int, dict[str, Any]]:
+    table = trace.table("templates")
+    specs: dict[int, dict[str, Any]] = {}
+    for row, entry in enumerate(table.to_pylist() if table is not None else ()):
+        where = f"{trace.where}: templates, column spec, row {row + 1}"
+        specs[entry["spec_ref"]] = _json_object(entry["spec"], where)
+        if "containers" in specs[entry["spec_ref"]]:
+            raise InputError("containers come from the columns of pods, a template has none", where=where)
+    return specs
+
+
+def _json_object(text: str, where: str) -> dict[str, Any]:
+    try:
+        value = json.loads(text)
+    except json.JSONDecodeError as error:
+        raise InputError(f"not JSON: {error}", where=where) from None
+    if not isinstance(value, dict):
+        raise InputError("expected a JSON object", where=where)
+    return value
+
+
+def priority_classes(trace: Trace) -> list[PriorityClass]:
+    """List the PriorityClasses of the trace's pods, by ascending value."""
+    values, known = _priorities(trace)
+    waiting = [number for number, spec in _template_specs(trace).items() if not _preempts(spec)]
+    never = np.isin(column(trace.pods, "spec_ref", -1), waiting) & ~np.isin(values, list(_SYSTEM_CLASS_NAMES))
+    return [
+        PriorityClass.model_validate(
+            {
+                "apiVersion": "scheduling.k8s.io/v1",
+                "kind": "PriorityClass",
+                "metadata": {"name": priority_class_name(value, preempts=preempts)},
+                "value": value,
+                **({} if preempts else {"preemptionPolicy": "Never"}),
+            }
+        )
+        for preempts in (True, False)
+        for value in np.unique(values[known & (never != preempts)]).tolist()
+    ]
+
+
+def _preempts(spec: Mapping[str, Any]) -> bool:
+    return bool(spec.get("preemptionPolicy") != "Never")
+
+
+def priority_class_name(value: int, *, preempts: bool = True) -> str:
+    """Name the PriorityClass of a numeric priority."""
+    name = f"trace-{value}" if value >= 0 else f"trace-minus-{-value}"
+    return _SYSTEM_CLASS_NAMES.get(value, name if preempts else f"{name}-non-preempting")
+
+
+# ----------------------------------------------------------------------------------------------------- names
+
+
+def object_name(name: str | None, workload_id: int) -> str:
+    """Return a valid, unique workload name of at most 50 characters."""
+    if not name:
+        return f"w-{workload_id}"
+    if _VALID_NAME.fullmatch(name):
+        return name
+    clean = _INVALID_NAME.sub("-", name.lower()).strip("-")[:50].strip("-")
+    return f"{clean[:40].strip('-') or 'w'}-{workload_id}"
+
+
+def us_to_ns(us: Array, where: str) -> Array:
+    """Convert to int64 nanoseconds. Raise InputError on overflow."""
+    if us.size and int(us.max()) > MAX_US:
+        raise InputError(f"time {int(us.max())} us is too large: at most {MAX_US} us", where=where)
+    return np.asarray(us * 1000)
+
+
+__all__ = ["DEFAULT_MAX_PODS", "PARTITION_LABEL", "Shapes", "cluster_nodes", "object_name", "priority_class_name",
+           "priority_classes", "shapes_of", "us_to_ns", "workload_rows"]  # fmt: skip
