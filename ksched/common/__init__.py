@@ -1,1 +1,1 @@
-"""Utilities shared by all layers: option models, keyed randomness, durations and CSV input."""
+"""Utilities shared by all layers: options, keyed randomness, durations, input files and the layout of results."""

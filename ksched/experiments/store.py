@@ -299,7 +299,8 @@ def update_dataset(store: ResultStore) -> None:
 
     pandas, DuckDB and Polars read a folder or a glob of this form and give every row its ``run``; joined with
     ``runs.parquet`` a row knows its axes. An axis that is called like a column of a result table is ``axis_<name>``
-    there (see ksched.common.result_directory.axes). The parts are links to the runs' own files, or copies on a file system
+    there (see ksched.common.result_directory.axes).
+    The parts are links to the runs' own files, or copies on a file system
     without links. Runs that the current plan does not need are left out.
     """
     plan = store.plan()

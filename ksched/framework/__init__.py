@@ -5,8 +5,8 @@ Where to change what:
 - To add an extension point: ``protocols.py`` (the contract), ``framework.py`` (when it runs).
 - To add a declaration of plugins: one field of ``PluginRecord`` in ``plugin_record.py``, with a docstring, and ``make
   reference``; ``tests/unit/framework/test_declarations.py`` then tests it, and fails until some code uses it.
-- To extend a learner's observation: ``observation.py`` (nodes) and ``jobs/job_choice.py`` (jobs), which trained policies
-  also read.
+- To extend a learner's observation: ``observation.py`` (nodes) and ``jobs/job_choice.py`` (jobs), which trained
+  policies also read.
 - To change batch placement: ``extensions/batch_plan.py``; ``queue_view.py`` shows other pods to plugins.
 - To warn of a mistake in a plugin's results: ``diagnostics/plugin_watch.py``.
 """

@@ -1,1 +1,1 @@
-"""Simulation runs: build a cluster, replay a trace into it and record the results."""
+"""Simulation runs: read a policy, build a cluster, replay a trace into it and record the results."""

@@ -109,7 +109,8 @@ def divergences(
         jobs: The number of processes that analyse workloads; 1 runs in this one.
 
     Returns:
-        One entry per policy and workload. ``help(ksched.experiments.inspection.divergence)`` lists the keys. The list is empty
+        One entry per policy and workload. ``help(ksched.experiments.inspection.divergence)`` lists the keys.
+        The list is empty
         if the baseline has no finished run.
 
     Raises:

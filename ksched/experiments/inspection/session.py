@@ -124,14 +124,14 @@ class RunSession:
 
     @property
     def nodes(self) -> pd.DataFrame:
-        """The scheduler's current view of the nodes, one row each; see :func:`ksched.experiments.inspection.frames.nodes`."""
+        """The scheduler's view of the nodes, one row each; see :func:`ksched.experiments.inspection.frames.nodes`."""
         from ksched.experiments.inspection import frames
 
         return frames.nodes(self._scheduler.cache.table)
 
     @property
     def pending(self) -> pd.DataFrame:
-        """Pods that wait, the one about to be decided first; see :func:`ksched.experiments.inspection.frames.pending`."""
+        """Pods that wait, the next to be decided first; see :func:`ksched.experiments.inspection.frames.pending`."""
         from ksched.experiments.inspection import frames
 
         return frames.pending(self._stepper.held, self._scheduler.queue)

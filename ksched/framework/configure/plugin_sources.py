@@ -30,6 +30,7 @@ from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of
 _OURS = ("ksched", "ksched_plugins")
 _FOLDERS = tuple(f"{name}/" for name in _OURS)
 _BEFORE_RUNS = (
+    "ksched/experiments/__init__.py",
     "ksched/experiments/inspection/__init__.py",
     "ksched/experiments/inspection/manifests/__init__.py",
     "ksched/experiments/inspection/manifests/first_pods.py",

@@ -2,7 +2,8 @@
 
 A scenario is what a user did to a cluster, and every write that followed. The user's requests go through the modelled
 api-server's handler at their recorded times; nodes, scheduler and flags are those of the recording
-(:mod:`ksched.testing.conformance.stand_ins`). Every write is then collected in commit order and compared with the runs of the
+(:mod:`ksched.testing.conformance.stand_ins`).
+Every write is then collected in commit order and compared with the runs of the
 scenario in the file: :mod:`ksched.testing.conformance.histories` says what agreement is. Leases are left out.
 
 A scenario agrees if every object ends as recorded and went the same way. One that cannot be replayed disagrees.

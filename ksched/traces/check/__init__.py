@@ -37,7 +37,8 @@ PROBES: tuple[Callable[[Trace], Iterator[Finding]], ...] = (
 def check(trace: Trace, scheduler: demand.Scheduler | None = None) -> list[Finding]:
     """Return all findings, most severe first.
 
-    ``scheduler`` decides which pods are infeasible; the command passes ``ksched.experiments.inspection.feasibility.schedulable``.
+    ``scheduler`` decides which pods are infeasible; the command passes
+    ``ksched.experiments.inspection.feasibility.schedulable``.
     Without it, only resources, node affinity and taints are considered.
     """
     found = [*demand.infeasible(trace, scheduler), *(finding for probe in PROBES for finding in probe(trace))]

@@ -74,7 +74,7 @@ class Shapes:
     def spec(self, shape: int, restart_policy: str = "Always", *, claims: bool = False) -> PodSpec:
         """Return a shape's spec. Raise InputError for a row that Kubernetes cannot express.
 
-        With ``claims`` it claims its GPUs (:mod:`ksched.traces.replaying.gpu_claims`) and does not request them as a resource.
+        With ``claims`` it claims its GPUs (:mod:`ksched.traces.replaying.gpu_claims`) instead of requesting a resource.
         """
         spec = self._specs.get((shape, restart_policy, claims))
         if spec is None:

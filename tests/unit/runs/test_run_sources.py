@@ -47,9 +47,7 @@ def test_it_covers_all_modules_and_data_files_that_a_process_needs_to_simulate(t
     assert needed - run_sources().keys() == set(), "a data file is found if it is named beside it: with_name('x.yaml')"
 
 
-@pytest.mark.parametrize(
-    "room", ["cli", "conformance", "experiments", "inspection", "report", "result_directory", "testing"]
-)
+@pytest.mark.parametrize("room", ["cli", "experiments", "report", "common/result_directory", "testing"])
 def test_what_only_plans_runs_or_reads_results_is_no_part_of_a_run(room: str) -> None:
     assert [name for name in run_sources() if name.startswith(f"ksched/{room}/")] == []
 
@@ -89,6 +87,6 @@ def test_what_a_plugin_alone_imports_from_ksched_is_part_of_the_plugin(tmp_path:
 
         return source_digest("policy", tmp_path / "policy.py", read)
 
-    assert digest("contract/check.py") != digest("")
+    assert digest("testing/contract/check.py") != digest("")
     assert digest("tables/node_table.py") == digest(""), "every run executes it"
     assert digest("cli/run.py") == digest("")
