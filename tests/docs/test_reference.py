@@ -24,6 +24,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.framework import descheduling, protocols
 from ksched.report import write_report
+from ksched.report.analysis.risks import Harm
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics.registry import all_metrics
 from ksched.testing.contract.clauses import CLAUSES
@@ -159,6 +160,7 @@ def test_every_column_of_a_report_is_described(results: Path, tmp_path: Path) ->
     plain.report(tmp_path, figures=False)
     paths = [*(tmp_path / "tables").glob("*.parquet"), *(results / "report" / "tables").glob("*.parquet")]
     tables = {path.stem: pq.read_schema(path).names for path in paths}
+    tables.setdefault("harms", ["workload", "policy", *Harm._fields])  # written only if a service is worse off
     assert tables == {name: expanded(table) for name, table in REPORT.items()}
 
 

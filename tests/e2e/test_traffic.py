@@ -145,7 +145,7 @@ def test_bytedance_starts_as_recorded_and_keeps_its_replicas(tmp_path):
 
 
 @pytest.mark.data
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_bytedance_starts_as_recorded_and_keeps_its_replicas")
 def test_the_published_placements_have_their_gained_affinity():
     folder = Path(os.environ.get("KSCHED_DATA", "")) / "traces" / "bytedance-m3"
     if not folder.is_dir():

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.cluster.apiserver.admission.recorded import RecordedAdmission
-from ksched.cluster.controllers.apps.rollout import surge_and_unavailable
 from ksched.features.usage.recorded import Recorded
 from ksched.objects import Deployment, Pod, PodSpec
 from ksched.objects.resources import amounts, container_requests, lasting_containers
@@ -203,6 +202,8 @@ def _template_of(workload: Any) -> PodSpec | None:
 
 
 def _needs_surge(deployment: Deployment) -> bool:
+    from ksched.cluster.controllers.apps.rollout import surge_and_unavailable  # most runs load no controller
+
     surge, unavailable = surge_and_unavailable(deployment)
     return surge > 0 and not unavailable
 

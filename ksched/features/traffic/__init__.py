@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from ksched.question import Workload
 
-TABLES = ("traffic", "locality")
+TABLES = ("traffic", "zone_traffic", "locality")
 
 
 def question(workload: Workload) -> tuple[str, ...]:

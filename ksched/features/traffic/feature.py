@@ -149,7 +149,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         return {"lacked_calls": ("traffic", "calls") in missing}
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        return {} if self._flows is None else {"traffic": self._flows.finish().to_arrow()}
+        return {} if self._flows is None else self._flows.finish().tables()
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
         from ksched.features.traffic.matrices import PlacedTraffic, Stays, held_placement

@@ -1,10 +1,11 @@
-"""The result table ``traffic``: the requests of each call, by interval and outcome."""
+"""The result tables ``traffic`` and ``zone_traffic``: the requests, by interval and outcome."""
 
 from __future__ import annotations
 
 from array import array
-from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Mapping, Sequence
+from itertools import starmap
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 import pyarrow as pa
@@ -17,6 +18,7 @@ NODE, ZONE, FAR, NOBODY = range(4)
 REACHED = ("node", "zone", "far", None)
 """Values of column ``reached``."""
 NOWHERE = Site("", "")
+_Key = TypeVar("_Key", bound=tuple[Any, ...])
 
 
 class CallResult(NamedTuple):
@@ -71,31 +73,56 @@ class TrafficLog:
         intervals.extend(np.flatnonzero(by_interval).tolist())
         requests.extend(by_interval[by_interval != 0].tolist())
 
-    def to_arrow(self) -> pa.Table:
-        """Build the table, once all requests have been added."""
-        keys = sorted(self._series)
-        intervals = np.concatenate([np.zeros(0, np.int64), *(self._series[key][0] for key in keys)])
-        order = intervals.argsort(kind="stable")
-        series = np.arange(len(keys)).repeat([len(self._series[key][0]) for key in keys])[order]
-        requests = np.concatenate([np.zeros(0), *(self._series[key][1] for key in keys)])[order]
-        calls = [self._calls[number] for number, _ in keys]
-        results = [result for _, result in keys]
+    def tables(self) -> dict[str, pa.Table]:
+        """Build the tables, once all requests have been added."""
+        return {"traffic": self._by_call(), "zone_traffic": self._by_zones()}
+
+    def _by_call(self) -> pa.Table:
+        def outcome(call: int, result: CallResult) -> tuple[int, ...]:
+            return call, result.reached, result.tries, self._latency(call, result)
+
+        keys, codes, times_us, requests = self._sums(outcome)
+        numbers, reached, tries, latency = np.array(keys, np.int64).reshape(-1, 4).T
+        calls = [self._calls[number] for number in numbers]
         sizes = np.array([call.request + call.answer for call in calls], np.int64)
-        sizes[[result.reached == NOBODY for result in results]] = 0
+        sizes[reached == NOBODY] = 0
         return pa.table(
             {
-                "t_us": intervals[order] * self._options.interval // 1000,
-                "caller": texts([call.caller for call in calls], series),
-                "called": texts([call.called for call in calls], series),
-                "reached": texts([REACHED[result.reached] for result in results], series),
-                "tries": np.array([result.tries for result in results], np.int64)[series],
+                "t_us": times_us,
+                "caller": texts([call.caller for call in calls], codes),
+                "called": texts([call.called for call in calls], codes),
+                "reached": texts([REACHED[distance] for distance in reached], codes),
+                "tries": tries[codes],
                 "requests": requests,
-                "latency_us": np.array([self._latency(*key) // 1000 for key in keys], np.int64)[series],
-                "bytes": requests * sizes[series],
-                "from_zone": texts([str(result.source) or None for result in results], series),
-                "to_zone": texts([str(result.target) or None for result in results], series),
+                "latency_us": latency[codes] // 1000,
+                "bytes": requests * sizes[codes],
             }
         )
+
+    def _by_zones(self) -> pa.Table:
+        keys, codes, times_us, requests = self._sums(lambda _, result: result._replace(tries=0))
+        return pa.table(
+            {
+                "t_us": times_us,
+                "from_zone": texts([str(result.source) or None for result in keys], codes),
+                "to_zone": texts([str(result.target) or None for result in keys], codes),
+                "reached": texts([REACHED[result.reached] for result in keys], codes),
+                "requests": requests,
+            }
+        )
+
+    def _sums(self, key_of: Callable[[int, CallResult], _Key]) -> tuple[list[_Key], Int64Array, Int64Array, FloatArray]:
+        """Sum the requests by interval and key. Return the keys, and each sum's key number, time (us) and value."""
+        series = sorted(self._series)
+        own_keys = list(starmap(key_of, series))
+        codes = {key: code for code, key in enumerate(sorted(set(own_keys)))}
+        lengths = [len(self._series[one][0]) for one in series]
+        intervals = np.concatenate([np.zeros(0, np.int64), *(self._series[one][0] for one in series)])
+        requests = np.concatenate([np.zeros(0), *(self._series[one][1] for one in series)])
+        own_codes = np.array([codes[key] for key in own_keys], np.int64).repeat(lengths)
+        cells, rows = np.unique(intervals * len(codes) + own_codes, return_inverse=True)
+        times_us = cells // len(codes) * self._options.interval // 1000
+        return list(codes), cells % len(codes), times_us, np.bincount(rows, requests).astype(np.float64)
 
     def _latency(self, call: int, result: CallResult) -> int:
         if result.reached == NOBODY:

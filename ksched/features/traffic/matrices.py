@@ -213,7 +213,7 @@ class PlacedTraffic:
         columns = {"t_us": self._bins[interval], "called": texts(list(by_called), service)}
         for name, values in zip(_SUMS, sums[service, :, interval].T, strict=True):
             columns[name] = pa.array(values, mask=np.isnan(values))
-        return {"locality": pa.table(columns)} | ({"traffic": log.to_arrow()} if with_requests else {})
+        return {"locality": pa.table(columns)} | (log.tables() if with_requests else {})
 
     def _of_service(self, numbers: Sequence[int], weights: Sequence[float], log: TrafficLog | None) -> list[FloatArray]:
         """Sum the calls to one service by interval, and log their requests."""

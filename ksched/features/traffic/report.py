@@ -265,9 +265,9 @@ def figures(comparison: Comparison, workload: str) -> list[Figure]:
 
 def _flows(run: RunTables) -> pd.DataFrame:
     """Sum a run's requests by route and distance."""
-    rows = _measured(run)
-    assert rows is not None
     has_zones = run.nodes["zone"].nunique() > 1
+    rows = _measured(run, "zone_traffic" if has_zones else "traffic")
+    assert rows is not None
     ends = ["from_zone", "to_zone"] if has_zones else ["caller", "called"]
     sums = rows.groupby([*ends, "reached"], observed=True, dropna=False)["requests"].sum().reset_index()
     source, target = (sums[end].astype("string").fillna("none" if has_zones else "clients") for end in ends)

@@ -1,6 +1,6 @@
 recorded:
   traffic:
-    row: "One row per interval, caller, callee, outcome and pair of zones, with expected values. Requires `traffic`."
+    row: "One row per interval, caller, callee and outcome, with expected values. Requires `traffic`."
     columns:
       t_us: [time, "When the interval began."]
       caller: [text, "The caller; null: clients outside the cluster."]
@@ -11,8 +11,14 @@ recorded:
       requests: [number, "Requests with this outcome.", requests]
       latency_us: [integer, "Latency per request.", us]
       bytes: [number, "Bytes sent and received.", bytes]
+  zone_traffic:
+    row: "One row per interval, pair of zones and distance, summed over the calls. Requires `traffic`."
+    columns:
+      t_us: [time, "When the interval began."]
       from_zone: [text, "The caller's zone, or else its region; null without one, and for lost requests."]
       to_zone: [text, "Likewise for the responding pod."]
+      reached: [text, "As in `traffic`."]
+      requests: [number, "Requests on this route.", requests]
   locality:
     row: "One row per interval and callee, from where the pods ran. Requires `traffic`."
     columns:

@@ -15,6 +15,7 @@ def written(folder, text):
     "text",
     [
         "caller,called,rate,answer\ns/web,s/db,2.5,2Ki\ns/web,s/idle,0,\n",
+        "time,namespace,caller,called,rate,answer\n12:00,s,web,s/db,2.5,2Ki\n",
         "From;To;RPS;Response (KiB)\ns/web;s/db;2,5;2\n",
         "source_workload,source_namespace,destination_workload,destination_namespace,rpm,bytes\nweb,s,db,s,150,2048\n",
     ],
@@ -28,6 +29,7 @@ def test_calls(tmp_path, text):
     [
         "from,to,rtt\neu-1,us-1,80\n",
         "src_region,dst_region,latency_s\neu-1,us-1,0.08\n",
+        "zone_a,zone_b,rtt\neu-1,us-1,80\n",
         "from,to,ping\neu-1,us-1,80000us\n",
         ",eu-1,us-1\neu-1,,80\nus-1,,\n",
         ";us-1;eu-1\neu-1;80,0;\n",
@@ -41,6 +43,7 @@ def test_round_trips(tmp_path, text):
 @pytest.mark.parametrize(
     ("read", "text", "message"),
     [
+        (read_calls, "time,caller,called,rate\n0,a,b,1\n60,a,b,2\n", "t.csv:3.*at another time"),
         (read_calls, "who,called,rate\na,b,1\n", "caller is missing"),
         (read_calls, "caller,called,rate\na,b,1\na,c,\n", "t.csv:3.*not a rate"),
         (read_calls, "caller,called,rate,zone\na,b,1,eu\n", "t.csv:2.*only clients"),

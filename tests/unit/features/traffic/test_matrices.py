@@ -104,6 +104,6 @@ def test_proxies_that_are_never_stale_give_the_same_requests(seed):
     sums = []
     for options in ({}, {"proxy": {"min_sync_period": 0}}):
         rows = replay(cluster(pods), traffic, cluster=options).table("traffic")
-        keys = ["t_us", "caller", "called", "reached", "tries", "latency_us", "from_zone", "to_zone"]
+        keys = ["t_us", "caller", "called", "reached", "tries", "latency_us"]
         sums.append(rows.groupby([rows[key].astype(object).fillna("") for key in keys])["requests"].sum().to_dict())
     assert sums[0] == pytest.approx(sums[1])
