@@ -192,7 +192,7 @@ class Peers:
     @property
     def own_replicas(self) -> Int64Array:
         """The replicas of the pod's own service on each node, int64[n]."""
-        return self._placed[0, self._rows]
+        return np.asarray(self._placed[0, self._rows])
 
     @property
     def own_wanted(self) -> int:

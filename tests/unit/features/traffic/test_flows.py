@@ -52,8 +52,7 @@ def test_requests_are_spread_evenly_and_told_by_distance(tmp_path):
     pairs = [(one, other) for w, one in placed for v, other in placed if (w, v) == ("w0", "w1")]
     near = Counter("node" if a == b else "zone" if zone[a] == zone[b] else "far" for a, b in pairs)
     rows = output.tables["traffic"].to_pandas()
-    settled = rows[rows["t_us"] == 60 * S].groupby("reached", observed=True)
-    settled = settled.agg({"requests": "sum", "latency_us": "mean", "bytes": "sum"})
+    settled = rows[rows["t_us"] == 60 * S].set_index("reached")
     assert settled["requests"].to_dict() == pytest.approx({key: 600 * n / len(pairs) for key, n in near.items()})
     assert settled["latency_us"].to_dict() == {key: 2000 + {"node": 50, "zone": 250, "far": 1000}[key] for key in near}
     assert settled["bytes"].sum() == pytest.approx(600 * 4096)
@@ -105,10 +104,12 @@ def test_a_run_without_calls_has_no_such_table_and_no_proxy(tmp_path):
     trace(tmp_path)
     experiment = load_experiment(experiment_file(tmp_path, axes={"traffic": {"none": {}, "some": traffic()}}))
     without, with_calls = (Simulation(spec, lambda done, total: None) for spec in make_plan(experiment).selected)
-    assert hasattr(with_calls.cluster, "proxies")
+    assert not hasattr(with_calls.cluster, "proxies")  # no endpoint can be stale
     assert not hasattr(without.cluster, "proxies")
     without.run()
     assert "traffic" not in without.output().tables
+    with_calls.run()
+    assert "traffic" in with_calls.output().tables
 
 
 @pytest.mark.slow
