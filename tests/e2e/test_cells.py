@@ -100,7 +100,7 @@ def test_the_value_and_the_test_come_from_the_same_runs():
     assert "Values are per cell of 4 nodes." in str(result.answer) and "all 8 cells" in str(result.answer)
     console = Console(width=100, file=io.StringIO(), record=True)
     console.print(one_screen(result.comparison, console.width))
-    assert re.search("change +95% CI +wins", console.export_text())
+    assert re.search(r"by 72 to 74%\s+\(95% CI\)", console.export_text())
 
 
 @pytest.mark.slow

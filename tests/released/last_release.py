@@ -24,13 +24,17 @@ REASONS = ("corrected", "wording", "internal")
 PUBLIC_TESTS = (
     "tests/docs/test_documents.py::test_what_a_document_shows_happens",
     "tests/e2e",
-    "tests/unit/testing/contract",
     "tests/unit/experiments/evaluation",
     "tests/unit/gym",
     "tests/unit/objective",
-    "tests/unit/testing",
+    "tests/unit/testing/contract",
+    "tests/unit/testing/test_cluster.py",
     "tests/unit/experiments/tuning",
     "tests/unit/test_public.py",
+    # Up to 0.11.0:
+    "tests/unit/contract",
+    "tests/unit/evaluation",
+    "tests/unit/tuning",
 )
 """The manual's examples, the commands, and the packages whose tests mostly call public names."""
 SOURCE = ("ksched/", "plugins/")
