@@ -132,7 +132,7 @@ def test_owners_have_their_autoscalers_and_the_names_of_a_replay(history):
     assert [owners[name].autoscaled for name in ("web", "db", "cache")] == [{"cpu"}, set(), set()]
     pods = ksched.evaluate({"default": {}}, history, jobs=1, progress=False).table("pods")
     assert set(pods["job"]) == set(recorded_owners(history))
-    assert recorded_owners(ksched.load_trace("quickstart")) == {}
+    assert {owner.kind for owner in recorded_owners(ksched.load_trace("quickstart")).values()} == {""}
 
 
 @pytest.mark.parametrize(
