@@ -123,7 +123,13 @@ class _AliasLoader:
 
     def exec_module(self, module: ModuleType) -> None:
         warn(module.__name__, self._target.name, _ALIASED_SINCE)
-        sys.modules[module.__name__] = import_module(self._target.name)
+        target = import_module(self._target.name)
+        sys.modules[module.__name__] = target
+        # Importing a submodule again would bind it to the package, in place of a function of the same name.
+        for name, value in vars(target).items():
+            submodule = sys.modules.get(f"{target.__name__}.{name}")
+            if submodule is not None and submodule is not value:
+                sys.modules[f"{module.__name__}.{name}"] = submodule
 
     def get_code(self, name: str) -> CodeType:
         """Return the target's code, for ``python -m``."""

@@ -47,6 +47,12 @@ def test_an_alias_is_the_module_itself_and_serves_a_whole_package() -> None:
             import_module(f"ksched.{old}.no_such_module")
 
 
+def test_an_alias_keeps_a_function_that_is_named_after_its_module() -> None:
+    from ksched.documents.validated import validated
+
+    assert import_module("ksched.common.documents").validated is validated
+
+
 def test_moved_names_resolve() -> None:
     for old, targets in _compat.MOVED_NAMES.items():
         for new, entries in targets.items():
