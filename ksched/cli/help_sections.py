@@ -8,7 +8,7 @@ from typer.core import TyperCommand
 
 COMPARE_SECTIONS = {
     "Policies": ("policy", "arg", "baseline", "rival"),
-    "Workload and cluster": ("load", "quota", "autoscale", "price", "data"),
+    "Workload and cluster": ("load", "quota", "autoscale", "price", "calls", "round_trips", "data"),
     "Metrics and evidence": ("metric", "draws", "until"),
     "Running": ("only", "dry_run", "jobs", "executor", "yes"),
     "Output": ("output", "figures", "verbose", "profile_plugins"),
