@@ -27,6 +27,8 @@ from ksched.live.connection import Connection
 from ksched.testing.conformance.control_plane import ControlPlane
 
 COLUMNS = ("job", "created", "nominated", "bound", "ended", "node", "outcome", "attempts")
+_TLS_SHUTDOWN_S = 0.5
+"""A TLS connection may still be closing when its session has closed, and needs the event loop until then."""
 _PODS = "/api/v1/namespaces/default/pods"
 _ATTEMPT = re.compile(r'"Attempting to schedule pod" pod="default/([^"]+)"')
 _START_S = 60
@@ -135,6 +137,7 @@ class _Replay:
                 pass
             for timer in self._timers:
                 timer.cancel()
+        await asyncio.sleep(_TLS_SHUTDOWN_S)
         if self._open:
             raise InputError(
                 f"{len(self._open)} pods never ended, such as {min(self._open)}", hint="check that they fit the nodes"
