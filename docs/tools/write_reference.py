@@ -158,7 +158,7 @@ or `--column nodes.cpu=NAME` for the node table.
 ## Usage
 
 These are the columns of a table given with `--usage`. In both tables, usage and limits have
-[many more headers](../guides/importing-usage.md#headers).
+[many more headers](rules/table-formats.md#headers).
 
 {_known_columns(USAGE_COLUMNS)}
 

@@ -55,11 +55,10 @@ COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls"
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"
 REAL_CLUSTER = "real-cluster.md"
-IN_THE_CLONE = ("README.md", "tour.md", "cluster-capacity.md", "cluster-history.md", "operators.md")
+IN_THE_CLONE = ("README.md", "tour.md", "capacity.md", "cluster-history.md", "operators.md")
 NIGHTLY = "<!-- not run: left to the nightly run -->"
 LONG_GUIDES = {
     "editing-traces.md",
-    "run-time-models.md",
     "search.md",
     "serve.md",
     "sweeps.md",

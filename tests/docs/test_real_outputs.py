@@ -11,11 +11,12 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [
-    (ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/tutorial.md", "docs/guides/usage.md")
+    (ROOT / name).read_text(encoding="utf-8")
+    for name in ("README.md", "docs/tutorial.md", "docs/guides/public-traces.md", "docs/guides/usage.md")
 ]
 FILES = dict(re.findall(r"```python\n# file: (\S+)\n(.*?)```", "".join(PAGES), re.DOTALL))
 SHOWN = re.findall(r"<!-- not run: downloads a trace -->\n```console\n\$ (.*?)\n(.*?)```", "".join(PAGES), re.DOTALL)
-TRACES = ("google-overcommitted", "google-jobs", "azure-ssd", "openb", "philly-large")
+TRACES = ("google-overcommitted", "google-jobs", "azure-ssd", "openb", "philly-large", "kth-busy")
 
 
 def commands_on(trace):

@@ -1,7 +1,8 @@
 """Serve the cluster of a run to an external scheduler on loopback.
 
 The scheduler lives in real time, so virtual time follows the wall clock while it may be working. Virtual time jumps to
-the next change of a pod or node when the scheduler has nothing to do; docs/guides/external-schedulers.md has the rules.
+the next change of a pod or node when the scheduler has nothing to do.
+See docs/reference/rules/scheduler-processes.md.
 """
 
 from __future__ import annotations

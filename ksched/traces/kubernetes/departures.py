@@ -1,7 +1,7 @@
 """Tell from a node's taints and the ends of its pods whether it crashed, was drained or was scaled down.
 
 Sources: cluster-autoscaler/utils/taints, Karpenter's pkg/apis/v1/taints.go and node/termination, and Kubernetes'
-pkg/controller/podgc. docs/guides/autoscaling.md states the rules.
+pkg/controller/podgc. docs/reference/rules/history-conversion.md states the rules.
 """
 
 from __future__ import annotations
