@@ -84,7 +84,7 @@ def _scores_of_suite_3() -> list[str]:
     rows = {name: row | {"held-out": later[name]["score"]} for name, row in _with_ceiling(main).items()}
     scores = [[rows[name][column] for name in main.shipped] for column in ("score", "held-out")]
     return [
-        "Speed-up over the default profile on the main stage of [suite 3](../details/benchmark.md#suite-3), which "
+        "Speed-up over the default profile on the main stage of [suite 3](rules/suites.md#suite-3), which "
         "explains the abbreviations; higher is better. A scenario has six workloads, so small differences can be "
         "noise. The last two columns are the speed-ups of the tails over all scenarios.",
         _ranking(rows, headings),
@@ -96,7 +96,7 @@ def _scores_of_suite_3() -> list[str]:
 def _scores_of_suite_2() -> list[str]:
     suite = load_suite(2).first_stage
     return [
-        "The quick stage of [suite 2](../guides/benchmark.md#suites-1-and-2) has small, generated workloads:",
+        "The quick stage of [suite 2](rules/suites.md#suites-1-and-2) has small, generated workloads:",
         _ranking(suite.scores(), {name: name for name in ["score", *suite.scored]}),
     ]
 

@@ -1,7 +1,7 @@
 """Decide whether the periods of one replay can be tested like independent replicates.
 
 Periods share a queue. They are nearly independent if it drains well within a period, and a backlog that outlasts them
-makes one incident count several times. docs/background/statistics.md has the measured error rates.
+makes one incident count several times. docs/reference/rules/error-rates.md has the measured error rates.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Read from a run's tables which rules it ran under, and which of the experiment's rules it broke.
 
-See docs/background/statistics.md. Results of every release are checked, as far as they have the tables.
+See docs/reference/rules/eligibility.md. Results of every release are checked, as far as they have the tables.
 """
 
 from __future__ import annotations

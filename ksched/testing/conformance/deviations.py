@@ -1,7 +1,7 @@
 """Known, named deviations from kube-scheduler's decisions.
 
 The conformance run still counts what a deviation covers as disagreement; it reports it by name, so that a known
-difference cannot hide a new one. docs/conformance.md says why each is there.
+difference cannot hide a new one. docs/reference/rules/model-checks.md says why each is there.
 """
 
 from __future__ import annotations
