@@ -474,7 +474,7 @@ class _Resolver:
 
 def _with_recorded_calls(cell: Cell, trace: TraceSummary, replay: dict[str, Any]) -> tuple[Cell, dict[str, Any]]:
     """Replay a trace's own calls from its own placement, whatever the defaults, unless the experiment has others."""
-    traffic = {"calls": trace.calls, "interval": "1h", **cell.cluster.data.get("traffic", {})}
+    traffic = {"calls": trace.calls, "interval": "1h", "endpoints": "current", **cell.cluster.data.get("traffic", {})}
     if trace.has_recorded_nodes and "start" not in cell.trace.data.get("replay", {}):
         replay = replay | {"start": "recorded"}
     return replace(cell, cluster=cell.cluster.with_keys({"traffic": traffic})), replay

@@ -805,6 +805,11 @@ def round_trips(s, rng):
     s.configure(traffic={"round_trips": trips, "calls": calls})
 
 
+@feature(0.4, needs="traffic")
+def chosen_endpoints(s, rng):
+    s.configure(traffic={"endpoints": rng.choice(["current", "synced"])})
+
+
 @feature(0.3, needs="traffic", full_model=True)
 def stale_endpoints(s, rng):
     s.configure(proxy={"enabled": True})

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.priorities import PROXY
-from ksched.cluster.proxy.config import ProxyConfig
+from ksched.cluster.proxy.config import ProxyConfig, next_sync
 from ksched.cluster.proxy.service_port import Reach, ServicePort, service_ports
 from ksched.objects.core.networking import EndpointSlice, Service
 from ksched.objects.core.node import Node
@@ -99,15 +99,8 @@ class KubeProxies:
 
     def _plan_sync(self) -> None:
         self._is_syncing = True
-        self._kernel.call_at(self._next_sync(), self._sync, priority=PROXY)
-
-    def _next_sync(self) -> int:
-        """Now, or when the least time since the last sync is over. One without a change is due every sync period."""
-        now, config = self._kernel.now, self.config
-        if self._last_sync is None:
-            return now
-        idle = (now - self._last_sync) // config.sync_period * config.sync_period
-        return max(now, self._last_sync + idle + config.min_sync_period)
+        time = next_sync(self.config, self._last_sync, self._kernel.now)
+        self._kernel.call_at(time, self._sync, priority=PROXY)
 
     def _sync(self) -> None:
         """Work out the rules of what has changed; they apply once they are written."""

@@ -1,7 +1,7 @@
 """Requests between workloads, through Services.
 
 ``members.py`` matches the calls to a trace, and plugins read them through ``ksched/tables/network.py``.
-``matrices.py`` computes the traffic from where the pods ran. Only where endpoints can be stale, ``flows.py`` follows
+``matrices.py`` computes the traffic from the pods' ``stays.py``. Under faults or delays, ``flows.py`` follows
 each kube-proxy instead. Both write ``log.py``.
 """
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
@@ -24,6 +25,7 @@ from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
     from ksched.cluster.proxy.connections import Connection
+    from ksched.features.traffic.members import Members
     from ksched.runs.builder import AssembledCluster
 
 
@@ -41,14 +43,16 @@ class TrafficFeature(Feature[TrafficOptions]):
     def _is_snapshot(self) -> bool:
         return self.setup.replay is not None and self.setup.replay["mode"] == "snapshot"
 
-    def check(self, replay: Mapping[str, Any]) -> None:
+    @cached_property
+    def _members(self) -> Members:
         from ksched.features.traffic.members import Members
 
+        return Members(self.setup.trace(), self.options.listed)
+
+    def check(self, replay: Mapping[str, Any]) -> None:
         if not self._is_snapshot or self._why_proxies():
             self.require_timed_replay(replay)
-        members = Members(self.setup.trace(), self.options.listed)
-        if self._why_proxies():
-            members.services(self.options.service)
+        self._members.services(self.options.service, skips_others=not self._why_proxies())
         self._check_sites(sorted({Site.of(node.metadata.labels) for node in self.setup.possible_nodes()}))
 
     def _check_sites(self, sites: Sequence[Site]) -> None:
@@ -69,7 +73,7 @@ class TrafficFeature(Feature[TrafficOptions]):
             raise InputError(f"there is no round trip between {first} and {second}", where=where, hint=hint) from None
 
     def _why_proxies(self) -> str | None:
-        """Say why requests have to follow each kube-proxy's own rules; None if these are never stale."""
+        """Say why requests have to follow each kube-proxy's own rules; None if the pods' stays decide them."""
         from ksched.runs.direct.cluster import COMPONENTS, changed_options
 
         if self.setup.options.proxy.enabled:
@@ -91,7 +95,6 @@ class TrafficFeature(Feature[TrafficOptions]):
 
     def attach(self, cluster: Cluster) -> None:
         from ksched.features.traffic.flows import Traffic
-        from ksched.features.traffic.members import Members
 
         if self.setup.on_request is not None:
             return
@@ -102,7 +105,7 @@ class TrafficFeature(Feature[TrafficOptions]):
                 hint="send requests with cluster.connect, or use ksched play",
             )
         kernel = self._kernel = cluster.kernel
-        members = self._members = Members(self.setup.trace(), self.options.listed)
+        members = self._members
         self._flows = Traffic(cluster, self.options, members) if self._why_proxies() else None
         wanted = members.wanted_replicas()
         self._network = Network(
@@ -152,18 +155,24 @@ class TrafficFeature(Feature[TrafficOptions]):
         return {} if self._flows is None else self._flows.finish().tables()
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
-        from ksched.features.traffic.matrices import PlacedTraffic, Stays, held_placement
+        from ksched.features.traffic.matrices import PlacedTraffic, held_placement
+        from ksched.features.traffic.stays import Stays
 
         end_us = end_ns // 1000
+        options = self.options
         if self._is_snapshot:
+            options = options.model_copy(update={"endpoints": "current"})
             end_us = self.options.interval // 1000
             pods = held_placement(pods)
         stays = []
         for node, times in enumerate(self._lives.values()):
             stays += [(node, begin, begin, end) for begin, end in zip(times[::2], [*times, end_us][1::2], strict=False)]
         nodes = Stays(*np.array(stays, np.int64).reshape(-1, 4).T)
-        placed = PlacedTraffic(self._members, self.options, pods, self._sites, nodes, end_us)
-        return placed.tables(with_requests=self._flows is None)
+        placed = PlacedTraffic(self._members, options, pods, self._sites, nodes, end_us)
+        tables = {"locality": placed.locality()}
+        if self._flows is None:
+            tables |= placed.requests().tables()
+        return tables
 
 
 FEATURE = TrafficFeature

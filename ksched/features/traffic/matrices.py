@@ -1,4 +1,4 @@
-"""Compute the traffic of a finished run from where its pods ran, with endpoints that are never stale.
+"""Compute the traffic of a finished run from where its pods ran.
 
 For each call, the replicas of both sides are matrices: a row for each stretch of time in which neither changes, and a
 column for each node that either has used. All results are sums over these.
@@ -17,41 +17,13 @@ from ksched.features.traffic.log import FAR, NODE, ZONE, CallResult, TrafficLog,
 from ksched.features.traffic.members import Members
 from ksched.features.traffic.options import Call, TrafficOptions, traffic_of
 from ksched.features.traffic.routing import Routing, routing_of
+from ksched.features.traffic.stays import Stays, as_synced
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched.tables.network import Site
 
 _MAX_CELLS = 1 << 20
 """Of one matrix. A longer run is computed in parts."""
 _SUMS = ("traffic", "placed", "colocated", "on_node", "in_zone", "peak_load")
-
-
-class Stays(NamedTuple):
-    """When some pods were ``created``, and from when until when (us) each ran on its ``node``; -1 if on none."""
-
-    node: Int64Array
-    created: Int64Array
-    begin: Int64Array
-    end: Int64Array
-
-    def take(self, rows: Int64Array | BoolArray) -> Stays:
-        """Select some of them."""
-        return Stays(*(values[rows] for values in self))
-
-    def running(self, times: Int64Array, nodes: Int64Array) -> FloatArray:
-        """Count those that run on each of some sorted nodes, at each of some sorted times."""
-        own = self.take(self.node >= 0)
-        return _counts(own.begin, own.end, nodes.searchsorted(own.node), times, len(nodes))
-
-    def existing(self, times: Int64Array) -> FloatArray:
-        """Count those that run or wait."""
-        return _counts(self.created, self.end, np.zeros_like(self.node), times, 1)[:, 0]
-
-
-def _counts(begins: Int64Array, ends: Int64Array, columns: Int64Array, times: Int64Array, width: int) -> FloatArray:
-    size = (len(times) + 1) * width
-    changes = np.bincount(times.searchsorted(begins) * width + columns, minlength=size)
-    changes -= np.bincount(times.searchsorted(ends) * width + columns, minlength=size)
-    return changes.reshape(len(times) + 1, width)[:-1].cumsum(axis=0, dtype=np.float64)
 
 
 def _share(part: FloatArray | BoolArray, whole: FloatArray) -> FloatArray:
@@ -79,30 +51,43 @@ def _chances(routing: Routing, on_node: FloatArray, in_zone: FloatArray, lacks_z
     return _Chances(zone + _share(by_node, on_node), zone, far)
 
 
+class _Sides(NamedTuple):
+    """The pods of a call. Requests go to the ``endpoints``, of which the ``called`` ones answer."""
+
+    callers: Stays
+    called: Stays
+    endpoints: Stays
+
+
 class _Stretches:
     """Some successive stretches of one call, between ``edges`` (us).
 
     Attributes:
-        callers: The replicas by stretch and node, as ``called`` are.
+        callers: The replicas by stretch and node, as ``called`` and ``endpoints`` are.
         sent: The share of the requests that comes from each node.
         of_site: Marks the nodes (rows) of each site.
     """
 
     def __init__(
-        self, sides: Sequence[Stays], edges: Int64Array, nodes: Int64Array, sites: Sequence[Site], routing: Routing
+        self, sides: _Sides, edges: Int64Array, nodes: Int64Array, sites: Sequence[Site], routing: Routing
     ) -> None:
         self.edges = edges
         self.nodes = nodes
-        self.callers, self.called = (side.running(edges[:-1], nodes) for side in sides)
-        self.wanted_callers, self.wanted_called = (side.existing(edges[:-1]) for side in sides)
+        self.callers, self.called, self.endpoints = (side.running(edges[:-1], nodes) for side in sides)
+        self.wanted_callers = sides.callers.existing(edges[:-1])
+        self.wanted_called = sides.called.existing(edges[:-1])
         self.sites = sorted({sites[node] for node in nodes.tolist()})
         self.site = np.array([self.sites.index(sites[node]) for node in nodes.tolist()], np.int64)
         self.of_site = (self.site[:, None] == np.arange(len(self.sites))).astype(np.float64)
         self.by_site = self.called @ self.of_site
         self.in_zone = self.by_site[:, self.site]
         lacks_zone = np.array([not site.zone for site in self.sites], np.bool_)[self.site]
-        self.chances = _chances(routing, self.called, self.in_zone, lacks_zone)
+        self.chances = _chances(routing, self.endpoints, self._zone_sums(self.endpoints), lacks_zone)
         self.sent = _share(self.callers, self.callers.sum(axis=1, keepdims=True))
+
+    def _zone_sums(self, values: FloatArray) -> FloatArray:
+        """Give each node the sum over its zone."""
+        return np.asarray((values @ self.of_site)[:, self.site])
 
     def locality(self) -> dict[str, FloatArray]:
         """Return shares of the traffic. That of a replica which waits for a node is never local."""
@@ -122,14 +107,13 @@ class _Stretches:
     def received(self) -> FloatArray:
         """Return the share of the requests that goes to each node."""
         node, zone, far = (self.sent * chance for chance in self.chances)
-        from_zone = ((zone - far) @ self.of_site)[:, self.site]
+        from_zone = self._zone_sums(zone - far)
         return np.asarray(self.called * (node - zone + from_zone + far.sum(axis=1, keepdims=True)))
 
     def outcomes(self, log: TrafficLog, number: int, *, outside: bool) -> Iterator[tuple[CallResult, FloatArray]]:
         """Yield the share of each outcome. A request whose answer is late is tried again."""
         by_caller: list[tuple[CallResult, BoolArray, FloatArray]] = []
-        failing = (self.chances.node == 0).astype(np.float64)
-        failing[~self.called.any(axis=1)] = 1
+        failing = self._unanswered()
         for result, callers, chance in self._first_tries():
             if log.is_in_time(number, result):
                 by_caller.append((result, callers, chance))
@@ -143,6 +127,15 @@ class _Stretches:
         # Clients outside call all the same where no node takes them in.
         is_unheard = ~self.callers.any(axis=1) & (self.wanted_called > 0) & outside
         yield log.lost, left.sum(axis=1) + is_unheard
+
+    def _unanswered(self) -> FloatArray:
+        """Return the chance that a request from each node finds no endpoint, or one whose pod is gone."""
+        node, zone, far = self.chances
+        gone = self.endpoints - self.called
+        in_zone = self._zone_sums(gone)
+        chance = node * gone + zone * (in_zone - gone) + far * (gone.sum(axis=1, keepdims=True) - in_zone)
+        has_endpoint = (node > 0) & self.endpoints.any(axis=1, keepdims=True)
+        return np.where(has_endpoint, chance, 1.0)
 
     def _first_tries(self) -> Iterator[tuple[CallResult, BoolArray, FloatArray]]:
         for number, source in enumerate(self.sites):
@@ -195,48 +188,57 @@ class PlacedTraffic:
         rows: defaultdict[str, list[int]] = defaultdict(list)
         for row, job in enumerate(pods["job"].to_pylist()):
             rows[job].append(row)
-        self._stays = {}
+        own_rows = {}
         for name, jobs in members.jobs.items():
-            self._stays[name] = stays.take(np.array([row for _, job in jobs for row in rows[job]], np.int64))
+            own_rows[name] = np.array([row for _, job in jobs for row in rows[job]], np.int64)
+        self._stays = {name: stays.take(own) for name, own in own_rows.items()}
+        called = {call.called: own_rows[call.called] for call in self._calls}
+        if options.waits_for_syncs:
+            stays = as_synced(stays, np.unique(np.concatenate(list(called.values()))))
+        self._endpoints = {name: stays.take(own) for name, own in called.items()}
 
-    def tables(self, *, with_requests: bool) -> dict[str, pa.Table]:
-        """Build the table ``locality``, and ``traffic`` unless kube-proxies have given that."""
+    def requests(self) -> TrafficLog:
+        """Log the outcomes of all requests."""
         log = TrafficLog(self._calls, self._options)
+        for number, call in enumerate(self._calls):
+            requests: defaultdict[CallResult, FloatArray] = defaultdict(lambda: np.zeros(len(self._bins) - 1))
+            for part in self._stretches(call, self._endpoints[call.called]):
+                for result, shares in part.outcomes(log, number, outside=call.caller is None):
+                    requests[result] += call.rate * self._seconds(part.edges, shares)
+            for result, by_interval in requests.items():
+                log.add_all(number, result, by_interval)
+        return log
+
+    def locality(self) -> pa.Table:
+        """Build the table ``locality``, which depends only on the placement."""
         by_called: defaultdict[str, list[int]] = defaultdict(list)
         for number, call in enumerate(self._calls):
             by_called[call.called].append(number)
         weights = traffic_of(self._calls)
         sums = np.zeros((len(by_called), len(_SUMS), len(self._bins) - 1))
         for own, numbers in zip(sums, by_called.values(), strict=True):
-            own[:] = self._of_service(numbers, weights, log if with_requests else None)
+            own[:] = self._of_service(numbers, weights)
         interval, service = np.nonzero(sums[:, 0].T)
         columns = {"t_us": self._bins[interval], "called": texts(list(by_called), service)}
         for name, values in zip(_SUMS, sums[service, :, interval].T, strict=True):
             columns[name] = pa.array(values, mask=np.isnan(values))
-        return {"locality": pa.table(columns)} | (log.tables() if with_requests else {})
+        return pa.table(columns)
 
-    def _of_service(self, numbers: Sequence[int], weights: Sequence[float], log: TrafficLog | None) -> list[FloatArray]:
-        """Sum the calls to one service by interval, and log their requests."""
+    def _of_service(self, numbers: Sequence[int], weights: Sequence[float]) -> list[FloatArray]:
+        """Sum the calls to one service by interval."""
         sums = {name: np.zeros(len(self._bins) - 1) for name in _SUMS}
         called = self._stays[self._calls[numbers[0]].called]
         nodes = np.unique(called.node[called.node >= 0])
         received = np.zeros((len(self._bins) - 1, len(nodes)))
         for number in numbers:
             call = self._calls[number]
-            requests: defaultdict[CallResult, FloatArray] = defaultdict(lambda: np.zeros(len(self._bins) - 1))
-            for part in self._stretches(call):
+            for part in self._stretches(call, called):
                 for name, shares in part.locality().items():
                     sums[name] += weights[number] * self._seconds(part.edges, shares)
                 if self._routing(call) is not Routing.RANDOM:
                     received += call.rate * self._seconds(
                         part.edges, part.received()[:, part.nodes.searchsorted(nodes)]
                     )
-                if log is not None:
-                    for result, shares in part.outcomes(log, number, outside=call.caller is None):
-                        requests[result] += call.rate * self._seconds(part.edges, shares)
-            if log is not None:
-                for result, by_interval in requests.items():
-                    log.add_all(number, result, by_interval)
         sums["peak_load"] = self._peak_load(called, nodes, received)
         return list(sums.values())
 
@@ -257,13 +259,15 @@ class PlacedTraffic:
     def _routing(self, call: Call) -> Routing:
         return routing_of(self._options.service, outside=call.caller is None)
 
-    def _stretches(self, call: Call) -> Iterator[_Stretches]:
+    def _stretches(self, call: Call, endpoints: Stays) -> Iterator[_Stretches]:
         if call.caller is None:
             is_entry = np.array([call.zone in (None, *site) for site in self._sites], np.bool_)
             callers = self._nodes.take(is_entry[self._nodes.node])
         else:
             callers = self._stays[call.caller]
-        sides = callers, self._stays[call.called]
+        called = self._stays[call.called]
+        answering = called._replace(begin=np.minimum(endpoints.begin, called.end))
+        sides = _Sides(callers, answering, endpoints)
         first_us = call.begin // 1000
         last_us = self._end_us if call.end is None else min(call.end // 1000, self._end_us)
         times = np.concatenate([[first_us, last_us], *(values for side in sides for values in side[1:])])

@@ -98,6 +98,11 @@ class TrafficOptions(Options):
     )
     timeout: Duration = Field(1 * SECOND, description="request timeout; a later answer is lost")
     retries: NonNegativeInt = Field(0, description="number of retries before a request is lost")
+    endpoints: Literal["current", "synced"] | None = Field(
+        None,
+        description="without faults or delays, whether requests go to the pods that run, or to those of kube-proxy's "
+        "last sync, up to a second ago; default: `current` with `round_trips` or `defaults: auto`, otherwise `synced`",
+    )
     interval: Annotated[Duration, Field(gt=0)] = Field(
         1 * MINUTE, description="aggregation interval of the table `traffic`"
     )
@@ -131,6 +136,13 @@ class TrafficOptions(Options):
         """The calls, once a file that lists them has been read."""
         assert not isinstance(self.calls, str)
         return self.calls
+
+    @property
+    def waits_for_syncs(self) -> bool:
+        """Whether endpoints change only when kube-proxy syncs its rules."""
+        if self.endpoints is None:
+            return not self.round_trips
+        return self.endpoints == "synced"
 
     @property
     def distances(self) -> Distances:

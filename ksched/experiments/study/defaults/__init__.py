@@ -67,6 +67,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
     draft.apply(setting.choose_usage(request, asked))
     draft.apply(setting.choose_rollout(request))
     draft.apply(setting.choose_traffic_interval(request))
+    draft.apply(setting.choose_endpoints(request))
     draft.apply(setting.choose_risk_limits(request))
     for trace in request.traces:
         draft.apply(setting.choose_replay(request, asked, trace))

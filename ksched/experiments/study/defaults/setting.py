@@ -154,6 +154,14 @@ def choose_traffic_interval(request: Request) -> Iterator[Step]:
         yield Setting(f"{request.feature_key('traffic')}.interval", interval, "the trace is long")
 
 
+def choose_endpoints(request: Request) -> Iterator[Step]:
+    """Keep the few requests that are lost between two syncs of kube-proxy from deciding a study of latency."""
+    if not (request.is_timed and request.cluster_values("traffic.calls")):
+        return
+    if not any(map(request.cluster_values, ("traffic.endpoints", "traffic.round_trips", "faults", "proxy"))):
+        yield Setting(f"{request.feature_key('traffic')}.endpoints", "current", "nothing fails")
+
+
 def choose_risk_limits(request: Request) -> Iterator[Step]:
     """Keep a policy from winning by what it risks."""
     if "risk_limits" in request.keys or not request.is_timed:

@@ -87,10 +87,14 @@ RULES = [
 
 @pytest.mark.sample(8)
 @pytest.mark.parametrize("seed", range(24))
-def test_proxies_that_are_never_stale_give_the_same_requests(seed):
+@pytest.mark.parametrize(("endpoints", "proxy"), [("current", {"min_sync_period": 0}), ("synced", {"enabled": True})])
+def test_the_modelled_proxies_give_the_same_requests(seed, endpoints, proxy):
     rng = np.random.default_rng(seed)
-    starts = rng.integers(0, 200, 12)
-    pods = [("abc"[n % 3], rng.integers(5), start, start + rng.integers(10, 300)) for n, start in enumerate(starts)]
+    # Of several changes at one instant, a sync sees an arbitrary one.
+    starts = rng.integers(0, rng.choice([4, 200]), 12) + np.arange(12) / 16
+    pods = [
+        ("abc"[n % 3], rng.integers(5), start, start + rng.choice([1, 40, 41, 290])) for n, start in enumerate(starts)
+    ]
     calls = [
         {"caller": caller, "called": called, "rate": 5, "answer": 10} for caller, called in ("ab", "bc", "ca", "aa")
     ]
@@ -100,9 +104,10 @@ def test_proxies_that_are_never_stale_give_the_same_requests(seed):
         "service": RULES[seed % 4],
         "timeout": ["1s", "50ms", "100us"][seed % 3],
         "retries": seed // 12,
+        "endpoints": endpoints,
     }
     sums = []
-    for options in ({}, {"proxy": {"min_sync_period": 0}}):
+    for options in ({}, {"proxy": proxy}):
         rows = replay(cluster(pods), traffic, cluster=options).table("traffic")
         keys = ["t_us", "caller", "called", "reached", "tries", "latency_us"]
         sums.append(rows.groupby([rows[key].astype(object).fillna("") for key in keys])["requests"].sum().to_dict())
