@@ -5,6 +5,7 @@ Those use the filters of the scheduler's profile, as the cluster-autoscaler runs
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -82,6 +83,17 @@ class Trials:
         if required is None:
             return np.ones(self.table.n, dtype=np.bool_)
         return np.asarray(np.logical_and.reduce(NodeView(self.table).free_of(required.resources) >= required.amounts))
+
+    def each_has_resources(self, pods: Iterable[PodView], nodes: BoolArray) -> bool:
+        """Test whether each pod by itself would find its resources on one of some nodes."""
+        amounts: defaultdict[tuple[str, ...], list[Int64Array]] = defaultdict(list)
+        for required in filter(None, map(self._required_by, pods)):
+            amounts[required.resources].append(required.amounts)
+        for resources, by_pod in amounts.items():
+            free = NodeView(self.table).free_of(resources)[:, nodes]
+            if not (free >= np.array(by_pod)).all(axis=1).any(axis=1).all():
+                return False
+        return True
 
     def consumed_resources(self, pod: PodView) -> tuple[tuple[str, int], ...]:
         """Return the positive amounts that must be free for a pod, and that it then holds."""
@@ -190,7 +202,10 @@ class Trials:
         names = {plugin.name for plugin in filters if not (is_summed and plugin.filters_only_by_resources)}
         if not pod.info.spec.node_name:
             names.discard("NodeName")
-        return names - self._evaluation(framework, pod, None).pre_filter().skipped - _NODE_FILTERS
+        outcome = self._evaluation(framework, pod, None).pre_filter()
+        if outcome.status is not None or outcome.node_names is not None:
+            names.update(plugin.name for plugin in framework.deciding.pre_filters)
+        return names - outcome.skipped - _NODE_FILTERS
 
     def plugins_at(self, point: str) -> list[PluginRecord]:
         """List the plugins of all profiles at an extension point, each once."""
@@ -240,13 +255,14 @@ class Trials:
         self.table.add_pod(pod, node_name)
         self._undo.append(partial(self.table.remove_pod, pod.uid))
 
-    def take_off(self, pod: PodView) -> None:
-        """Take a pod off its node."""
-        node_name = self.table.node_of(pod.uid) or ""
-        # The order of a node's pods decides that of their evictions, so undoing restores it too.
-        before = dict(self.table.pods_by_uid(node_name))
-        self.table.remove_pod(pod.uid)
-        self._undo.append(partial(self.table.restore_pods, node_name, before))
+    def take_off(self, *pods: PodView) -> None:
+        """Take pods off their nodes."""
+        for node_name in dict.fromkeys(self.table.node_of(pod.uid) or "" for pod in pods):
+            # The order of a node's pods decides that of their evictions, so undoing restores it too.
+            before = dict(self.table.pods_by_uid(node_name))
+            self._undo.append(partial(self.table.restore_pods, node_name, before))
+        for pod in pods:
+            self.table.remove_pod(pod.uid)
 
     def add_node(self, node: Node, own: Iterable[Pod] = ()) -> None:
         """Add a node with copies of its ``own`` pods, which every node of its kind has."""
@@ -422,6 +438,16 @@ class ClusterSnapshot(Trials):
         """List the pods on a node that are not tied to it."""
         return [pod for pod in self.pods_on(node_name) if not is_of_node(pod.pod)]
 
+    def relocate(self, pod: PodView, nodes: BoolArray) -> bool:
+        """Put a pod on the first of some nodes that fits, if there is one. No trial may have changed a node."""
+        if self.filters_beyond_resources(pod):
+            return self.place(pod, set(compress(self.table.node_names, nodes))) is not None
+        fits = nodes & self.admitting(pod) & self.has_resources(pod)
+        row = fits.argmax()
+        if fits[row]:
+            self.put(pod, self.table.node_names[row])
+        return bool(fits[row])
+
     def other_places(self, pod: PodView) -> set[str]:
         """Return the nodes, other than its own, on which a pod would fit."""
         with self.trying():
@@ -545,11 +571,13 @@ class ClusterSnapshot(Trials):
         uid, node_name = pod.metadata.uid or "", pod.spec.node_name or ""
         known = self.pending.pop(uid, None)
         if known is None and self.table.node_of(uid) == node_name:
-            if not self._counts_differently(pod):
+            before = self.table.pods_by_uid(node_name)[uid].pod
+            if not _counts_differently(before.pod, pod):
                 for table in self._changing():
                     table.renew_pod(uid, pod)
                 return
             self._remove_pod(uid)
+            known = PodView(pod.replaced(spec=before.info.spec))
         # Its view is of a pod without a node, so that it can be tried elsewhere.
         view = self._restricted(known if known is not None else PodView(unplaced(pod)))
         for table in self._changing():
@@ -571,12 +599,6 @@ class ClusterSnapshot(Trials):
             pod.pod.replaced(spec=pod.info.spec.replaced(node_selector={**pod.spec.node_selector, **labels}))
         )
 
-    def _counts_differently(self, pod: Pod) -> bool:
-        """Test whether a pod's labels changed or its deletion began."""
-        uid, now = pod.metadata.uid, pod.metadata
-        before = next(other.pod.metadata for other in self.pods_on(pod.spec.node_name or "") if other.uid == uid)
-        return before.labels != now.labels or (before.deletion_timestamp is None) != (now.deletion_timestamp is None)
-
     def _pod_gone(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
         if self._finished.pop(uid, None) is None and self.pending.pop(uid, None) is None:
@@ -588,6 +610,13 @@ class ClusterSnapshot(Trials):
         if node_name in self.last_pod_event and not is_daemon(pod):
             self.last_pod_event[node_name] = self._kernel.now
         self._on_change()
+
+
+def _counts_differently(old: Pod, new: Pod) -> bool:
+    """Test whether a pod's labels changed or its deletion began."""
+    if old.metadata.labels != new.metadata.labels:
+        return True
+    return (old.metadata.deletion_timestamp is None) != (new.metadata.deletion_timestamp is None)
 
 
 def is_unschedulable(pod: Pod) -> bool:

@@ -54,6 +54,8 @@ def budgets_selecting(
     objects: Listers, namespace: str | None, labels: Mapping[str, str]
 ) -> Iterator[PodDisruptionBudget]:
     """Return the budgets that would cover pods with these labels."""
+    if not objects.version(PodDisruptionBudget):
+        return iter(())
     namespace = namespace or "default"
     selecting = {}
     for anchor in (None, *labels.items()):

@@ -135,13 +135,14 @@ class ScaleDown:
         now, before = self._kernel.now, self.unneeded
         self._recheck = {name: until for name, until in self._recheck.items() if until > now}
         self.unneeded = {}
-        places = {name for name in self._snapshot.table.index if self._is_here(name) and name not in self.going}
+        table = self._snapshot.table
+        places = np.array([self._is_here(name) and name not in self.going for name in table.node_names], np.bool_)
         for name in self._candidates(before):
             pods = self._find_places(name, places)
             if pods is None:
                 self._recheck[name] = now + self._options.unremovable_node_recheck_timeout
             else:
-                places.discard(name)
+                places[table.index[name]] = False
                 objects = self._snapshot.objects
                 self._disrupted.update(budget.key for pod in pods for budget in budgets_of(objects, pod.pod))
                 self.unneeded[name] = Unneeded(before[name].since if name in before else now, pods)
@@ -226,35 +227,34 @@ class ScaleDown:
         np.divide(table.requested[number, : table.n] - ignored, offered, out=shares, where=offered > 0)
         return shares
 
+    def _verdicts(self, name: str) -> Iterator[tuple[PodView, Drainability]]:
+        """Judge a node's pods, except the expendable ones."""
+        for pod in self._snapshot.pods_on(name):
+            if pod.priority >= self._options.expendable_pods_priority_cutoff:
+                yield pod, verdict(pod.pod, self._snapshot.objects, self._options, self._age, self._disrupted)
+
     def _with_verdict(self, name: str, *verdicts: Drainability) -> Iterator[PodView]:
-        """List a node's pods that are not expendable and have one of these verdicts."""
-        cutoff = self._options.expendable_pods_priority_cutoff
-        return (
-            pod for pod in self._snapshot.pods_on(name) if pod.priority >= cutoff and self._verdict(pod) in verdicts
-        )
+        return (pod for pod, drainability in self._verdicts(name) if drainability in verdicts)
 
     def _movable(self, name: str) -> Iterator[PodView]:
         """List the pods that would have to move or that block the node's removal."""
         return self._with_verdict(name, Drainability.MOVES, Drainability.BLOCKS)
 
-    def _verdict(self, pod: PodView) -> Drainability:
-        return verdict(pod.pod, self._snapshot.objects, self._options, self._age, self._disrupted)
-
     def _age(self, timestamp: str) -> int:
         return self._kernel.now - self._clock.parse(timestamp)
 
-    def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
+    def _find_places(self, name: str, places: BoolArray) -> tuple[PodView, ...] | None:
         """Move the node's pods to other nodes; if one cannot move or a rule refuses, return None."""
-        pods = tuple(self._movable(name))
-        if not all(self._has_room_elsewhere(pod, name) for pod in pods):
+        pods = self._pods_to_move(name)
+        if pods is None:
             return None
-        if any(self._verdict(pod) is Drainability.BLOCKS for pod in pods):
+        others = places.copy()
+        others[self._snapshot.table.index[name]] = False
+        if not self._snapshot.each_has_resources(pods, others):
             return None
-        others = places - {name}
         with self._snapshot.trying() as keep:
-            for pod in pods:
-                self._snapshot.take_off(pod)
-            if any(self._snapshot.place(pod, others) is None for pod in pods):
+            self._snapshot.take_off(*pods)
+            if not all(self._snapshot.relocate(pod, others) for pod in pods):
                 return None
             # The simulation has put pending pods, and those of other unneeded nodes, on this node too.
             if not self._plugins.accept([name], (pod for pod in pods if pod.pod.spec.node_name == name)):
@@ -262,10 +262,15 @@ class ScaleDown:
             keep()
         return pods
 
-    def _has_room_elsewhere(self, pod: PodView, name: str) -> bool:
-        has_room = self._snapshot.has_resources(pod)
-        has_room[self._snapshot.table.index[name]] = False
-        return bool(has_room.any())
+    def _pods_to_move(self, name: str) -> tuple[PodView, ...] | None:
+        """List the pods that need another node, or return None if one blocks the removal."""
+        pods = []
+        for pod, drainability in self._verdicts(name):
+            if drainability is Drainability.BLOCKS:
+                return None
+            if drainability is Drainability.MOVES:
+                pods.append(pod)
+        return tuple(pods)
 
     # -- removal ----------------------------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ from tests.unit.features.autoscaling.scenarios import HOST, ZONE, affinity, grou
 GPU = "nvidia.com/gpu"
 
 
-def random_play(folder, seed, workloads, *, is_mixed=False):
+def random_play(folder, seed, workloads, *, is_mixed=False, scaler=None):
     """Play a scenario in which this number of ``workloads`` arrive, and some of them shrink or end.
 
     A mixed cluster also has spot machines, and a tainted node that few pods can use.
@@ -18,7 +18,7 @@ def random_play(folder, seed, workloads, *, is_mixed=False):
     groups = _groups(rng)
     if is_mixed:
         groups |= _special_groups(rng)
-    autoscaling = {"groups": groups, "scaler": _scaler(rng, groups)}
+    autoscaling = {"groups": groups, "scaler": scaler or _scaler(rng, groups)}
     policy = rng.choice(["default", "MostAllocated"])
     # While evicted pods terminate, they keep other nodes nominated.
     cluster = {"runtime": {"stop_container": rng.choice(["0s", "25s", "25s"])}}

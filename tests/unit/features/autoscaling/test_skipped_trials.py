@@ -1,4 +1,4 @@
-"""Karpenter skips the trials that cannot succeed, and decides as if it had made them all."""
+"""Autoscalers skip the trials that cannot succeed, and decide as if they had made them all."""
 
 from __future__ import annotations
 
@@ -181,6 +181,27 @@ def test_masks_choose_the_machines_that_trying_every_offering_does(tmp_path, mon
     monkeypatch.setattr(Offerings, "holding", lambda self, amounts: np.ones(len(self.groups), dtype=bool))
     monkeypatch.setattr(Offerings, "topology_classes", lambda self, keys=(): np.arange(len(self.groups)))
     assert random_play(tmp_path, seed, workloads=6) == record
+
+
+@pytest.mark.slow
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_a_scale_down_finds_the_nodes_that_all_filters_do(tmp_path, monkeypatch, seed):
+    relocate = ClusterSnapshot.relocate
+    chosen = []
+
+    def checked(self, pod, nodes):
+        expected = next((name for name in self.fitting(pod) if nodes[self.table.index[name]]), None)
+        assert expected is None or self.each_has_resources([pod], nodes)
+        has_moved = relocate(self, pod, nodes)
+        assert self.table.node_of(pod.uid) == expected
+        chosen.append(expected)
+        return has_moved
+
+    monkeypatch.setattr(ClusterSnapshot, "relocate", checked)
+    scaler = {"kind": "cluster-autoscaler", "scale_down_utilization_threshold": 1}
+    random_play(tmp_path, seed, workloads=6, is_mixed=True, scaler=scaler)
+    assert any(chosen)
 
 
 def test_undoing_a_trial_restores_the_order_of_a_nodes_pods():
