@@ -343,15 +343,16 @@ class UsageHistory:
 
     def samples(self, asked: Query, pod: PodView, container: str, after: int | None) -> UsageSamples:
         sampler = self._samplers[asked.resource]
-        first = sampler.present - asked.length
+        end = sampler.present
+        first = end - asked.length
         if after is not None:
             first = max(first, after // STEP + 1)
-        steps = range(first, sampler.present)
+        steps = range(first, end)
         subject = sampler.number((pod.job, container))
         pods, numbers, values = sampler.by_pod(subject, steps)
         self._answers.add(len(values) > 0)
         kills: tuple[OomKill, ...] = ()
-        if asked.resource == MEMORY:
+        if self._usage.kills and asked.resource == MEMORY:
             kills = tuple(kill for kill in self._oom_kills(pod.job, container) if kill.time // STEP in steps)
         samples = UsageSamples(pods, numbers * STEP, values, kills)
         if bursts := self._demands.bursts(asked.resource):

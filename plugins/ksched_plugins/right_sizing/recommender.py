@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
@@ -17,6 +18,7 @@ from ksched.tables.usage_history import STEP, OomKill
 from ksched.units import HOUR, MINUTE
 
 _DAY = 24 * HOUR
+_SAMPLES_PER_DAY = _DAY // STEP
 _GROWTH = 1.05
 _BUCKETS = 176
 """They reach 1,000 cores, or a terabyte."""
@@ -25,17 +27,22 @@ _POLLS = range(0, STEP, MINUTE)
 _FIRST_WIDTHS = {CPU: 0.01, MEMORY: 1e7}
 _UNITS = {CPU: 1000, MEMORY: 1}
 _POD_FLOORS = {CPU: 25, MEMORY: 250 << 20}
+_MAX_LOOPED = 8
+"""The updater brings one sample of each pod at a time, and a loop is faster than arrays for so few."""
 _OOM_FACTOR = 1.2
 _OOM_STEP = 100 << 20
 _EDGES = {
     resource: np.array([width * (_GROWTH**bucket - 1) / (_GROWTH - 1) for bucket in range(_BUCKETS)])
     for resource, width in _FIRST_WIDTHS.items()
 }
-_AMOUNTS: dict[str, list[float]] = {
-    resource: np.floor(np.append(edges[1:], edges[-1]) * _UNITS[resource]).tolist()
-    for resource, edges in _EDGES.items()
-}
-"""What a percentile in each bucket is reported as: the start of the next bucket, if there is one."""
+
+
+@lru_cache(maxsize=16)
+def _amounts(resource: str, margin: float) -> list[float]:
+    """List what a percentile in each bucket gives: the start of the next bucket, if there is one, plus a margin."""
+    edges = _EDGES[resource]
+    starts = np.floor(np.append(edges[1:], edges[-1]) * _UNITS[resource])
+    return [start + math.floor(start * margin) for start in starts.tolist()]
 
 
 class Recommendation(NamedTuple):
@@ -56,21 +63,32 @@ class _Histogram:
         self._day: int | None = None
         """The day whose beginning has weight 1. It follows the samples, so that weights stay finite."""
 
-    def weigh(self, times: Int64Array, amounts: FloatArray, latest: int) -> FloatArray:
-        """Return the weights that some samples up to the time ``latest`` would add. This may rescale ``weights``."""
-        day = latest // _DAY
+    def _follow(self, time: int) -> int:
+        day = time // _DAY
         if self._day is None:
             self._day = day
         elif day > self._day:
             self.weights *= 2.0 ** (self._day - day)
             self._day = day
+        return self._day
+
+    def weigh(self, times: Int64Array, amounts: FloatArray, latest: int) -> FloatArray:
+        """Return the weights that some samples up to the time ``latest`` would add. This may rescale ``weights``."""
+        day = self._follow(latest)
         buckets = self._ends.searchsorted(amounts / self._unit, "right")
-        return np.asarray(np.bincount(buckets, np.exp2(times / _DAY - self._day), _BUCKETS), np.float64)
+        return np.asarray(np.bincount(buckets, np.exp2(times / _DAY - day), _BUCKETS), np.float64)
 
     def add(self, times: Int64Array, amounts: FloatArray, latest: int) -> None:
         """Add samples."""
-        added = self.weigh(times, amounts, latest)
-        self.weights += added
+        if len(times) > _MAX_LOOPED:
+            added = self.weigh(times, amounts, latest)
+            self.weights += added
+            return
+        day = self._follow(latest)
+        weights = self.weights.data
+        ends = self._ends.data
+        for time, amount in zip(times.tolist(), amounts.tolist(), strict=True):
+            weights[bisect_right(ends, amount / self._unit)] += 2.0 ** (time / _DAY - day)
 
 
 @dataclass(slots=True)
@@ -100,25 +118,27 @@ class Recommender:
 
     def add(self, resource: str, samples: UsageSamples) -> None:
         """Add samples that follow all earlier ones."""
-        # The updater brings one sample of each pod at a time, and lists are faster than arrays for so few.
-        times = samples.time.tolist()
-        if not times:
+        count = len(samples.time)
+        if not count:
             return
-        latest = self.latest[resource] = max(times)
+        latest = self.latest[resource] = samples.time.item(samples.time.argmax())
         if resource == CPU:
             histogram = self._histograms[CPU]
             # The further polls of each sample would scale all weights alike.
             histogram.add(samples.time, samples.value, latest)
             self._totals[CPU] = np.add.accumulate(histogram.weights)
             if not self._polls:
-                self._first = min(times)
-            self._polls += len(times) * len(_POLLS)
-        elif self._add_peaks(samples, times):
+                self._first = int(samples.time.min())
+            self._polls += count * len(_POLLS)
+        elif self._add_peaks(samples):
             self._totals[MEMORY] = np.add.accumulate(self._memory_weights())
 
-    def _add_peaks(self, samples: UsageSamples, times: list[int]) -> bool:
+    def _add_peaks(self, samples: UsageSamples) -> bool:
         """Raise the pods' daily peaks, and return whether any has changed."""
+        if len(samples.time) > _SAMPLES_PER_DAY and not samples.oom_kills:
+            samples = self._daily_peaks(samples)
         pods = samples.pod.tolist()
+        times = samples.time.tolist()
         events: Iterable[tuple[int, int, float | OomKill]] = zip(pods, times, samples.value.tolist(), strict=True)
         if samples.oom_kills:
             sampled = set(pods)
@@ -138,6 +158,17 @@ class Recommender:
                 day.peak = day.real_peak = value
                 has_changed = True
         return has_changed
+
+    def _daily_peaks(self, samples: UsageSamples) -> UsageSamples:
+        """Replace the samples of each pod's day by their peak, at the time of the first."""
+        pods, firsts, numbers = np.unique(samples.pod, return_index=True, return_inverse=True)
+        origins = samples.time[firsts]
+        for number, pod in enumerate(pods.tolist()):
+            if pod in self._days:
+                origins[number] = self._days[pod].end
+        days = (samples.time - origins[numbers]) // _DAY
+        starts = np.union1d(firsts, np.flatnonzero(np.diff(days)) + 1)
+        return UsageSamples(samples.pod[starts], samples.time[starts], np.maximum.reduceat(samples.value, starts))
 
     def _add_kill(self, kill: OomKill) -> None:
         # Upstream reads the peak before it begins a new day.
@@ -164,18 +195,20 @@ class Recommender:
     ) -> Recommendation:
         """Recommend the request of one of a pod's ``containers``. There must have been a sample of the resource."""
         totals = self._totals[resource].data
-        amounts = []
-        for share in (0.5, percentile, 0.95):
-            amount = _AMOUNTS[resource][bisect_left(totals, totals[-1] * share)]
-            amounts.append(amount + math.floor(amount * margin))
-        lower, target, upper = amounts
+        total = totals[-1]
+        amounts = _amounts(resource, margin)
+        lower = amounts[bisect_left(totals, total * 0.5)]
+        target = amounts[bisect_left(totals, total * percentile)]
+        upper = amounts[bisect_left(totals, total * 0.95)]
         if self._polls:
             span = self.latest[CPU] + _POLLS[-1] - self._first
-            confidence = min(span / _DAY, self._polls * MINUTE / _DAY)
+            confidence = min(span, self._polls * MINUTE) / _DAY
             lower = int(lower * (1 + 0.001 / confidence) ** -2)
             upper = int(upper * (1 + 1 / confidence))
         else:
             lower = 0
             upper = math.inf
         floor = _POD_FLOORS[resource] // containers
+        if floor <= lower <= target:
+            return Recommendation(lower, target, upper)
         return Recommendation(max(lower, floor), max(target, floor), max(upper, floor))

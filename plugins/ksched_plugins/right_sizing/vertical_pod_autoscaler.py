@@ -10,7 +10,7 @@ from pydantic import Field
 from ksched.framework import RunningWorkload
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import amount
-from ksched.tables import PodView, SpecInfo
+from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.right_sizing.recommender import Recommendation, Recommender
 
@@ -72,16 +72,18 @@ class VerticalPodAutoscaler:
         return sizes
 
     def _recommend(self, pod: PodView) -> _Recommendations:
-        containers = [container.name or "" for container in pod.spec.containers]
-        recommended: _Recommendations = {name: {} for name in containers}
-        for name in containers:
-            recommender = self._recommenders[pod.job, name]
+        job = pod.job
+        containers = pod.spec.containers
+        recommended: _Recommendations = {}
+        for container in containers:
+            name = container.name or ""
+            recommender = self._recommenders[job, name]
+            own = recommended[name] = {}
             for resource, percentile in self._percentiles.items():
                 latest = recommender.latest.get(resource)
                 recommender.add(resource, pod.usage_by_pod(resource, name, days=_HISTORY_DAYS, after=latest))
                 if resource in recommender.latest:
-                    own = recommender.recommend(resource, len(containers), percentile, self._args.margin)
-                    recommended[name][resource] = own
+                    own[resource] = recommender.recommend(resource, len(containers), percentile, self._args.margin)
         return recommended
 
     def replace_pods(self, workload: RunningWorkload) -> list[PodView]:
@@ -94,15 +96,22 @@ class VerticalPodAutoscaler:
         if allowed <= 0:
             return []
         recommended = self._recommend(pods[-1])
-        updates: dict[SpecInfo, _Update] = {}
+        # Pods that were sized together share their containers.
+        updates: dict[int, _Update] = {}
+        is_long_lived = None
         due = {}
-        for pod, running_s in zip(pods, workload.running_s.tolist(), strict=True):
-            if pod.info not in updates:
-                updates[pod.info] = _update(pod, recommended)
-            update = updates[pod.info]
-            is_worthwhile = running_s >= _LONG_LIVED_S and update.change >= _WORTHWHILE_CHANGE
-            if update.change and (update.is_out_of_range or is_worthwhile):
+        for number, pod in enumerate(pods):
+            key = id(pod.spec.containers)
+            if key not in updates:
+                updates[key] = _update(pod, recommended)
+            update = updates[key]
+            if update.is_out_of_range and update.change:
                 due[pod] = update
+            elif update.change >= _WORTHWHILE_CHANGE:
+                if is_long_lived is None:
+                    is_long_lived = workload.running_s >= _LONG_LIVED_S
+                if is_long_lived[number]:
+                    due[pod] = update
         return sorted(due, key=due.__getitem__, reverse=True)[:allowed]
 
 
@@ -125,5 +134,7 @@ def _update(pod: PodView, recommended: _Recommendations) -> _Update:
             targets[resource] = targets.get(resource, 0) + int(target)
             grows |= target > request
             is_out_of_range |= not lower <= request <= upper
-    change = sum(abs(requested[name] - target) / max(requested[name], 1) for name, target in targets.items())
+    change = 0.0
+    for resource, target in targets.items():
+        change += abs(requested[resource] - target) / (requested[resource] or 1)
     return _Update(grows, change, is_out_of_range)
