@@ -185,6 +185,8 @@ def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Diverge
             until_us[run] = 0
         elif (binding := _first_different_binding(run, baseline)) is not None:
             found[run] = binding
+            if run.facts.get("sets_requests"):  # its pods differ, so no filter or score explains the difference
+                continue
             if _is_early(run, binding.time_us) and _is_early(baseline, binding.time_us):
                 until_us[run] = binding.time_us
     if not until_us or (baseline_run := _recalled(baseline, max(until_us.values()))) is None:

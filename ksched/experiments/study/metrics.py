@@ -92,7 +92,7 @@ def _contents(trace: Trace) -> set[Content]:
     present: dict[Content, object] = {
         "gpu": any(node_devices(node).count for node in nodes),
         "disk": any(allocatable_amounts(node.status).get(EPHEMERAL_STORAGE) for node in nodes),
-        "soft taints": "TaintToleration" in scores or "node_events" in trace.tables(),
+        "soft taints": "TaintToleration" in scores or trace.table("node_events") is not None,
         "preferred affinity": "NodeAffinity" in scores,
         "prices": not trace.nodes["price"].null_count,
         "services": services(trace).any(),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import starmap
 from typing import Any
 
@@ -25,6 +25,7 @@ from ksched.features.right_sizing.rollout import Rollout
 from ksched.features.right_sizing.safeguards import Safeguards
 from ksched.features.right_sizing.templates import current_templates
 from ksched.features.usage.history import UsageHistory
+from ksched.features.usage.recorded import Recorded
 from ksched.framework.protocols import REQUESTS
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
@@ -97,15 +98,11 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
         self._usage = cluster.processes.usage
         history = None if self._usage is None else self._usage.history
         self._history = history if isinstance(history, UsageHistory) else None
-        self._sizer = Sizer(
-            by_profile, self._usage, recorded_owners(self.setup.trace()), self._safeguards(self._history)
-        )
+        trace = self.setup.trace()
+        self._safeguards = Safeguards(trace, _series_of(self._history), changes_templates=self.options is not None)
+        self._sizer = Sizer(by_profile, self._usage, recorded_owners(trace), self._safeguards)
         self._sizer.is_active = self.options is None
         cluster.api.admission.set_requests = self._sizer.admit
-
-    def _safeguards(self, history: UsageHistory | None) -> Safeguards:
-        series = {} if history is None else history.recorded
-        return Safeguards(self.setup.trace(), series, changes_templates=self.options is not None)
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
@@ -221,8 +218,13 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             return {}
         # The replay's own past lacks what a pod would have used while it was evicted or pending.
         history = None if self._history is None else self._history.as_recorded()
+        safeguards = self._safeguards.afresh(_series_of(history))
         with showing(history):
-            return {"requests": requests_table(self._sizer, self._safeguards(history), self._rollout.replicas)}
+            return {"requests": requests_table(self._sizer, safeguards, self._rollout.replicas)}
+
+
+def _series_of(history: UsageHistory | None) -> Mapping[str, Recorded]:
+    return {} if history is None else history.recorded
 
 
 FEATURE = RightSizingFeature

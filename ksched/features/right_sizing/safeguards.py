@@ -74,6 +74,13 @@ class Safeguards:
         self._free: dict[str, dict[str, int]] = {}
         self._observed: dict[tuple[int, ...], dict[tuple[str, str], Observed]] = {}
 
+    def afresh(self, series: Mapping[str, Recorded]) -> Safeguards:
+        """Return safeguards for other ``series``, or the same, under which no quota has been charged."""
+        fresh = Safeguards(self._trace, series, changes_templates=bool(self.templates))
+        if series is self._series:
+            fresh._observed = self._observed
+        return fresh
+
     def decide(self, owner: RecordedOwner, spec: PodSpec, wanted: Sizes) -> Decision:
         """Allow those of the ``wanted`` requests of a pod that can be shown to be safe, and give the reasons."""
         objections = list(self.fixed_requests(owner, spec))

@@ -21,7 +21,7 @@ from ksched.traces.trace import Trace, per_trace, with_column
 def scheduler_names(trace: Trace) -> frozenset[str]:
     """Return the schedulers that a trace's pods name, besides the default one."""
     names = set(named_schedulers(trace).values()) if is_cluster(trace) else set()
-    if (templates := trace.tables().get("templates")) is not None:
+    if (templates := trace.table("templates")) is not None:
         specs = (json.loads(text) for text in templates["spec"].to_pylist() if "schedulerName" in text)
         names.update(spec.get("schedulerName") or DEFAULT_SCHEDULER for spec in specs)
     return frozenset(names - {DEFAULT_SCHEDULER})
