@@ -96,8 +96,9 @@ def _own_allowance(run: RunTables) -> float:
 )
 def service_outage_worst(run: RunTables) -> float:
     """The most time that any one service was without a ready replica."""
-    times = seconds_by_service(run)
-    return math.nan if times is None else round(float(times["outage_s"].to_numpy().max(initial=0)), 6)
+    if seconds_by_service(run) is None:
+        return math.nan
+    return round(max(_time_by_service(run, "outage_s").values(), default=0.0), 6)
 
 
 @_outage(
