@@ -220,13 +220,15 @@ def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tupl
     Ties go to the longest row, or to the first if ``exact``.
     """
     marked = re.fullmatch(r'\ufeff?"?sep=(.)"?[\s,;]*', head[0], re.IGNORECASE) if head else None
-    best, found = (SEPARATORS[0], 0), (0, 0)
+    best, found = (SEPARATORS[0], 0), (0, 0, False)
     for separator in marked[1] if marked else SEPARATORS:
         for above, row in enumerate(_reader(head, separator)):
             names = {column_key(cell) for cell in row}
             if len(row) > 1 and not column_key(row[0]) and all(row[1:]):
                 names.add(ROW_NAMES)
-            score = (sum(name in names for name in known), 0 if exact else len(row))
+            # A spreadsheet pads a title to the width of its table.
+            is_no_title = not exact and sum(map(bool, row)) > 1
+            score = (sum(name in names for name in known), 0 if exact else len(row), is_no_title)
             if score > found:
                 best, found = (separator, above), score
     return best

@@ -61,6 +61,7 @@ _PAIR_COLUMNS = (
     _TIME,
 )
 _CALLS_HINT = "expected caller, called and rate (per second), and optionally request_bytes, answer_bytes and zone"
+_NAME_HINT = "fill it in, or delete the row"
 _TRIPS_HINT = "expected from, to and rtt_ms, or a square with the same zones in its header and its first column"
 
 
@@ -163,19 +164,28 @@ _Cells = Iterator[tuple[int, str, str, int | None]]
 
 
 def _of_pairs(rows: Rows, taken: dict[str, Taken]) -> _Cells:
-    for side in ("source", "target"):
-        _require_cells(rows, taken[side].column)
+    sources = _sites(rows, taken["source"].column)
+    targets = _sites(rows, taken["target"].column)
     times = _whole_amounts(rows, taken["rtt"], "ms", SECOND)
-    return zip(range(len(rows)), _names(rows, taken["source"]), _names(rows, taken["target"]), times, strict=True)
+    return zip(range(len(rows)), sources, targets, times, strict=True)
+
+
+def _sites(rows: Rows, column: str) -> list[str]:
+    """Read zones or regions. NA is North America here, and no missing value."""
+    names: list[str] = rows.text(column).to_pylist()
+    for row, cell in enumerate(rows.columns[column_key(column)].to_pylist()):
+        if cell in ("NA", "na"):
+            names[row] = cell
+    rows.refuse(np.array([not name for name in names], np.bool_), column, "is not a name", _NAME_HINT)
+    return names
 
 
 def _of_square(rows: Rows) -> _Cells:
     corner, *targets = (rows.names[key] for key in rows.columns)
-    sources = rows.text(corner).to_pylist()
-    spellings = {column_key(source): source for source in sources if source}
+    sources = _sites(rows, corner)
+    spellings = {column_key(source): source for source in sources}
     if spellings.keys().isdisjoint(map(column_key, targets)):
         raise _missing(rows, "is neither a table of pairs nor a square", _TRIPS_HINT)
-    _require_cells(rows, corner)
     named = match_header([corner], _TIME)
     for target in targets:
         taken = Taken(_TIME, target, named.unit if named else None)
@@ -198,7 +208,7 @@ def _missing(rows: Rows, problem: str, hint: str) -> InputError:
 
 
 def _require_cells(rows: Rows, column: str) -> None:
-    rows.refuse(np.asarray(rows.text(column).is_null()), column, "is not a name", "fill it in, or delete the row")
+    rows.refuse(np.asarray(rows.text(column).is_null()), column, "is not a name", _NAME_HINT)
 
 
 def _whole_amounts(rows: Rows, taken: Taken, usual_unit: str, factor: int) -> list[int | None]:

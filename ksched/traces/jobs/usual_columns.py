@@ -283,7 +283,7 @@ def _unit_behind(key: str, kind: Kind) -> tuple[str, str | None]:
     """Split ``mem_gb`` or ``mem (gb)`` into ("mem", "gb")."""
     if kind == "price":
         return _period_of_price(key)
-    found = re.fullmatch(r"(.+?)[_ ]?[_ (\[/]([a-z%]+)[)\]]?", key)
+    found = re.fullmatch(r"(.+?)[_ ]?[_ (\[/]([a-z%]+)[)\]]?", key.replace("\N{GREEK SMALL LETTER MU}s", "us"))
     if found and found[2] in UNITS.get(kind, ()):
         return found[1].strip("_ "), found[2]
     return key, None

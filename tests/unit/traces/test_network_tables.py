@@ -7,7 +7,7 @@ from ksched.traces.network_tables import read_calls, read_round_trips
 
 
 def written(folder, text):
-    (folder / "t.csv").write_text(text)
+    (folder / "t.csv").write_text(text, encoding="utf-8")
     return folder / "t.csv"
 
 
@@ -34,6 +34,8 @@ def test_calls(tmp_path, text):
         ",eu-1,us-1\neu-1,,80\nus-1,,\n",
         ";us-1;eu-1\neu-1;80,0;\n",
         "from,eu-1,us-1\neu-1,-,80 ms\n",
+        "Pings of May,,\nsite,eu-1,us-1\neu-1,,80\n",
+        "from,to,rtt (µs)\neu-1,us-1,80000\n",
     ],
 )
 def test_round_trips(tmp_path, text):
@@ -55,3 +57,8 @@ def test_round_trips(tmp_path, text):
 def test_mistakes(tmp_path, read, text, message):
     with pytest.raises(InputError, match=message):
         read(written(tmp_path, text))
+
+
+@pytest.mark.parametrize("text", ["from,to,rtt\nNA,EU,80\n", "region,NA,EU\nNA,NA,80\n"])
+def test_north_america_is_no_missing_value(tmp_path, text):
+    assert read_round_trips(written(tmp_path, text)) == {("NA", "EU"): 80_000_000}
