@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from numbers import Real
 from typing import Protocol
 
+from ksched._compat.deprecation import warn
+from ksched._compat.main_container import MAIN, is_from_table
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
 from ksched.framework.plugin_record import PluginRecord
@@ -81,8 +83,11 @@ def ask_requests(plugin: PluginRecord, pod: PodView) -> Sizes:
     sizes: Sizes = {}
     for key, value in answer.items():
         if not isinstance(value, Mapping):
-            if (total := _changed_amount(plugin, key, value, pod.requests)) is not None:
-                sizes |= _divided(pod.info.spec, key, total)
+            sizes |= _sizes_for_total(plugin, pod, key, value)
+        elif key == MAIN and key not in pod.container_requests and is_from_table(pod):
+            warn(f"the container {MAIN} for a whole pod", "the containers' names in the imported table", "0.12.0")
+            for resource, wanted in value.items():
+                sizes |= _sizes_for_total(plugin, pod, resource, wanted)
         elif key in pod.container_requests:
             for resource, wanted in value.items():
                 if (own := _changed_amount(plugin, resource, wanted, pod.container_requests[key])) is not None:
@@ -90,6 +95,13 @@ def ask_requests(plugin: PluginRecord, pod: PodView) -> Sizes:
         else:
             raise _mistake(plugin, f"the container {key!r}", f"{pod.key} has {', '.join(pod.container_requests)}")
     return sizes
+
+
+def _sizes_for_total(plugin: PluginRecord, pod: PodView, resource: str, wanted: object) -> Sizes:
+    total = _changed_amount(plugin, resource, wanted, pod.requests)
+    if total is None:
+        return {}
+    return _divided(pod.info.spec, resource, total)
 
 
 def _mistake(plugin: PluginRecord, returned: str, hint: str = _EXAMPLE) -> PluginError:
