@@ -37,107 +37,107 @@ markdown_extensions:
 
 nav:
   - README.md
-  - installation.md
-  - From a score to a paper:
+  - User guide:
+      - installation.md
       - tutorial.md
       - guides/plugins.md
       - guides/job-policies.md
+      - guides/cluster-model.md
       - guides/public-traces.md
-      - guides/benchmark.md
-      - guides/reports.md
-  - From a cluster to a lower bill:
-      - guides/operators.md
-      - guides/cluster-capacity.md
-  - contents.md
-  - Concepts:
-      - tour.md
-      - glossary.md
-      - guides/papers.md
-  - More policies:
-      - guides/plugin-recipes.md
-      - guides/naming-policies.md
-      - guides/stateful-plugins.md
-      - guides/queue-policies.md
-      - guides/batch-placement.md
-      - guides/gang-scheduling.md
-      - guides/topology.md
-      - guides/quotas.md
-      - guides/reinforcement-learning.md
-  - Workloads:
       - guides/importing-traces.md
-      - guides/importing-usage.md
-      - guides/editing-traces.md
-      - guides/capacity.md
-      - guides/cluster-history.md
-      - guides/right-sizing.md
-  - Experiments:
-      - guides/defaults.md
-      - guides/python.md
-      - guides/search.md
+      - guides/reports.md
       - guides/sweeps.md
-      - guides/results.md
-      - guides/explain.md
-      - guides/inspecting-runs.md
-  - Cluster model:
-      - background/what-is-modelled.md
-      - background/jobs.md
-      - background/direct-path.md
-      - guides/faults.md
-      - guides/containers.md
       - guides/usage.md
-      - guides/run-time-models.md
-      - guides/traffic.md
-      - guides/autoscaling.md
-      - guides/node-pools.md
-      - guides/autoscaler-plugins.md
-  - Interfaces:
-      - guides/scenarios.md
-      - guides/serve.md
-      - guides/external-schedulers.md
-      - guides/real-cluster.md
-  - Validity:
-      - limitations.md
-      - conformance.md
-      - background/statistics.md
-      - background/fragmentation.md
-      - background/determinism.md
-      - performance.md
-      - test-data.md
-  - Notebooks:
-      - notebooks/step-a-run.ipynb
-      - notebooks/draw-your-own-figure.ipynb
-  - Rules and special cases:
-      - details/plugins.md
-      - details/job-policies.md
-      - details/public-traces.md
-      - details/benchmark.md
-      - details/reports.md
-  - Python reference:
-      - reference/public-api.md
-      - api/experiments.md
-      - api/traces.md
-      - api/reports.md
-      - api/testing.md
-      - api/plugin-contract.md
-      - api/components.md
-      - reference/earlier-names.md
+      - guides/cluster-history.md
+      - guides/operators.md
+  - Topics:
+      - Policies:
+          - guides/plugin-recipes.md
+          - guides/gang-scheduling.md
+          - guides/quotas.md
+          - guides/traffic.md
+          - guides/reinforcement-learning.md
+          - guides/papers.md
+      - Studies:
+          - guides/editing-traces.md
+          - guides/benchmark.md
+          - guides/capacity.md
+          - guides/explain.md
+          - guides/results.md
+          - notebooks/step-a-run.ipynb
+          - notebooks/draw-your-own-figure.ipynb
+      - The cluster:
+          - guides/autoscaling.md
+          - guides/faults.md
+          - guides/containers.md
+          - guides/serve.md
+          - guides/real-cluster.md
+      - Validity:
+          - limitations.md
+          - conformance.md
+          - background/statistics.md
+          - background/determinism.md
+          - performance.md
+          - test-data.md
   - Reference:
-      - reference/commands.md
-      - releases.md
-      - reference/plugin-errors.md
-      - reference/gallery.md
-      - reference/plugins.md
-      - reference/metrics.md
-      - reference/experiment-file.md
-      - reference/play-file.md
-      - reference/policy-fragment.md
-      - reference/replay-options.md
-      - reference/trace-edits.md
-      - reference/cluster-options.md
-      - reference/delays.md
-      - reference/scheduler-configuration.md
-      - reference/job-tables.md
-      - reference/trace-format.md
-      - input-limits.md
-      - reference/trace-generator.md
-      - reference/result-tables.md
+      - General:
+          - glossary.md
+          - reference/commands.md
+          - releases.md
+      - Python:
+          - reference/public-api.md
+          - api/experiments.md
+          - api/traces.md
+          - api/reports.md
+          - api/testing.md
+          - api/plugin-contract.md
+          - api/components.md
+          - reference/earlier-names.md
+      - Policies:
+          - reference/gallery.md
+          - reference/plugins.md
+          - reference/policy-fragment.md
+          - reference/scheduler-configuration.md
+          - reference/plugin-errors.md
+          - reference/rules/policy-names.md
+          - reference/rules/plugin-results.md
+          - reference/rules/job-plans.md
+          - reference/rules/kueue.md
+      - Traces:
+          - reference/job-tables.md
+          - reference/rules/table-formats.md
+          - reference/rules/batch-logs.md
+          - reference/rules/price-tables.md
+          - reference/rules/history-conversion.md
+          - reference/rules/trace-readers.md
+          - reference/rules/workload-definitions.md
+          - reference/trace-edits.md
+          - reference/rules/replicates.md
+          - reference/trace-generator.md
+          - reference/trace-format.md
+          - reference/rules/input-limits.md
+      - Experiments:
+          - reference/experiment-file.md
+          - reference/rules/defaults.md
+          - reference/replay-options.md
+          - reference/rules/runs.md
+          - reference/rules/suites.md
+          - reference/play-file.md
+      - The model:
+          - reference/cluster-options.md
+          - reference/delays.md
+          - reference/rules/job-states.md
+          - reference/rules/direct-path.md
+          - reference/rules/measurements.md
+          - reference/rules/autoscaler-models.md
+          - reference/rules/kubelet-gaps.md
+          - reference/rules/scheduler-processes.md
+          - reference/rules/model-checks.md
+      - Results:
+          - reference/metrics.md
+          - reference/result-tables.md
+          - reference/rules/answers.md
+          - reference/rules/eligibility.md
+          - reference/rules/error-rates.md
+          - reference/rules/patches.md
+          - reference/rules/node-removal.md

@@ -19,7 +19,7 @@ In expected output a line ``...`` stands for any number of lines, ``...`` inside
 not count. ``<!-- not run: WHY -->`` right above a block exempts it; it is for what needs a network or minutes.
 A page with blocks that are ``left to the nightly run`` runs a second time there, with those blocks.
 The guide to real clusters runs against a real control plane with three nodes, where ``kubectl`` is the administrator.
-The pages under docs/reference/ are made from the code and say how things are written, not what to do: they are not run.
+The pages under docs/reference/ say how things are written, not what to do: they are not run.
 The pages of ``IN_THE_CLONE`` run beside ``experiments``, ``tests`` and ``traces``.
 README.md alone may also hold console blocks without ``$``: commands to copy, which install something or take a
 minute. A picture that a document shows, and a command in it has drawn, is the one that was drawn.
@@ -50,16 +50,16 @@ import yaml
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FOR_DEVELOPERS = ("ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md")
-RUN = [path for path in DOCUMENTS if path.parent.name not in ("api", "reference") and path.name not in FOR_DEVELOPERS]
+REFERENCE = ("api", "reference", "rules")
+RUN = [path for path in DOCUMENTS if path.parent.name not in REFERENCE and path.name not in FOR_DEVELOPERS]
 COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls", "cp", "mkdir", "head", "sleep"}
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"
 REAL_CLUSTER = "real-cluster.md"
-IN_THE_CLONE = ("README.md", "tour.md", "capacity.md", "cluster-history.md", "operators.md")
+IN_THE_CLONE = ("README.md", "cluster-model.md", "capacity.md", "cluster-history.md", "operators.md")
 NIGHTLY = "<!-- not run: left to the nightly run -->"
 LONG_GUIDES = {
     "editing-traces.md",
-    "search.md",
     "serve.md",
     "sweeps.md",
     REAL_CLUSTER,
@@ -278,6 +278,12 @@ def test_links_between_documents_lead_somewhere() -> None:
         for target in re.findall(r"\]\(([^)#:]+?)(?:#[^)]*)?\)", prose):
             path = (document.parent / target).resolve()
             assert path.exists(), f"{document.relative_to(ROOT)} links to {target}"
+
+
+def test_pages_that_the_source_names_exist() -> None:
+    for module in (*(ROOT / "ksched").rglob("*.py"), *(ROOT / "plugins").rglob("*.py")):
+        for path in re.findall(r"(?<![\w/])docs/[\w/-]+\.md", module.read_text(encoding="utf-8")):
+            assert (ROOT / path).exists(), f"{module.relative_to(ROOT)} names {path}"
 
 
 def test_files_of_the_repository_that_documents_name_exist() -> None:

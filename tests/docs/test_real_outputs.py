@@ -10,13 +10,14 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
+GUIDES = ("public-traces", "usage", "traffic")
 PAGES = [
     (ROOT / name).read_text(encoding="utf-8")
-    for name in ("README.md", "docs/tutorial.md", "docs/guides/public-traces.md", "docs/guides/usage.md")
+    for name in ("README.md", "docs/tutorial.md", *(f"docs/guides/{guide}.md" for guide in GUIDES))
 ]
 FILES = dict(re.findall(r"```python\n# file: (\S+)\n(.*?)```", "".join(PAGES), re.DOTALL))
 SHOWN = re.findall(r"<!-- not run: downloads a trace -->\n```console\n\$ (.*?)\n(.*?)```", "".join(PAGES), re.DOTALL)
-TRACES = ("google-overcommitted", "google-jobs", "azure-ssd", "openb", "philly-large", "kth-busy")
+TRACES = ("google-overcommitted", "google-jobs", "azure-ssd", "openb", "kth-busy", "bytedance")
 
 
 def commands_on(trace):

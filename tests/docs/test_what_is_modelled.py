@@ -1,4 +1,4 @@
-"""docs/background/what-is-modelled.md names a controller for every kind of workload."""
+"""docs/guides/cluster-model.md names a controller for every kind of workload."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import get_args
 
 from ksched.objects.kinds import KINDS
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "background" / "what-is-modelled.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).resolve().parents[2] / "docs" / "guides" / "cluster-model.md").read_text(encoding="utf-8")
 
 
 def named(row: str) -> set[str]:

@@ -1,7 +1,7 @@
 """React to interrupted pods as the users of a cluster would: resubmit bare pods, and restart gangs as a whole.
 
 Jobs and Deployments replace their pods themselves. The recorded owners of a Kubernetes cluster do not, so their pods
-are resubmitted after any interruption. docs/background/jobs.md states the rules.
+are resubmitted after any interruption. docs/reference/rules/job-states.md states the rules.
 """
 
 from __future__ import annotations
