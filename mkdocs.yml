@@ -130,7 +130,6 @@ nav:
           - reference/rules/direct-path.md
           - reference/rules/measurements.md
           - reference/rules/autoscaler-models.md
-          - reference/rules/kubelet-gaps.md
           - reference/rules/scheduler-processes.md
           - reference/rules/model-checks.md
       - Results:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, get_args, get_type_hints
@@ -14,6 +15,8 @@ from typer.models import ArgumentInfo, OptionInfo
 from ksched.cli.app import COMMANDS_BY_TASK, app
 
 _VALUES = {Path: "PATH", int: "N", float: "NUMBER", str: "TEXT", bool: ""}
+_MIN_COMMANDS = 3
+"""An option that is the same in so many commands is described once."""
 
 
 def command_line() -> str:
@@ -21,11 +24,24 @@ def command_line() -> str:
     parts = ["# Command line", app.info.help, "Every command has `--help`; `ksched --version` names the version."]
     tasks = [(task, ", ".join(f"`{name}`" for name in names)) for task, names in COMMANDS_BY_TASK.items()]
     parts.append(markdown_table(["task", "commands"], tasks))
+    common = _common_options()
+    parts += ["## Common options", "Each command below lists those that it takes."]
+    parts.append(markdown_table(["option", "default", "meaning"], common))
     for name, function in _commands(app, "ksched"):
         parts += [f"## `{name}`", f"```text\n{_usage(name, function)}\n```", plain_docstring(function.__doc__ or "")]
         rows = [row for _, row in _parameters(function)]
-        parts.append(markdown_table(["argument or option", "default", "meaning"], rows) if rows else "")
+        if own := [row for row in rows if row not in common]:
+            parts.append(markdown_table(["argument or option", "default", "meaning"], own))
+        if shared := [row[0] for row in rows if row in common]:
+            parts.append(f"[Common options](#common-options): {'; '.join(shared)}.")
     return "\n\n".join(filter(None, parts))
+
+
+def _common_options() -> list[tuple[str, str, str]]:
+    counts: Counter[tuple[str, str, str]] = Counter()
+    for _, function in _commands(app, "ksched"):
+        counts.update(row for is_argument, row in _parameters(function) if not is_argument)
+    return sorted(row for row, count in counts.items() if count >= _MIN_COMMANDS)
 
 
 def _commands(group: typer.Typer, name: str) -> Iterator[tuple[str, Callable[..., Any]]]:

@@ -59,10 +59,10 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     parts += [
         "## In-tree kube-scheduler plugins",
         "Most of these are in the default profile; `disable: [NAME]` disables one.",
-        markdown_table(["plugin", "idea", "lines"], _short(own)),
+        _links(own),
         "## Descheduler strategies",
         "From kubernetes-sigs/descheduler; enable them in the [cluster options](cluster-options.md).",
-        markdown_table(["strategy", "idea", "lines"], _short(strategies)),
+        _links(strategies),
     ]
     return "\n\n".join(parts)
 
@@ -125,8 +125,8 @@ def _policies(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
         yield f"**{name}**", said.idea, said.source, said.claimed, said.measured, str(lines_of(cls)), named
 
 
-def _short(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
-    return ((name, about(cls).idea, str(lines_of(cls))) for name, cls in plugins.items())
+def _links(plugins: Iterable[str]) -> str:
+    return ", ".join(f"[{name}](plugins.md#{name.lower()})" for name in plugins) + "."
 
 
 def usage(name: str, cls: type[Any], said: About) -> str:

@@ -6,7 +6,7 @@ import enum
 import inspect
 import re
 import types
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -79,22 +79,47 @@ def keys_page(title: str, introduction: str, model: type[BaseModel]) -> str:
     return f"# {title}\n\n{introduction}\n\n{key_tables(model)}\n"
 
 
-def key_tables(model: type[BaseModel], *, level: int = 2, owner: str = "") -> str:
-    """The tables alone, headings from ``level``; ``owner`` goes before each where a page has several models."""
-    every = sections(model)
-    paths = [section.path for section in every]
-    headings = {
-        section.model: f"{owner} `{section.path}`".strip()
-        + (_of_kind(section) if paths.count(section.path) > 1 else "")
-        for section in every
-    }
+def key_tables(
+    model: type[BaseModel], *, level: int = 2, owner: str = "", links: Mapping[type[BaseModel], str] | None = None
+) -> str:
+    """Render the tables alone, with headings of ``level`` that begin with ``owner``.
+
+    The models in ``links`` are documented elsewhere, and get no table here.
+    """
+    elsewhere = dict(links or {})
+    targets = section_links(model, owner) | elsewhere
+    headings = _headings(model, owner)
+    printed: dict[str, str] = {}
     parts = []
-    for section in every:
+    for section in sections(model):
+        if section.model in elsewhere:
+            continue
+        text, meanings = said(section.model)
+        table = _table(section, meanings, targets)
         if section.path:
             parts.append(f"{'#' * level} {headings[section.model]}")
-        text, meanings = said(section.model)
-        parts += [plain_docstring(text), _table(section, meanings, headings)]
+        if table in printed:
+            table = f"It has the keys of {printed[table]}."
+        elif table and section.path:
+            printed[table] = targets[section.model]
+        parts += [plain_docstring(text), table]
     return "\n\n".join(filter(None, parts))
+
+
+def section_links(model: type[BaseModel], owner: str = "", page: str = "") -> dict[type[BaseModel], str]:
+    """Return a link to the table of each model within ``model``."""
+    return {inner: f"[{heading}]({page}#{_anchor(heading)})" for inner, heading in _headings(model, owner).items()}
+
+
+def _headings(model: type[BaseModel], owner: str) -> dict[type[BaseModel], str]:
+    nested = sections(model)[1:]
+    paths = [section.path for section in nested]
+    headings = {}
+    for section in nested:
+        headings[section.model] = f"{owner} `{section.path}`".strip()
+        if paths.count(section.path) > 1:
+            headings[section.model] += _of_kind(section)
+    return headings
 
 
 def _of_kind(section: Section) -> str:
@@ -102,14 +127,18 @@ def _of_kind(section: Section) -> str:
     return f" of kind `{section.model.model_fields['kind'].default}`"
 
 
-def _table(section: Section, meanings: dict[str, str], headings: dict[type[BaseModel], str]) -> str:
-    rows = []
+def _table(section: Section, meanings: dict[str, str], links: Mapping[type[BaseModel], str]) -> str:
+    rows: list[list[str]] = []
     for name, field in section.model.model_fields.items():
         key = _key(name, field)
         meaning = plain_docstring(field.description or meanings.get(key) or meanings.get(name, ""))
-        see = ", ".join(f"[{headings[inner]}](#{_anchor(headings[inner])})" for inner, _ in _models(field.annotation))
+        see = ", ".join(links[inner] for inner, _ in _models(field.annotation))
         meaning = "; ".join(filter(None, [meaning.removesuffix(".") if see else meaning, f"see {see}" if see else ""]))
-        rows.append((f"`{key}`", _type(field), _default(field), meaning))
+        cells = [_type(field), _default(field), meaning]
+        if meaning and rows and rows[-1][1:] == cells:
+            rows[-1][0] += f", `{key}`"
+        else:
+            rows.append([f"`{key}`", *cells])
     return markdown_table(["key", "type", "default", "meaning"], rows) if rows else ""
 
 

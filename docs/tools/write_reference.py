@@ -5,15 +5,16 @@ python docs/tools/write_reference.py
 
 from __future__ import annotations
 
+import re
 import tomllib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 from typing import Any
 
 from command_line import command_line
 from gallery import gallery
 from markup import markdown_table, plain_docstring
-from model_keys import key_tables, keys_page
+from model_keys import key_tables, keys_page, section_links
 from plugin_errors import plugin_errors
 from public_api import earlier_names, public_api
 from pydantic import BaseModel
@@ -24,6 +25,7 @@ from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
 from ksched.play.keys import PlayKeys, StepKeys
+from ksched.report.data.columns import ResultColumn
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics import registry as metrics
 from ksched.runs.cluster_options import ClusterOptions
@@ -40,6 +42,9 @@ FOLDER = Path(__file__).resolve().parents[1] / "reference"
 API_FOLDER = FOLDER.with_name("api")
 COMMAND = "python docs/tools/write_reference.py"
 NOTE = f"<!-- Made from the code by {COMMAND}; edits are lost. -->"
+_REPORT_KEYS = ("policy", "workload", "seed", "metric", "part")
+_STATISTIC = re.compile(r"(Mean|Median|Maximum|Share above 1|[\d.]+th percentile) of (.+?)(, by (?!its).+|\.)")
+"""The meaning of a metric: a statistic, the values that it summarises, and any grouping."""
 
 
 def pages() -> dict[str, str]:
@@ -78,7 +83,13 @@ def play_file() -> str:
 
     said = plain_docstring(file.__doc__ or "")
     _, step = key_tables(StepKeys).split("\n\n")[:2]  # node keys are documented above
-    return f"{keys_page('Scenario file', said, PlayKeys)}\n## Between manifests\n\n{step}"
+    lines = keys_page("Scenario file", said, PlayKeys).split("\n")
+    experiment_rows = key_tables(ExperimentKeys).split("\n")
+    shared = [line for line in lines if line.startswith("| `") and line in experiment_rows]
+    names = ", ".join(row.split("|")[1].strip() for row in shared)
+    lines[lines.index(shared[0])] = f"| {names} | anything |  | as in an [experiment file](experiment-file.md) |"
+    page = "\n".join(line for line in lines if line not in shared)
+    return f"{page}\n## Between manifests\n\n{step}"
 
 
 def policy_fragment() -> str:
@@ -185,10 +196,12 @@ def trace_generator() -> str:
 
 
 def result_tables() -> str:
+    keys = [column for column in REPORT["pairs"].columns if column.name in _REPORT_KEYS]
     parts = [
         "# Result tables",
-        "A result directory holds Parquet tables. Times are integer microseconds of virtual time, which begins at 0. "
-        "The [results guide](../guides/results.md) shows how to read them.",
+        "A result directory holds Parquet tables. Times are virtual and begin at 0, unless their unit says "
+        "otherwise; `us` is microseconds. "
+        "[This guide](../guides/results.md) shows how to read them.",
         "## Tables of a run",
         "`DIR/runs/<run_id>/<table>.parquet`, and of all runs together `DIR/tables/<table>/`.",
         *(_columns(table) for table in RECORDED.values()),
@@ -196,21 +209,50 @@ def result_tables() -> str:
         "`DIR/tables/runs.parquet`",
         *(_columns(table) for table in (RUNS, LISTING, TIMING)),
         "## Tables of a report",
-        "`DIR/report/tables/<table>.parquet` and `.csv`.",
-        *(_columns(table, prefix="report: ") for table in REPORT.values()),
+        "`DIR/report/tables/<table>.parquet` and `.csv`. Many of these tables share some *key columns*:",
+        _column_table(keys),
+        *(_columns(table, prefix="report: ", keys=keys) for table in REPORT.values()),
     ]
     return "\n\n".join(parts)
 
 
-def _columns(table: Table, prefix: str = "") -> str:
-    rows = [(f"`{c.name}`", c.type, c.unit, c.meaning) for c in table.columns]
-    heading = f"### {prefix}`{table.name}`\n\n{table.row}"
-    return f"{heading}\n\n{markdown_table(['column', 'type', 'unit', 'meaning'], rows)}"
+def _columns(table: Table, prefix: str = "", keys: Collection[ResultColumn] = ()) -> str:
+    text = f"### {prefix}`{table.name}`\n\n{table.row}"
+    shared = [f"`{column.name}`" for column in table.columns if column in keys]
+    if shared:
+        text += f" [Key columns](#tables-of-a-report): {', '.join(shared)}."
+    own = [column for column in table.columns if column not in keys]
+    return f"{text}\n\n{_column_table(own)}"
+
+
+def _column_table(columns: Iterable[ResultColumn]) -> str:
+    # The page's introduction says that times are virtual.
+    rows = [(f"`{c.name}`", c.type, c.unit.removesuffix(" of virtual time"), c.meaning) for c in columns]
+    return markdown_table(["column", "type", "unit", "meaning"], rows)
+
+
+def _metric_meanings() -> dict[str, str]:
+    """Describe each metric. A further statistic of the same values refers to the first."""
+    meanings = {}
+    first_metric: dict[str, str] = {}
+    for metric in metrics.all_metrics().values():
+        meaning = " ".join(plain_docstring(metric.meaning).split())
+        if match := _STATISTIC.fullmatch(meaning):
+            statistic, values, grouping = match.groups()
+            if values + grouping in first_metric:
+                meaning = f"{statistic} of the values behind `{first_metric[values + grouping]}`."
+            elif values in first_metric:
+                meaning = f"{statistic} of the values behind `{first_metric[values]}`{grouping}"
+            first_metric.setdefault(values, metric.name)
+            first_metric.setdefault(values + grouping, metric.name)
+        meanings[metric.name] = meaning
+    return meanings
 
 
 def metric_list() -> str:
+    meanings = _metric_meanings()
     rows = [
-        (f"`{m.name}`", m.title, m.unit, "" if m.better == "none" else m.better, plain_docstring(m.meaning))
+        (f"`{m.name}`", m.title, m.unit, "" if m.better == "none" else m.better, meanings[m.name])
         for m in metrics.all_metrics().values()
     ]
     listed = markdown_table(["metric", "title", "unit", "better", "meaning"], rows)
@@ -230,14 +272,20 @@ def plugin_list() -> str:
         "The built-in plugins, by the names used in profiles and experiments. Those that implement deschedule or "
         "balance are descheduler strategies. The [gallery](gallery.md) compares the policies.",
     ]
-    for name, cls in (shipped_plugins() | shipped_plugins(STRATEGIES)).items():
+    strategies = shipped_plugins(STRATEGIES)
+    links = section_links(ExperimentKeys, page="experiment-file.md")
+    for name, cls in (shipped_plugins() | strategies).items():
         points = ", ".join(points_of(cls))
         kept = " Node-local: its results are cached." if getattr(cls, "node_local", False) else ""
         said = about(cls)
         parts += [f"## {name}", said.idea, plain_docstring(said.more), f"Extension points: {points}.{kept}"]
         arguments: type[BaseModel] | None = getattr(cls, "Args", None)
-        if arguments is not None:
-            parts += ["Arguments:", key_tables(arguments, level=3, owner=name)]
+        if arguments is None:
+            continue
+        tables = key_tables(arguments, level=3, owner=name, links=links)
+        parts += ["Arguments:", tables.removeprefix(f"The arguments of {name}.\n\n")]
+        if name in strategies:  # nearly all of them take the same selectors
+            links = section_links(arguments, owner=name) | links
     return "\n\n".join(filter(None, parts))
 
 
