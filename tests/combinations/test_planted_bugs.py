@@ -114,7 +114,7 @@ BUGS = {
         "rules", "gangs apiserver_latency", "ksched.report.analysis.rules._binding_lag_us", lambda original, run: 0
     ),
     "less work may win": Bug(
-        "verdicts", "rival_refusing_work", "ksched.report.analysis.comparison.shortfall", do_nothing
+        "verdicts", "rival_refusing_work", "ksched.report.analysis.eligibility.less_work", do_nothing
     ),
 }
 
@@ -145,3 +145,7 @@ def test_shrinking_keeps_only_the_features_that_a_violation_needs(monkeypatch):
     plant(monkeypatch, BUGS["dependencies are ignored"])
     scenario = draw_scenario(0, ["gpus", "dependencies", "fifo"])
     assert shrink(scenario, "submissions").features == ("dependencies",)
+
+
+def test_each_bug_has_a_place():
+    assert all(callable(resolve_name(bug.target)) for bug in BUGS.values())
