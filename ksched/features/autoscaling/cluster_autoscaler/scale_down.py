@@ -17,7 +17,7 @@ from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_daemon, is_of_node, is_ready
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.budgets import budgets_of
-from ksched.objects import CPU, MEMORY
+from ksched.objects import CPU, MEMORY, Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.protection import (
@@ -90,6 +90,11 @@ def verdict(
     return Drainability.MOVES
 
 
+def _is_real(node: Node) -> bool:
+    """Test whether a node really exists, as opposed to being simulated or upcoming."""
+    return node.metadata.uid is not None
+
+
 class Unneeded(NamedTuple):
     """A removable node, the time since it became so, and the pods that must move."""
 
@@ -136,7 +141,8 @@ class ScaleDown:
         self._recheck = {name: until for name, until in self._recheck.items() if until > now}
         self.unneeded = {}
         table = self._snapshot.table
-        places = np.array([self._is_here(name) and name not in self.going for name in table.node_names], np.bool_)
+        places = np.array([_is_real(node) for node in table.nodes], np.bool_)
+        places[[table.index[name] for name in self.going if name in table.index]] = False
         for name in self._candidates(before):
             pods = self._find_places(name, places)
             if pods is None:
@@ -169,19 +175,15 @@ class ScaleDown:
 
     def _update_soft_taints(self) -> None:
         """Steer new pods away from unneeded nodes. Each change starts another scan, which continues the work."""
-        changes = [
-            (node.name in self.unneeded, node.name)
-            for node in self._snapshot.table.nodes
-            if node.name not in self.going
-            and self._cloud.group_of(node.name) is not None
-            and (node.name in self.unneeded) != any(one.key == CANDIDATE for one in node.spec.taints)
-        ]
+        nodes = self._snapshot.table.nodes
+        tainted = {node.name for node in nodes for one in node.spec.taints if one.key == CANDIDATE}
+        changes = []
+        for name in sorted(tainted ^ self.unneeded.keys(), key=self._snapshot.table.index.__getitem__):
+            if name in self.going or self._cloud.group_of(name) is None:
+                continue
+            changes.append((name in self.unneeded, name))
         for on, name in sorted(changes, key=lambda change: change[0])[: self._options.max_bulk_soft_taint_count]:
             taint(self._port, name, CANDIDATE, on=on, effect="PreferNoSchedule")
-
-    def _is_here(self, name: str) -> bool:
-        """Test whether a node really exists, as opposed to being simulated or upcoming."""
-        return self._snapshot.node(name).metadata.uid is not None
 
     def _candidates(self, before: dict[str, Unneeded]) -> list[str]:
         """List underutilized group nodes: empty ones first, then those already unneeded."""
@@ -194,7 +196,7 @@ class ScaleDown:
     def _may_go(self, name: str) -> bool:
         if name in self.going or name in self._recheck:
             return False
-        if not self._is_here(name) or self._cloud.group_of(name) is None:
+        if not _is_real(self._snapshot.node(name)) or self._cloud.group_of(name) is None:
             return False
         return self._snapshot.node(name).metadata.annotations.get(SCALE_DOWN_DISABLED) != "true"
 
