@@ -499,7 +499,7 @@ report:
     columns:
       workload: [text, "All other axes but the seed, joined."]
       policy: [text, "The compared values of the run, joined."]
-      metric: [text, "job_completion_mean, makespan, nodes_used, nodes_in_use_mean or nodes_in_use_max."]
-      value: [number, "The policy's value.", "s or nodes"]
-      bound: [number, "The value that no policy can beat with the same work.", "s or nodes"]
+      metric: [text, "Such as job_completion_mean, makespan, nodes_in_use_mean or cost_provisioned."]
+      value: [number, "The policy's value.", "that of the metric"]
+      bound: [number, "The value that no policy can beat with the same work.", "that of the metric"]
       gap_closed: [number, "The share of the baseline's distance to the bound that the policy closes.", up to 1]
