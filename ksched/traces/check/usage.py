@@ -19,7 +19,7 @@ _ROUNDING = 1 + 1e-6
 def unmatched(trace: Trace) -> Iterator[Finding]:
     """Name the series that match no pod, whether the import left them out or the trace has them."""
     for record in trace.manifest.records:
-        if record.kind in ("unmatched-usage", "unread-usage"):
+        if record.kind in ("unmatched-usage", "unread-usage", "usage-gaps"):
             numbers = {} if record.count is None else {"series": record.count}
             yield Finding(record.kind, "warning" if record.rank > Rank.NOTE else "info", record.text, numbers)
     if (usage := trace.table("usage")) is None:

@@ -23,6 +23,9 @@ from ksched.traces.schema import USAGE
 _STORED = {"cpu_used": "cpu_mean", "cpu_peak": "cpu_max", "memory_used": "mem_mean", "memory_peak": "mem_max"}
 _MOST_OUTSIDE = 0.25
 """If a larger share of the samples lies outside the lives of their pods, the clocks may differ."""
+_MAX_UNSAMPLED = 0.1
+"""If a larger share of the time lies in long gaps between samples, a replay may miss the peaks."""
+_HOUR_US = 3_600_000_000
 MOST_CONFLICTS = 0.01
 """The share of a table's rows that may give a pod a second value at one time, as a glitch of the monitor."""
 
@@ -100,6 +103,7 @@ def usage_table(
     if samples is not None and len(windows := _windows(samples, containers)):
         windows = _within_lives(jobs, windows, notes)
         pod = windows["pod"].to_numpy()
+        notes += _long_gaps(windows)
         for name in filter(means.__contains__, ("cpu_used", "memory_used")):
             own = windows[name].to_numpy() if name in windows else np.nan
             windows[name] = np.where(np.isnan(own) & (windows["container"] < 0), means[name][pod], own)
@@ -243,6 +247,23 @@ def _within_lives(jobs: JobRows, windows: pd.DataFrame, notes: list[WarningRecor
     )
     t0 = np.where(is_moved, begin, np.maximum(windows["t0"], begin))
     return windows.assign(t0=t0, t1=np.maximum(windows["t1"], t0))
+
+
+def _long_gaps(windows: pd.DataFrame) -> list[WarningRecord]:
+    """Warn if much of the time is in gaps of over an hour and several steps, through which the last value holds."""
+    is_later = ~_begins_run(windows["pod"].to_numpy(), windows["container"].to_numpy())
+    steps_us = np.diff(windows["t0"].to_numpy())[is_later[1:]]
+    if not len(steps_us):
+        return []
+    gaps_us = steps_us[steps_us > max(_HOUR_US, 3 * np.median(steps_us))]
+    if gaps_us.sum() <= _MAX_UNSAMPLED * steps_us.sum():
+        return []
+    share = gaps_us.sum() / steps_us.sum()
+    text = (
+        f"usage: {share:.0%} of the time has no samples, in gaps of up to {gaps_us.max() / _HOUR_US:.3g} h, "
+        "so peaks and risks may be missed; export a period without gaps"
+    )
+    return [WarningRecord("usage-gaps", text, "usage", Rank.DECISIVE)]
 
 
 def _summary(windows: pd.DataFrame, n_pods: int) -> WarningRecord:

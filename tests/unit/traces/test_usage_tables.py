@@ -363,3 +363,12 @@ def test_valid_samples_get_no_warning_and_are_not_left_out():
     trace = read(f"time,pod,service,cpu_request,memory_request,cpu_usage {' '.join(rows)}")
     assert warned(trace) == []
     assert "left out" not in str(trace.manifest.import_notes())
+
+
+@pytest.mark.parametrize(("missing", "warning"), [(3, ""), (49, "50% of the time has no samples")])
+def test_long_gaps_in_all_series_get_a_warning(missing, warning):
+    steps = [step for step in range(101) if not 20 <= step < 20 + missing]
+    rows = [{"time": 300 * step, "pod": pod, "service": "web"} for step in steps for pod in "ab"]
+    trace = from_jobs(pd.DataFrame(rows).assign(cpu_request=1, cpu_usage=0.5))
+    texts = [record.text for record in trace.manifest.records if record.kind == "usage-gaps"]
+    assert [warning in text for text in texts] == [True] * bool(warning)
