@@ -174,6 +174,7 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
             span = float(np.diff(np.clip(np.array(run.periods_us) / 1e6, begin, end)).sum())
         elif run.run.replicate.get("measure_to_us") is not None:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
+            submitted = np.maximum(submitted, run.interval_us[0] / 1e6)  # a service may be running already
         if span:
             nominal = replicas["nominal_s"].to_numpy(dtype="float64")
             lifetime = np.fmin(seconds(replicas["t_end_us"]), end) - submitted

@@ -13,6 +13,8 @@ from ksched.experiments.runner import SweepResult
 from ksched.experiments.study.flags import TraceStudy
 from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.planner import Planner, run_in_scratch
+from ksched.report import RunTables
+from ksched.report.analysis.diagnosis import workload_profile
 from ksched.traces import write_trace
 from tests.unit.features.right_sizing.histories import History, container
 from tests.unit.features.usage.traces import replay
@@ -130,6 +132,7 @@ def test_a_late_beginning_changes_neither_the_requests_nor_the_measured_usage():
     history.pod("Job/training", container(memory=1), begin=1, end=5, cpu=[50] * 24 + [900] * 24)
     policy = {"profile": "FirstFit", "plugins": [f"{__name__}:Peak"]}
     seen = []
+    loads = []
     for keys, skipped_h in (({}, 0), ({"warm_up": "1h"}, 3)):
         result = replay(history.trace(), policy, right_sizing={"after": "4h", **keys}, replay={"start": "recorded"})
         requests = result.table("requests").set_index("name")[["cpu_milli", "advised_cpu_milli"]]
@@ -138,7 +141,9 @@ def test_a_late_beginning_changes_neither_the_requests_nor_the_measured_usage():
         assert end_us / 3.6e9 + skipped_h == pytest.approx(5)
         usage = result.table("usage")
         seen.append(usage["demand_core_s"][usage["t_us"] > (4 - skipped_h) * 3.6e9].sum())
+        loads.append(workload_profile(RunTables(result.results.finished[0]).measured).load["memory"])
     assert seen[1] == pytest.approx(seen[0], rel=0.01)
+    assert loads[1] == pytest.approx(loads[0], rel=0.01)
 
 
 def test_the_warm_up_does_not_count_as_a_pod_of_its_own():
