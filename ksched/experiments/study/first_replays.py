@@ -20,7 +20,7 @@ from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
 from ksched.report.analysis.risks import RiskLimits, mean_harms, overload_of
-from ksched.report.answer.service_sentences import harm_text
+from ksched.report.answer.service_sentences import NO_LOSS_IN_ROLLOUT, harm_text
 from ksched.report.data.batches import batch_end_us
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
@@ -154,7 +154,7 @@ def describe_first_saving(replays: list[RunTables], metric: Metric, part: str) -
     """Give each policy's value, and the service that loses most. The first replay is the baseline's."""
     limits = RiskLimits(replays[0])
     harms = [harm for replay in replays[1:] for harm in mean_harms([limits.harms(replay)]) if harm.is_notable]
-    risk = harm_text(max(harms, key=lambda harm: harm.severity)) if harms else "no service loses CPU or uptime"
+    risk = harm_text(max(harms, key=lambda harm: harm.severity)) if harms else NO_LOSS_IN_ROLLOUT
     return f"first replay, {describe_values(replays, metric, part)}; {risk}"
 
 

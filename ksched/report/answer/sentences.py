@@ -21,7 +21,7 @@ from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstacle, Rollout, Significance
-from ksched.report.answer.service_sentences import monthly, saving_of_patches, victims
+from ksched.report.answer.service_sentences import NO_LOSS, NO_LOSS_IN_ROLLOUT, monthly, saving_of_patches, victims
 from ksched.report.metrics.registry import COUNTED
 from ksched.report.page.numbers import (
     FEW,
@@ -208,7 +208,7 @@ def _risk(answer: Answer, finding: Finding) -> list[str]:
         costs = [cost for cost in costs if cost.metric.allowance is None]
     parts = [victim, costs_text(costs[: 1 if victim else 2]) if costs else ""]
     if not (victim or limit) and all(cost.metric.allowance is None for cost in costs):
-        parts.append("no service loses CPU or uptime")
+        parts.append(NO_LOSS if finding.patches is None else NO_LOSS_IN_ROLLOUT)
     return [f"Risk: {'; '.join(filter(None, parts))}."] if any(parts) else []
 
 

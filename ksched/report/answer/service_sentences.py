@@ -21,6 +21,9 @@ _HARMS = {
     "stuck_pods_worst": "finds no node for {} of its pods",
 }
 _MAX_NAMED = 3
+NO_LOSS = "no service loses CPU or uptime"
+NO_LOSS_IN_ROLLOUT = f"{NO_LOSS}, except while restarting"
+"""No trace says how long an application takes to start."""
 _LEAST_SAVING = 0.001
 
 

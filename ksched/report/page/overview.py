@@ -75,7 +75,8 @@ def _sizes(sizes: frozenset[tuple[int, int, int]]) -> str:
         f"{memory_b / 2**30:,.4g} GiB": memory_b,
         nouns.count(gpus, "GPU"): gpus,
     }
-    return listed([text for text, amount in amounts.items() if amount]) or "one size"
+    present = [text for text, amount in amounts.items() if amount]
+    return listed(present) if present else "one size"
 
 
 def _load(profiles: Sequence[WorkloadProfile], baseline: str) -> str:

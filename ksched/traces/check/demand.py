@@ -60,9 +60,12 @@ def offered(trace: Trace) -> Iterator[Finding]:
         who = "no pod" if feasible.all() else "no pod that fits a node"
         text += (
             f": the load peaks at about {percent:g} % of the cluster's {scarce}, {who} ever waits and "
-            "all policies will tie in wait and completed jobs; use mode inflate, or raise the load: "
-            f"ksched traces edit --load {factor:.2g}"
+            "all policies will tie in wait and completed jobs; "
         )
+        if len(trace.pods["t_submit"].unique()) == 1:  # faster arrivals would change nothing
+            text += "compare them by the nodes in use, or import fewer nodes"
+        else:
+            text += f"use mode inflate, or raise the load: ksched traces edit --load {factor:.2g}"
         yield Finding("low-load", "warning", text, numbers)
     else:
         yield Finding("offered-load", "info", text + _first_wait(trace, found, peaks[scarce]), numbers)
