@@ -36,6 +36,8 @@ _RISKS_OF_SERVICES = (
     "oom_kills",
     "unserved_cpu",
     "service_outage",
+    "wasted_work.gpu",
+    "wasted_work.cpu",
     "resized_pods",
     "other_evictions",
 )
