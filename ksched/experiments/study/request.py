@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from copy import copy
 from functools import cache, cached_property
@@ -25,14 +26,14 @@ from ksched.traces.edit.prices import priced
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.replicates import own_cells, suggest_replicates
-from ksched.traces.times import services, usage_span
+from ksched.traces.times import first_submission, recorded_stays, services, usage_span
 from ksched.traces.trace import Trace, valid, workload_rows
 
 ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
 MIN_HOURS_TO_SPLIT = 24
 """Shorter usage may lack the daily peak in both of its halves."""
-_WARM_UP = "6h"
+_MIN_WARM_UP_H = 6
 """An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
 _US_PER_HOUR = 3.6e9
 
@@ -222,7 +223,11 @@ class Request:
         after_h = round((first_h + last_h) / 2)
         if after_h <= MIN_HOURS_TO_SPLIT or self._needs_whole_replay():
             return {"after": f"{after_h}h"}
-        return {"after": f"{after_h}h", "warm_up": _WARM_UP}
+        # A job that the rollout evicts loses all its work, so the replay has to include its start.
+        warm_up_h = max(_MIN_WARM_UP_H, *(_oldest_job_h(given.trace, after_h) for given in self.traces))
+        if warm_up_h >= after_h:
+            return {"after": f"{after_h}h"}
+        return {"after": f"{after_h}h", "warm_up": f"{warm_up_h}h"}
 
     def _needs_whole_replay(self) -> bool:
         """Return whether something counts its times from the start, or is learned from the replay itself."""
@@ -281,3 +286,12 @@ def _values(fragments: Iterable[Fragment], key: str) -> list[Any]:
     for step in key.split("."):
         values = [value[step] for value in values if isinstance(value, dict) and step in value]
     return list({repr(value): value for value in values}.values())
+
+
+def _oldest_job_h(trace: Trace, hour: int) -> int:
+    """Return the age of the oldest batch job that runs at some hour of a trace, rounded up to hours."""
+    time_us = first_submission(trace) + hour * 3_600_000_000
+    starts_us, ends_us = recorded_stays(trace.pods)
+    is_job = ~services(trace)[workload_rows(trace)]
+    first_us = starts_us[is_job & (ends_us > time_us)].min(initial=time_us)
+    return math.ceil((time_us - int(first_us)) / 3.6e9)
