@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import starmap
@@ -33,6 +34,7 @@ from ksched.sim.delays import Duration
 from ksched.tables.unknown_names import UnknownNames
 from ksched.tables.usage_history import showing
 from ksched.traces.recorded.recorded_sizing import recorded_owners, service_names
+from ksched.traces.times import observed_span
 
 _MOST_NAMED = 5
 _KEEPING = {
@@ -110,7 +112,12 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             time = self.options.after - self.options.replayed_from
             self._rollout = Rollout(cluster, recorder.ledger, self._sizer, time, self._past_at_rollout)
         if any(map(replaces_pods, self._plugins.values())):
-            Replacements(cluster, recorder.ledger, self._sizer)
+            Replacements(cluster, recorder.ledger, self._sizer, self._end_of_usage())
+
+    def _end_of_usage(self) -> float:
+        """Return until when (ns) plugins learn for their advice. A restarted job may prolong a run beyond the trace."""
+        span_us = None if self.options is None else observed_span(self.setup.trace())
+        return math.inf if span_us is None else 1000 * span_us
 
     def _past_at_rollout(self) -> UsageHistory | None:
         assert self.options is not None
@@ -223,7 +230,8 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
         if self._rollout is None:
             return {}
         # The replay's own past lacks what a pod would have used while it was evicted or pending.
-        history = None if self._history is None else self._history.as_recorded()
+        until = int(min(end_ns, self._end_of_usage()))
+        history = None if self._history is None else self._history.as_recorded(until)
         safeguards = self._safeguards.afresh(_series_of(history))
         with showing(history):
             return {"requests": requests_table(self._sizer, safeguards, self._rollout.replicas)}

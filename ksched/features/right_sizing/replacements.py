@@ -69,10 +69,11 @@ class Workload:
 
 
 class Replacements:
-    """Shows each workload to the plugins that replace pods, at their intervals."""
+    """Shows each workload to the plugins that replace pods, at their intervals, ``until`` a time (ns)."""
 
-    def __init__(self, cluster: Cluster, ledger: JobLedger, sizer: Sizer) -> None:
+    def __init__(self, cluster: Cluster, ledger: JobLedger, sizer: Sizer, until: float) -> None:
         self._kernel = cluster.kernel
+        self._until = until
         self._port = cluster.connect_scaler("right-sizing")
         self._sizer = sizer
         self._workloads: dict[str, Workload] = {}
@@ -105,7 +106,8 @@ class Replacements:
     def _schedule(self, profile: str, plugin: PluginRecord) -> None:
         interval = round(plugin.replace_every_s * SECOND)
         time = (self._kernel.now // interval + 1) * interval
-        self._kernel.call_background(time, self._round, profile, plugin, priority=PERIODIC)
+        if time <= self._until:
+            self._kernel.call_background(time, self._round, profile, plugin, priority=PERIODIC)
 
     def _round(self, profile: str, plugin: PluginRecord) -> None:
         if not self._workloads:

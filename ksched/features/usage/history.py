@@ -288,13 +288,13 @@ class UsageHistory:
         """Whether plugins have asked for the past of pods, and none had any."""
         return self._answers == {False}
 
-    def as_recorded(self) -> UsageHistory:
-        """Return the past of the trace's own pods at its end, whatever has happened in the replay."""
+    def as_recorded(self, until: int) -> UsageHistory:
+        """Return the past of the trace's own pods ``until`` a time (ns), whatever has happened in the replay."""
         if not self.recorded:
             return self
         demands = self._demands.with_memory_peaks()
         kernel = Kernel()
-        kernel.now = -(-self._usage.kernel.now // STEP) * STEP
+        kernel.now = -(-until // STEP) * STEP
         history = UsageHistory(Usage(kernel, demands), demands)
         history.add_recorded_pods(kernel.now)
         return history

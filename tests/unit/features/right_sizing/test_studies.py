@@ -107,6 +107,26 @@ def test_only_a_long_history_begins_late(tmp_path, hours, keys):
     assert planner_of(oversized(hours), tmp_path).experiment.document.data["cluster"]["right_sizing"] == keys
 
 
+@pytest.mark.parametrize(("begin", "end", "warm_up"), [(20.5, 60, "28h"), (20, 47, "6h"), (0, 60, None)])
+def test_a_replay_begins_before_the_jobs_that_a_rollout_could_evict(tmp_path, begin, end, warm_up):
+    history = oversized(96)
+    history.pod("Job/training", begin=begin, end=end)
+    assert planner_of(history, tmp_path).experiment.document.data["cluster"]["right_sizing"].get("warm_up") == warm_up
+
+
+def test_a_job_that_outlasts_the_history_changes_no_advice():
+    history = History(8)
+    for node in "ab":
+        history.pod("Deployment/web", node=node, cpu=[100] * 80 + [700] * 14 + [100] * 2)
+    history.pod("Job/training", node="c")
+    keys = {"right_sizing": {"after": "4h"}, "replay": {"start": "recorded"}}
+    crash = {"schedule": [{"at": "477m", "for": "10m", "node_crash": {"node": node}} for node in "abc"]}
+    result = ksched.evaluate({"p": "VerticalPodAutoscaler"}, history.trace(), faults=crash, usage={}, jobs=1, **keys)
+    assert result.table("pods")["t_end_us"].max() > 14 * 3.6e9
+    # The burst is over a tenth of the history, but not of the run.
+    assert result.table("requests").set_index("name")["advised_cpu_milli"]["web"] > 700
+
+
 def test_an_objective_rolls_out_requests_and_warns_once_it_has_both_kinds_of_candidates(capsys):
     with ksched.Objective(oversized().trace(), defaults="auto", baseline="FirstFit", seed=1) as objective:
         assert objective("KRR").value == pytest.approx(1, abs=0.01)
