@@ -1,5 +1,6 @@
 """``ksched compare TRACE`` with the user's policy and a load."""
 
+import contextlib
 import re
 import shutil
 from pathlib import Path
@@ -7,8 +8,10 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.experiments import load_experiment, make_plan
 from ksched.experiments.runner import SweepResult
 from ksched.experiments.study.flags import TraceStudy
@@ -50,6 +53,31 @@ def compare(cli, *words):
     done = cli("compare", *words, *OUTPUT)
     assert done.code == 0, done.err
     return " ".join(done.out.split()), " ".join(done.err.split())
+
+
+class StoredStudy:
+    """A comparison that several tests share. One that continues in a copy simulates only the runs that differ."""
+
+    def __init__(self, folder, *words):
+        self.folder = folder
+        self.words = words
+        with contextlib.chdir(folder):
+            done = CliRunner().invoke(app, ["compare", *words, *OUTPUT], catch_exceptions=False)
+        assert done.exit_code == 0, done.output
+        self.finding = " ".join(done.stdout.split())
+        self.progress = " ".join(done.stderr.split())
+
+    def copy_here(self):
+        shutil.copytree(self.folder, ".", dirs_exist_ok=True)
+
+
+@pytest.fixture(scope="module")
+def long_study(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("long")
+    write_jobs(folder / "long", 140, count=400)
+    (folder / "mine.py").write_text(ORDER)
+    metrics = ("--metric", "job completion mean", "--metric", "slowdown_mean")
+    return StoredStudy(folder, "long", "--policy", "mine.py", "--rival", "fcfs", *metrics)
 
 
 @pytest.mark.parametrize(
@@ -147,26 +175,24 @@ def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
 
 
 @pytest.mark.slow
-def test_the_chosen_metrics_come_first_on_the_screen(cli):
-    write_jobs("long", 140, count=400)
-    chosen = ("--metric", "job_wait_mean", "--metric", "slowdown_mean")
-    screen, _ = compare(cli, "long", "--policy", "mine.py", *chosen)
-    assert "Mean slowdown" in screen.partition("Mean JCT")[0]
+def test_the_chosen_metrics_come_first_on_the_screen(long_study):
+    screen = long_study.finding
+    assert re.findall(r"(?:Mean|P99) \w+", screen)[:2] == ["Mean JCT", "Mean slowdown"]
 
 
 @pytest.mark.slow
-def test_a_long_trace_is_replayed_once_for_each_policy(cli):
-    write_jobs("long", 140, count=400)
-    words = ("long", "--policy", "mine.py", "--rival", "fcfs", "--metric", "job completion mean")
-    finding, progress = compare(cli, *words)
+def test_a_long_trace_is_replayed_once_for_each_policy(cli, long_study):
+    finding = long_study.finding
+    progress = long_study.progress
     assert re.match(
         r"mine is better than default: \S+ lower mean JCT.* all 12 periods.* Against fcfs .* better", finding
     )
     assert "3 runs done" in progress and "draws" not in progress
 
     # A difference that is not significant is no reason for draws.
+    long_study.copy_here()
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(jobs.id % 2)"))
-    finding, progress = compare(cli, *words)
+    finding, progress = compare(cli, *long_study.words)
     assert "Not significant" in finding
     assert "1 run done" in progress and "draws" not in progress
 
@@ -180,33 +206,40 @@ def test_draws_follow_where_periods_cannot_give_a_verdict(cli, monkeypatch, gap,
     assert f"{reason} for periods" in progress and "2 bootstrap draws" in finding
 
 
-def write_shares():
+def write_shares(name="shares"):
     jobs = pd.DataFrame({"submit": 0, "run": 1, "cpu": 1, "mem_gb": 1, "gpus": [0.3, 0.45, 0.8, 1, 1, 2] * 6})
     nodes = [{"name": f"n{number}", "cpu": 64, "mem_gb": 64, "gpus": 4} for number in range(8)]
-    write_trace(from_jobs(jobs, nodes, manifest={"replay_mode": "inflate"}), Path("shares"))
+    write_trace(from_jobs(jobs, nodes, manifest={"replay_mode": "inflate"}), Path(name))
+
+
+@pytest.fixture(scope="module")
+def filled_study(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("filled")
+    write_shares(folder / "shares")
+    return StoredStudy(folder, "shares", "--policy", "GpuRandom")
 
 
 @pytest.mark.slow
-def test_a_filled_cluster_is_judged_by_its_idle_gpus(cli):
-    write_shares()
-    finding, progress = compare(cli, "shares", "--policy", "GpuRandom")
+def test_a_filled_cluster_is_judged_by_its_idle_gpus(filled_study):
+    filled_study.copy_here()
     pods = ksched.open_results("out").table("pods").dropna(subset="node")
     idle = 100 - pods.groupby("policy", observed=True)["gpu_milli"].sum() / 6 / 320
-    first, _, *others = finding.split(". ")
+    first, _, *others = filled_study.finding.split(". ")
     assert first.endswith(f"idle GPU capacity than default ({idle['GpuRandom']:.1f}% against {idle['default']:.1f}%)")
     assert any(sentence.startswith(f"Against FGD ({idle['FGD']:.1f}%)") for sentence in others)
-    assert "18 runs done" in progress
+    assert "18 runs done" in filled_study.progress
     assert "score: {FGD: 101, GpuBestFit: 1}" in Path("out/experiment.yaml").read_text()
 
 
 @pytest.mark.slow
-def test_refusing_awkward_pods_does_not_win(cli):
-    write_shares()
+def test_refusing_awkward_pods_does_not_win(cli, filled_study):
+    filled_study.copy_here()
     Path("picky.py").write_text(f"""{PLACE}
     def filter(self, cycle, pod, nodes):
         return (nodes.rows >= 0) & (not pod.gpu or pod.gpu.milli != 800)
 """)
-    finding, _ = compare(cli, "shares", "--policy", "picky.py")
+    finding, progress = compare(cli, "shares", "--policy", "picky.py")
+    assert "12 kept" in progress
     assert "dropped although" in finding and "studies: [admission]" in finding and ": better" not in finding
 
 
@@ -319,24 +352,31 @@ def test_a_wrong_value_is_reported_under_its_option(cli, values):
     assert done.err.startswith("error: --arg: budget: must be")
 
 
+@pytest.fixture(scope="module")
+def single_replay(long_study, tmp_path_factory):
+    folder = shutil.copytree(long_study.folder, tmp_path_factory.mktemp("single"), dirs_exist_ok=True)
+    return StoredStudy(folder, "long", "--policy", "mine.py", "--rival", "fcfs", "--draws", "0")
+
+
 @pytest.mark.slow
-def test_one_replay_names_its_rival_beside_the_result_and_no_windows(cli):
-    write_jobs("longer", 110, count=200)
-    done = cli("compare", "longer", "--policy", "mine.py", "--rival", "fcfs", "--draws", "0", *OUTPUT)
+def test_one_replay_names_its_rival_beside_the_result_and_no_windows(single_replay):
+    single_replay.copy_here()
     result = answer_lines(ksched.compare(ksched.open_results("out")))[0].plain
     assert "than default" in result and "no CI" in result and "Against fcfs" in result
     page = Path("out/report/index.html").read_text("utf-8")
     shown = re.sub(r"(?s)<script.*?</script>|<[^>]*>", " ", page)
-    assert not re.search(r"\bwindows?\b", done.out + done.err + shown)
-    assert "wins/ties/losses" not in done.out
+    assert not re.search(r"\bwindows?\b", f"{single_replay.finding} {single_replay.progress} {shown}")
+    assert "wins/ties/losses" not in single_replay.finding
 
 
 @pytest.mark.slow
-def test_one_replay_has_the_values_of_the_replay_that_periods_divide(cli):
-    write_jobs("longer", 110, count=400)
+def test_one_replay_has_the_values_of_the_replay_that_periods_divide(single_replay, long_study):
     means = []
-    for replicates in ({"draws": 0}, {"periods": 12}):
-        result = ksched.evaluate(["default", "mine.py"], "longer", defaults="auto", replicates=replicates, jobs=1)
+    for study, replicates in ((single_replay, {"draws": 0}), (long_study, {"periods": 12})):
+        study.copy_here()
+        keys = {"defaults": "auto", "replicates": replicates, "rivals": [], "output": "out", "jobs": 1}
+        result = ksched.evaluate(["default", "mine.py"], "long", name="long", **keys)
+        assert not result.sweep.result.done
         means.append(result.summary(["job_wait_mean", "nodes_in_use_mean"]))
     pd.testing.assert_frame_equal(*means)
 
