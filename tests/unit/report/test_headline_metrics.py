@@ -169,6 +169,7 @@ BY_HAND = [
     (scaled, "node_hours", 6 + 2),
     (scaled, "nodes_mean", 8 / 6),
     (scaled, "lost_pods", 4),
+    (scaled, "wasted_work.cpu", 2 + 1 + 2 + 1),
     (scaled, "failed_pods", 1),
     (scaled, "evicted_pods", 2),
     (scaled, "moved_pods", 3),
