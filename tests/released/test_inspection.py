@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 from typer.testing import CliRunner
 
 import ksched
@@ -79,3 +80,20 @@ def test_resubmitted_pods_are_told_apart(tmp_path: Path) -> None:
     assert ksched.diff(run, run).differing == 0
     assert ksched.explain_run(run, "urgent", attempt=1).decision.victims == ("default/low-a",)
     assert ksched.explain_run(run, "too-large").decision.message() == "0/3 nodes are available: 3 Insufficient cpu."
+
+
+@pytest.mark.slow
+def test_a_run_with_traffic_is_simulated_again_with_the_proxies_that_it_implied(tmp_path: Path) -> None:
+    trace = ksched.load_trace(Path(__file__).parent / "0.11.0/usage/trace")
+    caller, called, *_ = trace.workloads["name"].to_pylist()
+    cluster = {"traffic": {"calls": [{"caller": caller, "called": called, "rate": 5}]}, "proxy": {"enabled": True}}
+    ksched.evaluate(["default"], trace, cluster=cluster, output=tmp_path, jobs=1, progress=False)
+    # 0.11.0 made these tables without the key `proxy`.
+    experiment = yaml.safe_load((tmp_path / "experiment.yaml").read_text())
+    del experiment["cluster"]["proxy"]
+    (tmp_path / "experiment.yaml").write_text(yaml.safe_dump(experiment))
+    run = find_run(tmp_path)
+    run.facts["ksched"]["version"] = "0.11.0"
+    run.facts["config"]["cluster"]["proxy"]["enabled"] = False
+    (run.folder / "run.json").write_text(json.dumps(run.facts))
+    assert not isinstance(ksched.explain_run(run.folder, called), StoredExplanation)

@@ -177,7 +177,10 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     facts, where = run.facts, str(run.folder / "run.json")
     recorded = facts["config"]
     trace = facts["trace"]
-    if _is_before_0_11(facts):
+    if _release(facts) < (0, 12) and (recorded["cluster"].get("traffic") or {}).get("calls"):
+        # Traffic always ran kube-proxies, and the names drawn for EndpointSlices shift those of the pods.
+        recorded = merge(recorded, {"cluster": {"proxy": {"enabled": True}}})
+    if _release(facts) < (0, 11):
         recorded = _with_former_autoscaling(recorded)
         if json.loads(planned.trace_edits or "{}").get("prices"):
             # The same price list now gives a table with more facts, so only the decisions can show a change.
@@ -202,9 +205,9 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     )
 
 
-def _is_before_0_11(facts: Mapping[str, Any]) -> bool:
+def _release(facts: Mapping[str, Any]) -> tuple[int, int]:
     major, minor, *_ = facts["ksched"]["version"].split(".")
-    return (int(major), int(minor)) < (0, 11)
+    return int(major), int(minor)
 
 
 def _with_former_autoscaling(config: dict[str, Any]) -> dict[str, Any]:
