@@ -91,7 +91,8 @@ class Trials:
             amounts[required.resources].append(required.amounts)
         for resources, by_pod in amounts.items():
             free = NodeView(self.table).free_of(resources)[:, nodes]
-            if not (free >= np.array(by_pod)).all(axis=1).any(axis=1).all():
+            fits = np.asarray((free >= np.array(by_pod)).all(axis=1))
+            if not fits.any(axis=1).all():
                 return False
         return True
 
