@@ -52,7 +52,9 @@ class TrafficFeature(Feature[TrafficOptions]):
     def check(self, replay: Mapping[str, Any]) -> None:
         if not self._is_snapshot or self._why_proxies():
             self.require_timed_replay(replay)
-        self._members.services(self.options.service, skips_others=not self._why_proxies())
+        members = self._members  # this refuses calls that match nothing
+        if self._why_proxies():
+            members.services(self.options.service)
         self._check_sites(sorted({Site.of(node.metadata.labels) for node in self.setup.possible_nodes()}))
 
     def _check_sites(self, sites: Sequence[Site]) -> None:
