@@ -92,8 +92,8 @@ def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
         outputs.append((columns, done.err + console.file.getvalue() + "".join(done.out.rpartition("\nreport:")[1:])))
     for columns, text in outputs:
         lines = text.replace(str(tmp_path), ".").splitlines()
-        # A terminal shows a bar instead of these lines, whose number depends on the machine's speed.
-        lines = [line for line in lines if not re.match(r"\d+/\d+ runs", line)]
+        # The number of these lines of progress depends on the machine's speed.
+        lines = [line for line in lines if not re.match(r"\d+/\d+ runs|first replay, ", line)]
         assert sum(max(1, -(-len(line) // columns)) for line in lines) <= 30, text
         assert "index.html" in text and "…" not in text, text
         assert all(line.count("[") == line.count("]") for line in text.splitlines() if "   " in line), text
