@@ -45,6 +45,12 @@ _MEASURED = {
     "faults": {"schedule": [{"at": "30m", "for": "20m", "node_crash": {"share": 0.5}}]},
 }
 """The pods that replace those of the crashed nodes have a past."""
+_SERVICES = Path(__file__).parent / "0.12.0/traffic"
+_CALLING = {
+    "trace": _SERVICES / "trace",
+    "nodes": None,
+    "traffic": {"calls": str(_SERVICES / "calls.csv"), "round_trips": str(_SERVICES / "round_trips.csv")},
+}
 
 
 def replayed(path):
@@ -55,6 +61,8 @@ def replayed(path):
         "Caches": ("default", {"run_time": {"model": reference}}),
         "LeastUsed": (reference, {"usage": {"cpu": {"share": 0.5}}}),
         "MicroVm": ("default", {"cluster": {"runtime": {"name": reference}}}),
+        "Fast": (reference, _CALLING),
+        "Near": (reference, _CALLING),
         "PodCap": ({"filter": [reference], "args": {"PodCap": {"pods": 3}}}, {}),
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
         "Roomy": (reference, _KARPENTER),

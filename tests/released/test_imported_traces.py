@@ -36,6 +36,9 @@ HASHES = {
     "0.11.0/imported/kubectl": "6a7da2b091b53b75cce85529b47360adfd1e37eb176ff1337db028ba7b6adecc",
     "0.11.0/imported/audit-log": "bae74d37ecd9bc61e33527b177f213cc803356e34382c111713027820513a390",
     "0.11.0/imported/recording": "80f7c4c6c09c99acfdfa836d16729cb5e6bd431a61eacb9716c1d1fda299498a",
+    "0.12.0/imported/kubectl": "6a7da2b091b53b75cce85529b47360adfd1e37eb176ff1337db028ba7b6adecc",
+    "0.12.0/imported/audit-log": "bae74d37ecd9bc61e33527b177f213cc803356e34382c111713027820513a390",
+    "0.12.0/imported/recording": "80f7c4c6c09c99acfdfa836d16729cb5e6bd431a61eacb9716c1d1fda299498a",
 }
 CORRECTED_DELETIONS = {
     "0.4.0/imported/audit-log": 4,

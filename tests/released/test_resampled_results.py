@@ -5,6 +5,7 @@ import shutil
 
 import pandas as pd
 import pytest
+import yaml
 
 import ksched
 from ksched.experiments.inspection.reopen import find_run
@@ -22,6 +23,8 @@ SAVINGS = "0.9.0/savings"
 CELLS = "0.9.0/cells"
 NODE_POOLS = "0.10.0/node_pools"
 USAGE = "0.11.0/usage"
+TRAFFIC = "0.12.0/traffic"
+RIGHT_SIZING = "0.12.0/right_sizing"
 
 pytestmark = pytest.mark.slow
 
@@ -75,7 +78,7 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder,
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS, USAGE)
+@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS, USAGE, TRAFFIC, RIGHT_SIZING)
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -139,3 +142,45 @@ def test_explain_life_and_diff_simulate_an_overloaded_run_again(folder):
     run = run_of(folder, "sized", 1)
     assert len(run.rows("memory_kills")) == 9
     assert_simulated_again(run, run_of(folder, "default", 1))
+
+
+@samples(TRAFFIC)
+def test_explain_life_and_diff_simulate_a_run_with_calls_again(folder):
+    assert_simulated_again(run_of(folder, "near", 1), run_of(folder, "default", 1))
+
+
+@samples(TRAFFIC)
+def test_stored_traffic_is_drawn_between_its_zones(folder, tmp_path):
+    results = shutil.copytree(folder / "results", tmp_path / "results")
+    command("report", results)
+    assert "west → east" in (results / "report" / "index.html").read_text("utf-8")
+
+
+@samples(RIGHT_SIZING)
+def test_explain_life_and_diff_simulate_a_rollout_of_requests_again(folder):
+    content_hash = ksched.load_trace(folder / "trace").content_hash
+    assert content_hash == "0c69e00bcbb0a33f4866cf044f92c6fd29a9c37cdf5b204d6c30146fb65a2b9d"
+    assert_simulated_again(run_of(folder, "KRR", 1), run_of(folder, "packed", 1))
+
+
+def requests_in(patches):
+    requests = {}
+    for path in patches.glob("*.yaml"):
+        patch = yaml.safe_load(path.read_text("utf-8"))
+        for container in patch["spec"]["template"]["spec"]["containers"]:
+            requests[patch["metadata"]["name"], container["name"]] = container["resources"]["requests"]
+    return requests
+
+
+@samples(RIGHT_SIZING)
+def test_the_patches_are_written_again_without_the_trace(folder, tmp_path):
+    """KRR asks for the 95th percentile of CPU, and 15% more memory than the peaks of 200 and 1,000 MiB."""
+    results = shutil.copytree(folder / "results", tmp_path / "results")
+    assert len(list(results.glob("runs/*"))) > len(ksched.open_results(results).finished), "the patches were replayed"
+    assert "shop/queue" in command("report", results, "--no-figures")
+    assert requests_in(results / "report/requests/KRR/patches") == {
+        ("web", "app"): {"cpu": "200m", "memory": "230Mi"},
+        ("web", "proxy"): {"cpu": "200m", "memory": "230Mi"},
+        ("db", "app"): {"cpu": "500m", "memory": "1150Mi"},
+    }
+    assert requests_in(results / "report/requests/KRR/undo")["web", "proxy"] == {"cpu": "500m", "memory": "500Mi"}
