@@ -96,7 +96,7 @@ class _Dumper(yaml.SafeDumper):
 
 def _text(dumper: _Dumper, text: str) -> yaml.Node:
     """Represent a multi-line string as a block, and double-quote one that would parse as another type."""
-    style, tag = None, dumper.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
+    style, tag = None, dumper.resolve(yaml.ScalarNode, text, (True, False))
     if "\n" in text:
         style = "|"
     elif _OTHER_TYPES.fullmatch(text) or tag != _TEXT_TAG:
