@@ -10,3 +10,6 @@ MILLISECOND: Final = 1_000_000
 SECOND: Final = 1_000_000_000
 MINUTE: Final = 60 * SECOND
 HOUR: Final = 60 * MINUTE
+
+US_PER_HOUR: Final = HOUR // MICROSECOND
+"""Traces and result tables store microseconds."""

@@ -26,6 +26,7 @@ from ksched.traces.named.workload_cache import cached_trace
 from ksched.traces.sources import load_trace, provide_files, workload_named
 from ksched.traces.times import arrival_times, first_submission, observed_end
 from ksched.traces.trace import Trace
+from ksched.units import US_PER_HOUR
 
 GENERATED = "generate:"
 """Prefix of a trace source that consists of generator settings, as JSON."""
@@ -153,7 +154,7 @@ class Window(NamedTuple):
     @property
     def label(self) -> str:
         """The measured interval as text."""
-        unit, scale = ("h", 3.6e9) if self.end - self.start >= 3.6e9 else ("s", 1e6)
+        unit, scale = ("h", US_PER_HOUR) if self.end - self.start >= US_PER_HOUR else ("s", 1e6)
         return " to ".join(f"{round(time / scale, 1):.12g}{unit}" for time in (self.start, self.end))
 
 

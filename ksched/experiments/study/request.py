@@ -28,6 +28,7 @@ from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.times import first_submission, recorded_stays, services, usage_span
 from ksched.traces.trace import Trace, valid, workload_rows
+from ksched.units import US_PER_HOUR
 
 ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
@@ -35,7 +36,6 @@ MIN_HOURS_TO_SPLIT = 24
 """Shorter usage may lack the daily peak in both of its halves."""
 _MIN_WARM_UP_H = 6
 """An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
-_US_PER_HOUR = 3.6e9
 
 
 class GivenTrace:
@@ -201,7 +201,7 @@ class Request:
     def usage_hours(self) -> tuple[float, float]:
         """When the usage that all traces have begins and ends."""
         spans = [usage_span(given.trace) for given in self.traces]
-        return max(first for first, _ in spans) / _US_PER_HOUR, min(last for _, last in spans) / _US_PER_HOUR
+        return max(first for first, _ in spans) / US_PER_HOUR, min(last for _, last in spans) / US_PER_HOUR
 
     @cached_property
     def suits_rollout(self) -> bool:
@@ -290,8 +290,8 @@ def _values(fragments: Iterable[Fragment], key: str) -> list[Any]:
 
 def _oldest_job_h(trace: Trace, hour: int) -> int:
     """Return the age of the oldest batch job that runs at some hour of a trace, rounded up to hours."""
-    time_us = first_submission(trace) + hour * 3_600_000_000
+    time_us = first_submission(trace) + hour * US_PER_HOUR
     starts_us, ends_us = recorded_stays(trace.pods)
     is_job = ~services(trace)[workload_rows(trace)]
     first_us = starts_us[is_job & (ends_us > time_us)].min(initial=time_us)
-    return math.ceil((time_us - int(first_us)) / 3.6e9)
+    return math.ceil((time_us - int(first_us)) / US_PER_HOUR)

@@ -16,8 +16,8 @@ from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import NODE_GROUPS
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, metric_table
+from ksched.units import US_PER_HOUR
 
-_HOUR_US = 3_600_000_000
 _MOST_WORKLOADS = 3
 _MOST_NAMES = 6
 _CHANGING_NODES = NODE_GROUPS._replace(
@@ -45,7 +45,7 @@ def _total(run: RunTables, *, priced: bool) -> float:
         return math.nan
     begins, ends = costs["t_from_us"], costs["t_to_us"]
     is_cut = run.run.is_window_of_replay or run.run.keeps_running
-    hours = (measured_us(run, begins, ends) if is_cut else ends - begins) / _HOUR_US
+    hours = (measured_us(run, begins, ends) if is_cut else ends - begins) / US_PER_HOUR
     return float((hours * costs["price_per_hour"] if priced else hours).sum())
 
 
@@ -96,7 +96,7 @@ def nodes_mean(run: RunTables) -> float:
     if costs is None or not run.duration_us:
         return math.nan
     released = costs["t_to_us"].mask(costs["t_to_us"] >= run.run.t_end_us, end)
-    return float((measured_us(run, costs["t_from_us"], released) / _HOUR_US).sum()) / (run.duration_us / _HOUR_US)
+    return float((measured_us(run, costs["t_from_us"], released) / US_PER_HOUR).sum()) / (run.duration_us / US_PER_HOUR)
 
 
 SUMMARY_METRICS = ("cost",)

@@ -83,6 +83,12 @@ def _time_by_service(run: RunTables, column: str) -> dict[str, float]:
     return {} if times is None else nonzero(sum_by_service(run, times[column]))
 
 
+def _worst_time(run: RunTables, column: str) -> float:
+    if seconds_by_service(run) is None:
+        return math.nan
+    return round(max(_time_by_service(run, column).values(), default=0.0), 6)
+
+
 def _own_allowance(run: RunTables) -> float:
     """Return the allowance of ``service_outage`` in a cluster that has only one service."""
     return max(_OUTAGE_SHARE * measured_days(run) * _DAY_S, _LEAST_ALLOWANCE_S)
@@ -96,9 +102,7 @@ def _own_allowance(run: RunTables) -> float:
 )
 def service_outage_worst(run: RunTables) -> float:
     """The most time that any one service was without a ready replica."""
-    if seconds_by_service(run) is None:
-        return math.nan
-    return round(max(_time_by_service(run, "outage_s").values(), default=0.0), 6)
+    return _worst_time(run, "outage_s")
 
 
 @_outage(
@@ -109,9 +113,7 @@ def service_outage_worst(run: RunTables) -> float:
 )
 def service_degraded_worst(run: RunTables) -> float:
     """The most time that any one service had fewer ready replicas than it wanted."""
-    if seconds_by_service(run) is None:
-        return math.nan
-    return round(max(_time_by_service(run, "degraded_s").values(), default=0.0), 6)
+    return _worst_time(run, "degraded_s")
 
 
 @once_a_run

@@ -24,6 +24,7 @@ from ksched.traces.replaying.service_identity import ServiceId
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import observed_end, services
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
+from ksched.units import US_PER_HOUR
 
 _ENDLESS = np.iinfo(np.int64).max
 _START_US = 600_000_000
@@ -258,7 +259,7 @@ def observed_usage(
                 if span.start_us > trace.manifest.t_start_us + _START_US:  # otherwise it was running already
                     end = min(recorded.keys.searchsorted(recorded.keys[span.first] + _START_US), span.last + 1)
                     at_start = max(at_start, _peak(recorded, slice(span.first, end)))
-            hours = (max(span.end_us for span in own) - begin_us) / 3.6e9
+            hours = (max(span.end_us for span in own) - begin_us) / US_PER_HOUR
             peak = max(_peak(recorded, slice(span.first, span.last + 1)) for span in own)
             observed[container, resource] = Observed(
                 float(values.mean()), float(np.median(values)), int(values.max()), peak, at_start, hours

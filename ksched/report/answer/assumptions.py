@@ -19,7 +19,7 @@ from ksched.report.answer.guessed_bounds import binding_bounds
 from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch, Rollout
 from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.results import Run
-from ksched.units import SECOND
+from ksched.units import SECOND, US_PER_HOUR
 
 _NOTICEABLE_SHARE = 0.1
 """Of a run, after its last arrival."""
@@ -54,7 +54,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
 
 def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:
     replicates = [run.replicate for run in _all_runs(comparison) if run.keeps_running]
-    spans = {(one["measure_from_us"] / 3.6e9, one["measure_to_us"] / 3.6e9) for one in replicates}
+    spans = {(one["measure_from_us"] / US_PER_HOUR, one["measure_to_us"] / US_PER_HOUR) for one in replicates}
     if len(spans) != 1:
         return None
     begin_h, end_h = spans.pop()
@@ -62,7 +62,7 @@ def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | N
     if len(comparison.workloads) == 1:
         for result in (finding.result for finding in findings):
             replaced[result.policy] = comparison.mean(result.policy, result.workload, "resized_pods")
-    return Rollout(begin_h + replicates[0].get("skipped_us", 0) / 3.6e9, end_h - begin_h, replaced)
+    return Rollout(begin_h + replicates[0].get("skipped_us", 0) / US_PER_HOUR, end_h - begin_h, replaced)
 
 
 def _about_traces(comparison: Comparison, assumptions: Assumptions) -> Assumptions:

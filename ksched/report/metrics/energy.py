@@ -17,9 +17,9 @@ from ksched.report.data.occupancy import node_intervals
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, UNTIMED, Need, energy_need
 from ksched.report.metrics.registry import metric
+from ksched.units import US_PER_HOUR
 
 Floats = npt.NDArray[np.floating[Any]]
-_HOUR_US = 3_600_000_000
 _MILLI = 1000
 """Tables have cores and GPUs in thousandths."""
 _MODEL = Need(
@@ -58,10 +58,10 @@ def final_watts(run: RunTables, options: EnergyOptions) -> float:
 
 def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Floats]:
     """Return times and the rate-weighted hours up to each, for linear interpolation."""
-    hours = max(1, -(-end_us // _HOUR_US))
+    hours = max(1, -(-end_us // US_PER_HOUR))
     by_hour = np.broadcast_to(np.asarray(rate, dtype=np.float64), (HOURS,) if np.ndim(rate) else ())
     each = np.resize(by_hour, hours)
-    return np.arange(hours + 1) * float(_HOUR_US), np.concatenate([[0.0], np.cumsum(each)])
+    return np.arange(hours + 1) * float(US_PER_HOUR), np.concatenate([[0.0], np.cumsum(each)])
 
 
 @once_a_run

@@ -25,6 +25,7 @@ from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_move
 from ksched.traces.times import has_sampled_services, last_time
 from ksched.traces.trace import Trace, column, workload_rows
 from ksched.traces.usage_windows import copied
+from ksched.units import US_PER_HOUR
 
 
 def faster(tables: Tables, factor: float) -> Change:
@@ -49,7 +50,7 @@ def faster(tables: Tables, factor: float) -> Change:
             result[name] = moved(result[name], (time,), np.rint(was / factor).astype(np.int64) - was)
     result = with_moved_absences(result, lambda time: time / factor)
     result = always_admitting(result)
-    span = (submit.max() - submit.min()) / 3.6e9
+    span = (submit.max() - submit.min()) / US_PER_HOUR
     return Change(result, f"the jobs of {span:,.4g} h arrive within {span / factor:,.4g} h")
 
 

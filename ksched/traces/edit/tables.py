@@ -20,6 +20,7 @@ from ksched.traces.times import ENDLESS as ENDLESS
 from ksched.traces.times import recorded_stays, services
 from ksched.traces.trace import Array, column, logical_pods, valid, with_column, workload_rows
 from ksched.traces.usage_windows import OF_NODE, OF_POD, selected, shifted
+from ksched.units import US_PER_HOUR
 
 Tables: TypeAlias = dict[str, pa.Table]
 
@@ -121,7 +122,7 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     run, has_run = column(pods, "run_us"), valid(pods, "run_us")
     keep = active_pods(pods, start_us, end_us)
     if not keep.any():
-        hint = f"pods are submitted from {submit.min() / 3.6e9:.4g}h to {submit.max() / 3.6e9:.4g}h"
+        hint = f"pods are submitted from {submit.min() / US_PER_HOUR:.4g}h to {submit.max() / US_PER_HOUR:.4g}h"
         raise InputError("no pod runs or arrives in this window", hint=hint)
     running = keep & (started < start_us)
     left = np.where(running, np.minimum(run, over - start_us), run)

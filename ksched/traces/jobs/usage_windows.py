@@ -19,13 +19,13 @@ from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.vocabulary import USED
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import USAGE
+from ksched.units import US_PER_HOUR
 
 _STORED = {"cpu_used": "cpu_mean", "cpu_peak": "cpu_max", "memory_used": "mem_mean", "memory_peak": "mem_max"}
 _MOST_OUTSIDE = 0.25
 """If a larger share of the samples lies outside the lives of their pods, the clocks may differ."""
 _MAX_UNSAMPLED = 0.1
 """If a larger share of the time lies in long gaps between samples, a replay may miss the peaks."""
-_HOUR_US = 3_600_000_000
 MOST_CONFLICTS = 0.01
 """The share of a table's rows that may give a pod a second value at one time, as a glitch of the monitor."""
 
@@ -255,12 +255,12 @@ def _long_gaps(windows: pd.DataFrame) -> list[WarningRecord]:
     steps_us = np.diff(windows["t0"].to_numpy())[is_later[1:]]
     if not len(steps_us):
         return []
-    gaps_us = steps_us[steps_us > max(_HOUR_US, 3 * np.median(steps_us))]
+    gaps_us = steps_us[steps_us > max(US_PER_HOUR, 3 * np.median(steps_us))]
     if gaps_us.sum() <= _MAX_UNSAMPLED * steps_us.sum():
         return []
     share = gaps_us.sum() / steps_us.sum()
     text = (
-        f"usage: {share:.0%} of the time has no samples, in gaps of up to {gaps_us.max() / _HOUR_US:.3g} h, "
+        f"usage: {share:.0%} of the time has no samples, in gaps of up to {gaps_us.max() / US_PER_HOUR:.3g} h, "
         "so peaks and risks may be missed; export a period without gaps"
     )
     return [WarningRecord("usage-gaps", text, "usage", Rank.DECISIVE)]

@@ -21,6 +21,7 @@ from ksched.traces.recorded.scaled_pools import recorded_autoscaler
 from ksched.traces.times import first_submission, last_time, services
 from ksched.traces.trace import valid
 from ksched.traces.usage_windows import has_pod_usage
+from ksched.units import US_PER_HOUR
 
 JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
 """As in benchmark suite 3."""
@@ -148,7 +149,7 @@ def choose_traffic_interval(request: Request) -> Iterator[Step]:
     if any(given.values("replay.horizon") for given in request.traces):
         return
     ends = {given: given.trace.manifest.t_end_us or last_time(given.trace.pods) for given in request.traces}
-    hours = min(end_us - first_submission(given.trace) for given, end_us in ends.items()) / 3.6e9
+    hours = min(end_us - first_submission(given.trace) for given, end_us in ends.items()) / US_PER_HOUR
     if hours > 12:
         interval = "1h" if hours > 72 else "10m"
         yield Setting(f"{request.feature_key('traffic')}.interval", interval, "the trace is long")

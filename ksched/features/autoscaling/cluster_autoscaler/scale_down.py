@@ -162,8 +162,7 @@ class ScaleDown:
     def take_off_drained(self) -> list[PodView]:
         """Take the pods that are about to be evicted off their nodes and return them, as they need another place."""
         pods = [pod for name in self.going for pod in self._movable(name) if not pod.terminating]
-        for pod in pods:
-            self._snapshot.take_off(pod)
+        self._snapshot.take_off(*pods)
         return pods
 
     def _patience(self, name: str) -> int:
