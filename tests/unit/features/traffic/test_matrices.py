@@ -90,8 +90,9 @@ RULES = [
 @pytest.mark.parametrize(("endpoints", "proxy"), [("current", {"min_sync_period": 0}), ("synced", {"enabled": True})])
 def test_the_modelled_proxies_give_the_same_requests(seed, endpoints, proxy):
     rng = np.random.default_rng(seed)
-    # Of several changes at one instant, a sync sees an arbitrary one.
-    starts = rng.integers(0, rng.choice([4, 200]), 12) + np.arange(12) / 16
+    starts = rng.integers(0, rng.choice([4, 200]), 12)
+    if endpoints == "synced":  # of several changes at one instant, a sync sees an arbitrary one
+        starts = starts + np.arange(12) / 16
     pods = [
         ("abc"[n % 3], rng.integers(5), start, start + rng.choice([1, 40, 41, 290])) for n, start in enumerate(starts)
     ]
