@@ -168,3 +168,17 @@ def test_a_lone_score_that_reads_preferences_is_not_said_to_ignore_them(capfd):
     jobs = pd.DataFrame({"submit": 0, "run": 9, "cpu": 64, "mem_gb": 1, "prefers": ["disk=ssd"] * 8 + [""]})
     evaluate(plugin('100 * ((nodes.label("disk") == "ssd") == pod.prefers("disk", "ssd"))'), jobs, nodes=NODES)
     assert "does not score" not in capfd.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("favoured", "is_warned"), [("<", False), (">=", True)])
+def test_a_variant_without_effect_gets_a_warning_only_if_it_is_the_best(cli, favoured, is_warned):
+    # Half of the nodes have an SSD, so a score for them meets all preferences, and one against them none.
+    jobs = pd.DataFrame({"submit": 10 * np.arange(80), "run": 35, "cpu": 1, "mem_gb": 1, "prefers": "disk=ssd"})
+    write_trace(from_jobs(jobs, NODES), Path("picky"))
+    plugin(f"100 * self.weight * (nodes.rows {favoured} 6)")
+    words = "--arg weight=0,1 --metric preferences_met --rival none --draws 0 -j 1 --no-figures --verbose"
+    done = cli("compare", "picky", "--policy", "mine.py", *words.split())
+    screen = " ".join(done.out.split())
+    assert f"is best with weight {0 if is_warned else 1}" in screen
+    assert ("the same score" in screen) == is_warned

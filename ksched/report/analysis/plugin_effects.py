@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -82,18 +82,21 @@ def share_texts(row: Mapping[Any, Any], effects: Iterable[str] = tuple(HEADINGS)
     return texts
 
 
-def effect_warnings(results: Results) -> list[WarningRecord]:
-    """Warn of each plugin of the user that had no effect in any run of a policy, or was often truncated."""
+def effect_warnings(results: Results, variants: Mapping[str, Sequence[Run]] | None = None) -> list[WarningRecord]:
+    """Warn of each plugin of the user that had no effect in any run of a policy, or was often truncated.
+
+    A sweep may switch a plugin off on purpose, so only the given ``variants`` are also judged on their own.
+    """
     by_policy: dict[str, list[Run]] = {}
     for run in results.finished:
         if run.facts.get("own_plugins"):
             by_policy.setdefault(run.axes["policy"], []).append(run)
     warnings: dict[tuple[str, str], WarningRecord] = {}
-    for policy, runs in by_policy.items():
-        own = {name: points for run in runs for name, points in run.facts["own_plugins"].items()}
+    for policy, runs in {**by_policy, **(variants or {})}.items():
+        own = {name: points for run in runs for name, points in run.facts.get("own_plugins", {}).items()}
         explained = {name for run in runs for name in run.facts.get("warned_plugins", ())}
+        under = "" if by_policy.keys() == {policy} else f" (under {policy})"
         for key, warning in warnings_of(effect_shares({policy: runs}), own, explained).items():
-            under = f" (under {policy})" if len(by_policy) > 1 else ""
             warnings.setdefault(key, replace(warning, text=warning.text + under))
     return list(warnings.values())
 

@@ -20,7 +20,7 @@ from ksched.report.analysis.primary import skipped_code
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
 from ksched.report.answer.building import cannot_separate
-from ksched.report.data.results import Results
+from ksched.report.data.results import Results, Run
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import capitalised, listed, scale
@@ -44,7 +44,7 @@ def ranked_warnings(comparison: Comparison, select: Selection = list) -> list[Wa
     found = of_kind("incomplete", _incomplete(comparison), Rank.DECISIVE)
     found += of_kind("no-values", _without_values(comparison))
     found += of_kind("new-question", _new_question(comparison))
-    found += [*effect_warnings(results), *preference_warnings(results)]
+    found += [*effect_warnings(results, _chosen_variants(comparison)), *preference_warnings(results)]
     if comparison.metrics[comparison.answer.column.metric].topic == "placement":
         found += of_kind("unscored-placement", unscored_placements(results, comparison.baseline), Rank.DECISIVE)
     found += _of_imports(comparison)
@@ -73,7 +73,20 @@ def _new_question(comparison: Comparison) -> Iterator[str]:
             )
 
 
+def _chosen_variants(comparison: Comparison) -> dict[str, list[Run]]:
+    """Return the runs of each variant of a sweep that the answer is about."""
+    runs: dict[str, list[Run]] = {}
+    for finding in comparison.answer.findings:
+        policy = finding.result.policy
+        workload = finding.result.workload
+        if comparison.cells[policy, workload].keys() & comparison.variants:
+            runs.setdefault(policy, []).extend(comparison.runs[workload][policy])
+    return runs
+
+
 def _no_difference(comparison: Comparison) -> Iterator[str]:
+    if comparison.refusals.keys() == comparison.cells.keys():  # the answer says why no pod was placed
+        return
     if cannot_separate(comparison):
         yield (
             "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
