@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Iterator
 from functools import partial
 from typing import Annotated, Any
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperGroup, TyperOption
 
 from ksched import __version__
 from ksched.cli import (
@@ -51,6 +52,12 @@ class _TaskGroups(TyperGroup):
         super().__init__(**settings)
         _set_summaries(self)
 
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        """Find the command, and warn of the values that its parser will drop."""
+        for option in _repeated_options(self, args):
+            typer.echo(warning_line(f"{option} takes one value, so only the last one is used"), err=True)
+        return super().resolve_command(ctx, args)
+
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Write one section per task. The types of the arguments differ between versions of typer."""
         width = max(map(len, self.commands))
@@ -58,6 +65,20 @@ class _TaskGroups(TyperGroup):
             rows = [(name.ljust(width), self.commands[name].short_help) for name in names]
             with formatter.section(task):
                 formatter.write_dl(rows)
+
+
+def _repeated_options(command: Any, words: list[str]) -> Iterator[str]:
+    """Name the options that take one value, and occur several times in a command line."""
+    if isinstance(command, TyperGroup):
+        if words and words[0] in command.commands:
+            yield from _repeated_options(command.commands[words[0]], words[1:])
+        return
+    names = [word.partition("=")[0] for word in words]
+    for option in command.params:
+        if not isinstance(option, TyperOption) or option.multiple or option.is_flag:
+            continue
+        if sum(map(names.count, option.opts)) > 1:
+            yield max(option.opts, key=len)
 
 
 def _set_summaries(group: TyperGroup) -> None:
