@@ -1,6 +1,7 @@
 """Whatever runs a plugin warns once of what it reads and the input lacks, and chosen annotations reach it."""
 
 import json
+import re
 from functools import partial
 from pathlib import Path
 
@@ -263,3 +264,42 @@ def test_what_an_import_drops_from_nodes_is_warned_of_when_it_is_read(cli, comma
     write_dump(manifests({MOST: "1"}))
     output = output_of(cli, *command.split(), "dump.json", "--policy", "reads.py", "-j", "1")
     assert "reads.py:5" not in output if warning is None else warning in output
+
+
+@pytest.mark.parametrize(
+    ("words", "option"),
+    [
+        ("traces convert audit-log -o out --data log --initial a.json --initial=b.json", "--initial"),
+        ("run gone.yaml -o a --output b", "--output"),
+        ("compare gone.yaml --policy a --policy b --verbose --verbose", None),
+    ],
+)
+def test_a_value_that_a_later_one_replaces_is_not_dropped_silently(cli, words, option):
+    warned = re.findall(r"warning: (\S+) takes one value", cli(*words.split()).err)
+    assert warned == ([option] if option else [])
+
+
+def test_jobs_wider_than_a_node_get_a_hint_that_works_and_none_to_raise_the_load(cli):
+    Path("nodes.csv").write_text("count,gpus,cpu,mem_gb\n4,8,8,8\n")
+    Path("wide.csv").write_text("submit,duration,gpus\n0,100,16\n5,100,32\n")
+    imported = cli("traces", "import", "wide.csv", "--nodes", "nodes.csv", "-o", "wide")
+    assert "--total gpu --gangs" in " ".join((imported.out + imported.err).split())
+    words = ["--policy", "BestFit", "--metric", "job_wait_mean", "--draws", "0", "-j", "1", "--verbose"]
+    done = cli("compare", "wide", *words)
+    text = " ".join((done.out + done.err).split())
+    assert "placed no pod" in text
+    assert not re.search("fewer nodes|busier", text)
+
+    Path("split.csv").write_text("submit,duration,gpus,pods\n0,100,16,2\n5,100,32,4\n")
+    cli("traces", "import", "split.csv", "--nodes", "nodes.csv", "--total", "gpu", "--gangs", "-o", "split")
+    jobs = ksched.evaluate({"default": {}}, "split", jobs=1).table("jobs")
+    assert jobs["t_start_us"].tolist() == pytest.approx([0, 100e6], abs=10e6)
+
+
+def test_nodes_without_resources_still_give_a_report(cli):
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": {"allocatable": {"pods": "9"}}}
+    items = [node, make_pod("p").to_dict()]
+    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    done = cli("compare", "cluster.json", "--policy", "BestFit", "--draws", "0", "-j", "1", "-o", "out")
+    assert done.code == 0, done.err
+    assert "of one size" in Path("out/report/index.html").read_text("utf-8")

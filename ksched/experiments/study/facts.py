@@ -40,12 +40,14 @@ class Fact(Enum):
 class Waits(NamedTuple):
     """The share of the jobs that wait, and the offered load; 0 if the arrivals have no rate.
 
-    ``overload`` is the metric that shows the cluster to be overcommitted, or "".
+    ``overload`` is the metric that shows the cluster to be overcommitted, or "". ``any_started`` is false if no
+    job found a node.
     """
 
     share: float
     offered_load: float
     overload: str = ""
+    any_started: bool = True
 
 
 class Stops(NamedTuple):

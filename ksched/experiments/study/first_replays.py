@@ -65,7 +65,8 @@ class FirstReplays:
             return Waits(share, 0.0, overload)
         profiles = map(workload_profile, replays)
         loads = [load for profile in profiles if profile.span_s for load in profile.load.values()]
-        return Waits(0.0, max(loads, default=0.0), overload)
+        any_started = any(replay.held_node.any() for replay in replays)
+        return Waits(0.0, max(loads, default=0.0), overload, any_started)
 
     def _overload(self) -> str:
         return _overload_in(self._of_baseline())

@@ -206,7 +206,7 @@ def from_jobs(
         notes += millicore_doubts(
             work, node_taken.get("cpu"), column(machines, "cpu_milli").max(initial=0), given_units
         )
-    notes += contradictions(work, fit)
+    notes += contradictions(work, fit, machines)
     if is_generic and usage is None:
         notes += panel_warnings(rows, taken, ignored_columns(table, taken))
         notes += usage_offers(rows, {*taken, *table.columns}, ignored_columns(table, taken))
@@ -345,7 +345,7 @@ def node_notes(table: InputTable, taken: Mapping[str, Taken], subject: str = "no
         yield inference(f"{subject}, left out: {reason} ({count:,})")
 
 
-def contradictions(jobs: JobRows, fit: NodeFit) -> Iterator[WarningRecord]:
+def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[WarningRecord]:
     """Warn of rows that contradict their own times, their limit or the nodes."""
     run = np.where(jobs.has_run, jobs.run / US_PER_S, np.nan)
     if "run" in jobs.taken:
@@ -354,9 +354,12 @@ def contradictions(jobs: JobRows, fit: NodeFit) -> Iterator[WarningRecord]:
     if (late := beyond_limit(run, jobs.limit)).mean() > 0.1:
         yield from _warning(jobs, late, f"ran far longer than their limit ({jobs.taken['time_limit'].column})")
     unfit = fit.unfit()
+    max_gpus = nodes["gpu_count"].to_numpy().max(initial=0)
     problem = "can never start: their pods do not fit the empty nodes of their queue and GPU model"
     if jobs.clock.strict and (unfit & (jobs.pods > 1)).any() and not jobs.totals:
         problem += " (if requests are totals over the pods, give --total)"
+    elif max_gpus and "pods" not in jobs.taken and (jobs.gpu > max_gpus).any():
+        problem += " (if a job spans nodes, add their number as a column pods, and give --total gpu --gangs)"
     yield from _warning(jobs, unfit, problem)
 
 

@@ -254,3 +254,9 @@ def test_a_wait_for_cpu_and_memory_on_different_nodes_is_not_blamed_on_gpus() ->
     sizes = [(7, 2), (2, 7), (2, 2)]
     pods = [{"cpu_milli": cpu * 1000.0, "memory_b": gib * GIB, "t_submit": i * S} for i, (cpu, gib) in enumerate(sizes)]
     assert found(trace(nodes, pods))["offered-load"].message == Mentions("all its requests")
+
+
+@pytest.mark.parametrize(("second_s", "is_advised"), [(0, False), (5, True)])
+def test_a_higher_load_is_advised_only_if_arrivals_can_come_faster(second_s, is_advised):
+    finding = found(trace([{"count": 100}], [{"t_submit": 0}, {"t_submit": second_s * S}]))["low-load"]
+    assert ("--load" in finding.message) == is_advised

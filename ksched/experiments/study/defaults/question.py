@@ -65,7 +65,7 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
         return Asked(of_nodes, "requests are changed to save nodes")
     if request.studies_quotas:
         return Asked(usual, "quotas decide who waits")
-    share, _, overload = facts.waits()
+    share, _, overload, any_started = facts.waits()
     if overload and not any(policy.orders_jobs or policy.sizing for policy in request.schedulers):
         overloaded = workload._replace(traits=workload.traits._replace(own_metric=overload))
         reason = f"nodes are overloaded under {request.baseline or DEFAULT}"
@@ -76,6 +76,8 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     if any(policy.orders_jobs for policy in request.schedulers) and not stops(request, facts).moves:
         return Asked(usual, "the policy orders jobs, and moves none", probes_moves=Fact.STOPS in facts.open)
     waiting = f"only {100 * share:.2g}% of the jobs wait" if share else "no job waits"
+    if not any_started:
+        waiting = "no job starts"
     return Asked(of_nodes, f"{waiting} under {request.baseline or DEFAULT}", is_unexpected=True)
 
 

@@ -40,6 +40,8 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
     waits = facts.waits()
     if waits.share:
         return
+    if not waits.any_started:  # the answer says why
+        return
     remedy = "use fewer nodes (`ksched traces edit --nodes`)"
     # Without waits, a load above 1 only means that a few jobs arrive in much less time than they run.
     if 0 < waits.offered_load <= 1:
