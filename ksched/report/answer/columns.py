@@ -146,6 +146,9 @@ def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
         if key[0] not in unwanted:
             keys_by_metric.setdefault(key[0], []).append(key)
     groups = (*_costs_of_features(), *COSTS)
+    # Among the restarts of a rollout, a count of pods would hide the one job that loses hours.
+    if any(run.facts.get("sets_requests") for run in comparison.results.finished):
+        groups = (("wasted_work",), *groups)
     return [columns_of(comparison, [key for name in group for key in keys_by_metric.get(name, ())]) for group in groups]
 
 
