@@ -116,7 +116,7 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
     before = None if verbose or (figures and not has_figures) else load_summary(directory)
     results = sweep.own_results()
     if before is not None:
-        if before.width == _width(Console()):
+        if before.text and before.width == _width(Console()):
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
             _print_table(compare(Measurements(results).results), verbose)
@@ -181,7 +181,7 @@ def _width(console: Console) -> int:
 
 
 def _print_table(comparison: Comparison, verbose: bool, divergence: list[dict[str, Any]] | None = None) -> Printed:
-    """Print the comparison; returns what was printed."""
+    """Print the comparison; returns what a later command may print again."""
     from ksched.report import comparison_table
     from ksched.report.cache import Printed
     from ksched.report.page.screen import one_screen
@@ -191,7 +191,9 @@ def _print_table(comparison: Comparison, verbose: bool, divergence: list[dict[st
     shown = (
         comparison_table(comparison, width=width, divergence=divergence) if verbose else one_screen(comparison, width)
     )
-    console.print(shown, width=width)
+    console.print(shown, width=width, crop=False)
+    if any(finding.patches for finding in comparison.answer.findings):  # their path depends on the working directory
+        return Printed("", width)
     return Printed(console.export_text(styles=True).rstrip("\n"), width)
 
 

@@ -24,7 +24,7 @@ _OF_RESULTS = ("experiment.yaml", "plan.json", "until.json", "divergence.json", 
 
 
 class Printed(NamedTuple):
-    """The command's coloured output and its width."""
+    """The command's coloured output and its width. The text is empty if it cannot be reused."""
 
     text: str
     width: int

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 from ksched.common.nouns import count
 from ksched.report.analysis.risks import Harm, risk_metrics
@@ -25,6 +26,12 @@ NO_LOSS = "no service loses CPU or uptime"
 NO_LOSS_IN_ROLLOUT = f"{NO_LOSS}, except while restarting"
 """No trace says how long an application takes to start."""
 _LEAST_SAVING = 0.001
+
+
+class WithPath(str):
+    """A line that ends in a path, which cannot be copied if it is wrapped."""
+
+    __slots__ = ()
 
 
 def monthly(result: Difference, change: float) -> str:
@@ -86,19 +93,20 @@ def _saves_nothing(patches: Patches, result: Difference) -> bool:
     return result.metric.better == "lower" and _change_by(patches, result) >= -_LEAST_SAVING * patches.value
 
 
-def next_steps(finding: Finding) -> Iterator[str]:
-    """Say where the requests are, and what needs a look."""
+def next_steps(finding: Finding, directory: str = "") -> Iterator[str]:
+    """Say where the requests are, given the result ``directory``, and what needs a look."""
     patches = finding.patches
     if patches is None:
         return
+    folder = Path(directory, "report", patches.folder).as_posix()
     if patches.offered and _saves_nothing(patches, finding.result):
-        yield f"Patches, which save nothing: report/{patches.folder}/patches"
+        yield WithPath(f"Patches, which save nothing: {folder}/patches")
     elif patches.offered:
-        yield f"Patches to apply: report/{patches.folder}/patches"
+        yield WithPath(f"Patches to apply: {folder}/patches")
     elif patches.refusal:
-        yield f"Requests to edit and test again: report/{patches.folder}/requests.csv"
+        yield WithPath(f"Requests to edit and test again: {folder}/requests.csv")
     else:
-        yield f"New requests: report/{patches.folder}/requests.csv"
+        yield WithPath(f"New requests: {folder}/requests.csv")
     if patches.held_back:
         yield f"Held back: {_first_with_reason(patches.held_back)}."
     if patches.notes:

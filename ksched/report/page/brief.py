@@ -13,10 +13,11 @@ from rich.text import Text
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import not_printed
 from ksched.common.warning_record import Rank
+from ksched.errors import short_path
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import Background, headline, limits
-from ksched.report.answer.service_sentences import next_steps
+from ksched.report.answer.service_sentences import WithPath, next_steps
 from ksched.report.page import validity
 from ksched.report.page.numbers import Scale, pair_scale
 from ksched.report.page.tables import column_scale
@@ -46,7 +47,7 @@ def brief(comparison: Comparison, width: int) -> Group:
     decisive = [Text(f"! {warning.text}", "yellow") for warning in warnings if warning.rank is Rank.DECISIVE]
     sentences = limits(answer)
     notes = [str(sentence) for sentence in sentences if not isinstance(sentence, Background)]
-    steps = [Text(step) for finding in answer.findings for step in next_steps(finding)]
+    steps = step_lines(comparison)
     if omitted := len(warnings) - len(decisive):
         steps.append(Text(f"! {count(omitted, 'more warning')}: use --verbose", "yellow"))
 
@@ -66,10 +67,17 @@ def brief(comparison: Comparison, width: int) -> Group:
     return Group(screen(rows, notes), *decisive)
 
 
+def step_lines(comparison: Comparison) -> list[Text]:
+    """Return what a user has to know before acting on the answer. No screen leaves it out."""
+    directory = short_path(comparison.results.directory)
+    steps = [step for finding in comparison.answer.findings for step in next_steps(finding, directory)]
+    return [Text(step, overflow="ignore" if isinstance(step, WithPath) else None) for step in steps]
+
+
 def is_brief(screen: Group) -> bool:
     """Return whether a screen keeps to the limits on words and lines."""
     printed = io.StringIO()
-    Console(width=_COLUMNS, file=printed).print(screen)
+    Console(width=_COLUMNS, file=printed).print(screen, crop=False)
     return len(printed.getvalue().split()) <= MAX_WORDS and len(printed.getvalue().splitlines()) <= MAX_LINES
 
 

@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from ksched._compat import renamed_argument
@@ -18,6 +19,7 @@ from ksched.report.answer.building import cannot_separate
 from ksched.report.answer.columns import differs, other_primary_columns
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
+from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
 from ksched.report.page import markup, validity
@@ -87,7 +89,7 @@ def render(
         finding=headline(comparison.answer),
         method=scope(comparison),
         notation=notation(comparison, has_intervals=False),
-        explanation=explanation(comparison),
+        explanation=[*explanation(comparison), *chain.from_iterable(map(next_steps, comparison.answer.findings))],
         context=_context(comparison),
         warnings=validity.warnings(comparison),
         imports=comparison.results.plan.get("imports", {}),

@@ -25,11 +25,11 @@ from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.data.windows import PERIOD
 from ksched.report.page import import_warnings, validity
-from ksched.report.page.brief import brief, is_brief, suits_brief
+from ksched.report.page.brief import brief, is_brief, step_lines, suits_brief
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.record_check import record_sentences
-from ksched.report.page.sections.explanation import advice, cause, explanation
+from ksched.report.page.sections.explanation import cause, explanation
 from ksched.report.page.tables import RECORDED, column_scale, legends, main_table, metric_cell, replicate_counts
 from ksched.report.page.terminal import STYLES, answer_lines
 
@@ -109,7 +109,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         dim = [*(f"{text}." for text in marks if text[0] in printed), *notes[:shown_notes], *origins]
         table = _table(_header(comparison), blocks[:shown_blocks], width)
         table = _by_policy(comparison, blocks[:shown_blocks], width) or [*table, *side_effects]
-        below = [*map(Text, causes), *lines, *(Text(text, style="dim") for text in dim)]
+        below = [*map(Text, causes), *step_lines(comparison), *lines, *(Text(text, style="dim") for text in dim)]
         return Group(*answer, "", *table, *[""] * bool(below), *below)
 
     # `compare` has printed this warning before the runs.
@@ -129,7 +129,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     if not fits(*shown):
         shown[1] = decisive
     if not fits(*shown):
-        causes = [*record_sentences(comparison)[:1], *advice(comparison)]
+        causes = record_sentences(comparison)[:1]
     for part, most in ((1, len(warnings)), (0, min(2, len(blocks))), (2, len(notes)), (0, len(blocks))):
         while shown[part] < most:
             more = [number + (at == part) for at, number in enumerate(shown)]

@@ -16,6 +16,7 @@ from ksched.report.analysis.divergence import first_divergences
 from ksched.report.answer.columns import other_primary_columns
 from ksched.report.answer.sentences import headline
 from ksched.report.page import validity
+from ksched.report.page.brief import step_lines
 from ksched.report.page.overview import describe_workloads, notation, policy_descriptions, scope, table_notes
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.tables import (
@@ -63,6 +64,7 @@ def comparison_table(
     """
     parts: list[RenderableType] = [*answer_lines(comparison)]
     parts += map(Text, explanation(comparison))
+    parts += [Text(line.plain) for line in step_lines(comparison)]  # a caller's console may crop long lines
     warnings = [warning.text for warning in validity.ranked_warnings(comparison, not_printed)]
     parts += [Text(f"! {text}", style="yellow") for text in (*warnings, *validity.import_notes(comparison))]
     if comparison.results.question:

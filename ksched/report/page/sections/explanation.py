@@ -16,7 +16,6 @@ from ksched.report.answer.differences import between, bound_of, gap_closed
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.selection import best_of, costs_against
 from ksched.report.answer.sentences import costs_text
-from ksched.report.answer.service_sentences import next_steps
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.numbers import NOTHING, capitalised, scale
@@ -228,9 +227,4 @@ def explanation(comparison: Comparison) -> list[str]:
     for module in features.modules("report"):
         if hasattr(module, "explanation"):
             sentences += module.explanation(comparison)
-    return [*sentences, *advice(comparison)]
-
-
-def advice(comparison: Comparison) -> list[str]:
-    """Return what a user has to know before acting on the answer. No screen leaves it out."""
-    return [step for finding in comparison.answer.findings for step in next_steps(finding)]
+    return sentences

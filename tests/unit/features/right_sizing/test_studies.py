@@ -171,3 +171,29 @@ def test_the_warm_up_does_not_count_as_a_pod_of_its_own():
     history = History(48).pod(cpu=[100] * 23 * 12 + [900] * 12 + [100] * 24 * 12)
     result = replay(history.trace(), {"profile": "KRR"}, right_sizing={"after": "24h", "warm_up": "1h"})
     assert result.table("requests")["cpu_milli"].tolist() == [100]
+
+
+def answer_to(*words):
+    words = ["compare", *map(str, words), "--policy", "KRR", "--rival", "none", "--draws", "0", "-j", "1"]
+    result = CliRunner().invoke(app, words, catch_exceptions=False, env={"COLUMNS": "80"})
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def test_the_path_of_the_patches_can_be_copied_in_any_working_directory(tmp_path, monkeypatch):
+    trace = stored(oversized(), tmp_path)
+    for folder in (tmp_path, trace):
+        monkeypatch.chdir(folder)
+        text = answer_to(trace, "--baseline", "FirstFit", "-o", tmp_path / ("long-" * 8))
+        (path,) = re.findall(r"^Patches to apply: (.*)$", text, re.MULTILINE)
+        assert len(list((folder / path).glob("*.yaml"))) == 1
+    assert "except while restarting" in " ".join(text.split())
+    assert "long-long" not in (folder / path).parents[2].joinpath("index.html").read_text("utf-8")
+
+
+def test_the_risk_includes_the_work_that_an_evicted_job_loses(tmp_path):
+    history = oversized()
+    for node in "abc":
+        history.pod(f"Job/training-{node}", node=node, begin=1, end=20, cpu=1000)
+    text = " ".join(answer_to(stored(history, tmp_path), "--autoscale", "-o", tmp_path / "out").split())
+    assert re.search(r"Risk: .*wasted CPU time", text), text
