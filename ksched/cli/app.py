@@ -73,7 +73,7 @@ def _repeated_options(command: Any, words: list[str]) -> Iterator[str]:
         if words and words[0] in command.commands:
             yield from _repeated_options(command.commands[words[0]], words[1:])
         return
-    names = [word.partition("=")[0] for word in words]
+    names = [word.partition("=")[0] if word.startswith("--") else word[:2] for word in words]
     for option in command.params:
         if not isinstance(option, TyperOption) or option.multiple or option.is_flag:
             continue
