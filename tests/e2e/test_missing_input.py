@@ -270,6 +270,7 @@ def test_what_an_import_drops_from_nodes_is_warned_of_when_it_is_read(cli, comma
     ("words", "option"),
     [
         ("traces convert audit-log -o out --data log --initial a.json --initial=b.json", "--initial"),
+        ("run gone.yaml -j1 -j2", "--jobs"),
         ("run gone.yaml -o a --output b", "--output"),
         ("compare gone.yaml --policy a --policy b --verbose --verbose", None),
     ],
@@ -281,19 +282,21 @@ def test_a_value_that_a_later_one_replaces_is_not_dropped_silently(cli, words, o
 
 def test_jobs_wider_than_a_node_get_a_hint_that_works_and_none_to_raise_the_load(cli):
     Path("nodes.csv").write_text("count,gpus,cpu,mem_gb\n4,8,8,8\n")
-    Path("wide.csv").write_text("submit,duration,gpus\n0,100,16\n5,100,32\n")
+    Path("wide.csv").write_text("submit,duration,gpus,cpu,mem_gb\n0,100,16,4,4\n5,100,32,8,8\n")
     imported = cli("traces", "import", "wide.csv", "--nodes", "nodes.csv", "-o", "wide")
-    assert "--total gpu --gangs" in " ".join((imported.out + imported.err).split())
+    (hint,) = re.findall(r"--total[^)]+", imported.out + imported.err)
     words = ["--policy", "BestFit", "--metric", "job_wait_mean", "--draws", "0", "-j", "1", "--verbose"]
     done = cli("compare", "wide", *words)
     text = " ".join((done.out + done.err).split())
     assert "placed no pod" in text
     assert not re.search("fewer nodes|busier", text)
 
-    Path("split.csv").write_text("submit,duration,gpus,pods\n0,100,16,2\n5,100,32,4\n")
-    cli("traces", "import", "split.csv", "--nodes", "nodes.csv", "--total", "gpu", "--gangs", "-o", "split")
+    Path("split.csv").write_text("submit,duration,gpus,cpu,mem_gb,pods\n0,100,16,4,4,2\n5,100,32,8,8,4\n")
+    cli("traces", "import", "split.csv", "--nodes", "nodes.csv", *hint.split(), "-o", "split")
     jobs = ksched.evaluate({"default": {}}, "split", jobs=1).table("jobs")
     assert jobs["t_start_us"].tolist() == pytest.approx([0, 100e6], abs=10e6)
+    assert jobs["cpu_milli"].tolist() == [4000, 8000]
+    assert jobs["memory_b"].tolist() == [4 * 2**30, 8 * 2**30]
 
 
 def test_nodes_without_resources_still_give_a_report(cli):

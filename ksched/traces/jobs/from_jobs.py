@@ -359,7 +359,8 @@ def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[War
     if jobs.clock.strict and (unfit & (jobs.pods > 1)).any() and not jobs.totals:
         problem += " (if requests are totals over the pods, give --total)"
     elif max_gpus and "pods" not in jobs.taken and (jobs.gpu > max_gpus).any():
-        problem += " (if a job spans nodes, add their number as a column pods, and give --total gpu --gangs)"
+        totals = " ".join(f"--total {name}" for name in ("cpu", "memory", "gpu") if name in jobs.taken)
+        problem += f" (if a job spans nodes, add their number as a column pods, and give {totals} --gangs)"
     yield from _warning(jobs, unfit, problem)
 
 
