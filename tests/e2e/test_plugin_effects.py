@@ -177,7 +177,7 @@ def test_a_variant_without_effect_gets_a_warning_only_if_it_is_the_best(cli, fav
     jobs = pd.DataFrame({"submit": 10 * np.arange(80), "run": 35, "cpu": 1, "mem_gb": 1, "prefers": "disk=ssd"})
     write_trace(from_jobs(jobs, NODES), Path("picky"))
     plugin(f"100 * self.weight * (nodes.rows {favoured} 6)")
-    words = "--arg weight=0,1 --metric preferences_met --rival none --draws 0 -j 1 --no-figures --verbose"
+    words = "--arg weight=0,0.001,1 --metric preferences_met --rival none --draws 0 -j 1 --no-figures --verbose"
     done = cli("compare", "picky", "--policy", "mine.py", *words.split())
     screen = " ".join(done.out.split())
     assert f"is best with weight {0 if is_warned else 1}" in screen

@@ -104,7 +104,7 @@ def effect_warnings(results: Results, variants: Mapping[str, Sequence[Run]] | No
 def warnings_of(
     shares: pd.DataFrame, own: Mapping[str, Collection[str]], explained: Collection[str]
 ) -> dict[tuple[str, str], WarningRecord]:
-    """Judge the ``own`` plugins, by plugin and point. A lack of effect may be ``explained`` by another warning."""
+    """Judge the ``own`` plugins, by plugin and topic. A lack of effect may be ``explained`` by another warning."""
     warnings = {}
     for row in shares.to_dict("records"):
         name = row["plugin"]
@@ -118,7 +118,7 @@ def warnings_of(
         if name in explained and not had_effect:
             continue
         if row["truncated"] >= _OFTEN:
-            warnings[name, row["point"]] = about_plugin(name, _truncation(row))
+            warnings[name, "truncated"] = about_plugin(name, _truncation(row))
         elif row["refused"] == 1:
             text = f"it refused all {row['decisions']:,} proposals; one for an empty node has no pods"
             warnings[name, row["point"]] = about_plugin(name, text)
