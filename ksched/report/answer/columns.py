@@ -31,13 +31,13 @@ TIE_BREAKERS = (*_BEFORE_STATE, *_AFTER_STATE)
 HEADLINES = 6
 """The number of metrics that a chart shows at a glance."""
 _MOST_DECLARED = 4
+_WASTED_WORK = ("wasted_work.gpu", "wasted_work.cpu")
 _RISKS_OF_SERVICES = (
     "memory_evictions",
     "oom_kills",
     "unserved_cpu",
     "service_outage",
-    "wasted_work.gpu",
-    "wasted_work.cpu",
+    *_WASTED_WORK,
     "resized_pods",
     "other_evictions",
 )
@@ -145,11 +145,14 @@ def cost_groups(comparison: Comparison) -> list[list[MetricColumn]]:
     for key in sorted(comparison.defined):
         if key[0] not in unwanted:
             keys_by_metric.setdefault(key[0], []).append(key)
-    groups = (*_costs_of_features(), *COSTS)
+    groups = []
     # Among the restarts of a rollout, a count of pods would hide the one job that loses hours.
     if any(run.facts.get("sets_requests") for run in comparison.results.finished):
-        groups = (("wasted_work",), *groups)
-    return [columns_of(comparison, [key for name in group for key in keys_by_metric.get(name, ())]) for group in groups]
+        groups.append(columns_of(comparison, keys_of(_WASTED_WORK)))
+    for names in (*_costs_of_features(), *COSTS):
+        keys = [key for name in names for key in keys_by_metric.get(name, ())]
+        groups.append(columns_of(comparison, keys))
+    return groups
 
 
 def _costs_of_features() -> list[tuple[str, ...]]:
