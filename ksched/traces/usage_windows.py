@@ -81,7 +81,7 @@ def has_pod_usage(trace: Trace) -> bool:
     return any((valid(usage, name) & is_of_pod).any() for name in _REQUESTS)
 
 
-def selected(usage: pa.Table, is_kept: Array) -> pa.Table:
+def filter_windows(usage: pa.Table, is_kept: Array) -> pa.Table:
     """Keep the windows of a mask."""
     if is_kept.all():
         return usage
@@ -100,10 +100,10 @@ def shifted(usage: pa.Table, by_us: Array | int) -> pa.Table:
 def concatenated(parts: Sequence[pa.Table]) -> pa.Table:
     """Join tables of windows, in order of time."""
     usage = pa.concat_tables(parts, promote_options="default")
-    return _taken(usage, np.argsort(column(usage, "t0"), kind="stable"))
+    return _take_rows(usage, np.argsort(column(usage, "t0"), kind="stable"))
 
 
-def copied(usage: pa.Table, pods: pa.Table, originals: Array, copies: pa.Table) -> pa.Table:
+def copy_windows(usage: pa.Table, pods: pa.Table, originals: Array, copies: pa.Table) -> pa.Table:
     """Give each of the ``copies`` the windows of its row in ``pods``, moved as far as its submission was.
 
     The windows of nodes and of the cluster are dropped, since they were measured under other arrivals.
@@ -117,7 +117,7 @@ def copied(usage: pa.Table, pods: pa.Table, originals: Array, copies: pa.Table) 
     shifts_us = column(copies, "t_submit") - column(pods, "t_submit")[originals]
     order = np.argsort(column(usage, "t0")[rows] + shifts_us[copy], kind="stable")
     copy = copy[order]
-    usage = shifted(_taken(usage, rows[order]), shifts_us[copy])
+    usage = shifted(_take_rows(usage, rows[order]), shifts_us[copy])
     return with_column(usage, "subject_id", column(copies, "pod_id")[copy])
 
 
@@ -141,7 +141,7 @@ def in_absolute_units(usage: pa.Table, pods: pa.Table) -> pa.Table:
     return with_column(usage, "unit", np.where(is_share, ABSOLUTE, column(usage, "unit")))
 
 
-def _taken(usage: pa.Table, rows: Array) -> pa.Table:
+def _take_rows(usage: pa.Table, rows: Array) -> pa.Table:
     if not usage.num_rows:
         return usage
     return with_empty_columns(without_empty_columns(usage).take(rows), usage.schema)

@@ -30,7 +30,7 @@ _SUFFIXES: dict[str, dict[float, str]] = {
 """What a number lacks under a header with a unit, by that unit's millicores or bytes."""
 _MOST_PLAIN_CORES = 49
 """A higher whole number without a unit may be meant as millicores."""
-_FEWEST_BYTES = 1 << 20
+_MIN_BYTES = 1 << 20
 
 _Cells = dict[str, str]
 
@@ -158,6 +158,6 @@ def _amount(resource: str, cell: str, where: str) -> int | None:
         raise InputError(f"expected a request of {resource}, not {cell!r}", where=where, hint=hint)
     if resource == CPU and text.isdecimal() and int(text) > _MOST_PLAIN_CORES:
         raise InputError(f"{cell!r} may be cores or millicores", where=where, hint=f"write {text}m or {value}m")
-    if resource == MEMORY and 0 < value < _FEWEST_BYTES:
+    if resource == MEMORY and 0 < value < _MIN_BYTES:
         raise InputError(f"{cell!r} is less than one MiB of memory", where=where, hint=hint)
     return value

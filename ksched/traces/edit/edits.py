@@ -24,7 +24,7 @@ from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables,
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
 from ksched.traces.times import has_sampled_services, last_time
 from ksched.traces.trace import Trace, column, workload_rows
-from ksched.traces.usage_windows import copied
+from ksched.traces.usage_windows import copy_windows
 from ksched.units import US_PER_HOUR
 
 
@@ -43,7 +43,7 @@ def faster(tables: Tables, factor: float) -> Change:
     result["pods"] = moved(tables["pods"], POD_TIMES, by[owners])
     result["workloads"] = moved(tables["workloads"], WORKLOAD_TIMES, by)
     if "usage" in tables:
-        result["usage"] = copied(tables["usage"], tables["pods"], np.arange(len(tables["pods"])), result["pods"])
+        result["usage"] = copy_windows(tables["usage"], tables["pods"], np.arange(len(tables["pods"])), result["pods"])
     for name, times in (("nodes", ("t_add", "t_remove")), ("node_events", ("t",))):
         for time in times if name in result else ():
             was = column(result[name], time)

@@ -18,7 +18,7 @@ from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
-from ksched.traces.usage_windows import concatenated, copied
+from ksched.traces.usage_windows import concatenated, copy_windows
 
 MOST_NAMED = 10
 
@@ -225,7 +225,7 @@ def _joined_usage(parts: list[Tables], pods: pa.Table) -> Tables:
     for part in parts:
         size = part["pods"].num_rows
         if "usage" in part:
-            windows.append(copied(part["usage"], part["pods"], np.arange(size), pods.slice(0, size)))
+            windows.append(copy_windows(part["usage"], part["pods"], np.arange(size), pods.slice(0, size)))
         pods = pods.slice(size)
     return {"usage": concatenated(windows)} if windows else {}
 

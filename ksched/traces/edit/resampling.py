@@ -24,7 +24,7 @@ from ksched.traces.kubernetes.queue_lifetimes import always_admitting
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
-from ksched.traces.usage_windows import copied
+from ksched.traces.usage_windows import copy_windows
 
 Unit = Literal["days", "users", "rollouts"]
 _DAY = 86_400_000_000
@@ -219,7 +219,7 @@ def _assembled(tables: Tables, parts: list[_Part]) -> tuple[Tables, Array]:
     taken = with_column(taken.take(by_time), "pod_id", np.arange(taken.num_rows))
     kept = {name: table for name, table in tables.items() if name != "pod_events"}
     if "usage" in tables:
-        kept["usage"] = copied(tables["usage"], pods, originals[by_time], taken)
+        kept["usage"] = copy_windows(tables["usage"], pods, originals[by_time], taken)
     return kept | {"workloads": drawn, "pods": taken}, source
 
 

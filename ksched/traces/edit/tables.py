@@ -19,7 +19,7 @@ from ksched.traces.schema import Manifest, Quality, WorkloadKind
 from ksched.traces.times import ENDLESS as ENDLESS
 from ksched.traces.times import recorded_stays, services
 from ksched.traces.trace import Array, column, logical_pods, valid, with_column, workload_rows
-from ksched.traces.usage_windows import OF_NODE, OF_POD, selected, shifted
+from ksched.traces.usage_windows import OF_NODE, OF_POD, filter_windows, shifted
 from ksched.units import US_PER_HOUR
 
 Tables: TypeAlias = dict[str, pa.Table]
@@ -97,7 +97,8 @@ def _keep_records(tables: Tables, subject: Literal["pod", "node"]) -> Tables:
     if "usage" in tables:
         usage = tables["usage"]
         of_others = column(usage, "subject") != (OF_POD if subject == "pod" else OF_NODE)
-        tables["usage"] = selected(usage, of_others | np.asarray(pc.is_in(usage["subject_id"], there), dtype=np.bool_))
+        has_subject = np.asarray(pc.is_in(usage["subject_id"], there), dtype=np.bool_)
+        tables["usage"] = filter_windows(usage, of_others | has_subject)
     return tables
 
 
@@ -213,7 +214,7 @@ def _machines(tables: Tables, begin: int, end: int) -> Tables:
         usage = result["usage"]
         seen = (column(usage, "t0") < end) & (column(usage, "t1") >= begin)
         # A pod that outlasts the window needs the rest of its series.
-        result["usage"] = shifted(selected(usage, seen | (column(usage, "subject") == OF_POD)), -begin)
+        result["usage"] = shifted(filter_windows(usage, seen | (column(usage, "subject") == OF_POD)), -begin)
     return result
 
 

@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
-from ksched.traces.usage_windows import PEAKS, in_absolute_units, pod_rows, selected, series_numbers
+from ksched.traces.usage_windows import PEAKS, filter_windows, in_absolute_units, pod_rows, series_numbers
 
 _NEVER = np.iinfo(np.int64).max
 
@@ -84,7 +84,7 @@ def resumed(usage: pa.Table, pods: pa.Table, progress_us: Array) -> pa.Table:
     for name in ("t0", "t1"):
         times = column(usage, name)
         usage = with_column(usage, name, np.where(is_past, np.maximum(times, resumes), times))
-    return selected(usage, is_kept)
+    return filter_windows(usage, is_kept)
 
 
 def _extents(times: Array, groups: Array, count: int) -> tuple[Array, Array]:

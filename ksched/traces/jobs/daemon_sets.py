@@ -24,7 +24,7 @@ from ksched.traces.replaying.service_identity import ServiceId, table_identities
 from ksched.traces.replaying.specs import object_name, shapes_of
 from ksched.traces.schema import TEMPLATES, WorkloadKind
 from ksched.traces.trace import FROM_TABLE, Array, Trace, column, with_column, workload_rows
-from ksched.traces.usage_windows import concatenated, name_codes, pod_rows, selected
+from ksched.traces.usage_windows import concatenated, filter_windows, name_codes, pod_rows
 
 _MAX_NAMED = 3
 _OF_COLUMNS = ("containers", "initContainers", "restartPolicy", "priority", "priorityClassName")
@@ -97,7 +97,7 @@ class _Converter:
             labels.append([*(node["labels"] or ()), *added] or None)
         tables["nodes"] = with_column(trace.nodes, "labels", labels)
         if self._usage:
-            others = selected(tables["usage"], ~self._is_daemon[pod_rows(tables["usage"], trace.pods)])
+            others = filter_windows(tables["usage"], ~self._is_daemon[pod_rows(tables["usage"], trace.pods)])
             tables["usage"] = concatenated([others, usage_table(self._usage, 0)])
         return tables
 

@@ -155,7 +155,9 @@ class _Measure:
             return self._doubted(fallback, "are shares, but the table has no requests")
         if (numbers > 120).sum() > (numbers > 0).sum() / 4:
             return self._doubted(fallback, "are often too large for percentages of the request")
-        others = ["%limit", *["%core"] * (self._resource == "cpu")]
+        others = ["%limit"]
+        if self._resource == "cpu":
+            others.append("%core")
         self._warn(
             f"read as percent of the request; to say which is meant, {self._column.unit_hint('%request', *others)}"
         )
@@ -202,7 +204,9 @@ class _Measure:
         column = self._column
         units = ["cores", "millicores"] if self._resource == "cpu" else ["bytes", "KiB", "MiB", "GiB"]
         if column.meaning.name in USED:
-            units += ["%core"] * (self._resource == "cpu") + ["%request", "request (for fractions of it)"]
+            if self._resource == "cpu":
+                units.append("%core")
+            units += ["%request", "request (for fractions of it)"]
         largest = np.nanmax(self._rows.numbers(column.column), initial=0)
         text = f"the unit is ambiguous, since values up to {largest:,.6g} {problem}"
         is_unreadable = self._is_percent and self._resource == "memory"

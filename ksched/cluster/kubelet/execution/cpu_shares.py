@@ -41,7 +41,7 @@ def share_cpu(
     """Return the millicores that pods get, at several times.
 
     Args:
-        specs: Those of the pods.
+        specs: The spec of each pod on the node.
         demand: What they want, float64[pods, times].
         capacity: What the node has, float64[times].
         is_present: Whether a pod is on the node at each time.
