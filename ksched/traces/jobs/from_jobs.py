@@ -354,14 +354,22 @@ def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[War
     if (late := beyond_limit(run, jobs.limit)).mean() > 0.1:
         yield from _warning(jobs, late, f"ran far longer than their limit ({jobs.taken['time_limit'].column})")
     unfit = fit.unfit()
-    max_gpus = nodes["gpu_count"].to_numpy().max(initial=0)
+    totals = " ".join(f"--total {name}" for name in ("cpu", "memory", "gpu") if name in jobs.taken)
     problem = "can never start: their pods do not fit the empty nodes of their queue and GPU model"
     if jobs.clock.strict and (unfit & (jobs.pods > 1)).any() and not jobs.totals:
-        problem += " (if requests are totals over the pods, give --total)"
-    elif max_gpus and "pods" not in jobs.taken and (jobs.gpu > max_gpus).any():
-        totals = " ".join(f"--total {name}" for name in ("cpu", "memory", "gpu") if name in jobs.taken)
+        problem += f" (if requests are totals over the pods, give {totals})"
+    elif "pods" not in jobs.taken and _has_wide_job(jobs, nodes):
         problem += f" (if a job spans nodes, add their number as a column pods, and give {totals} --gangs)"
     yield from _warning(jobs, unfit, problem)
+
+
+def _has_wide_job(jobs: JobRows, nodes: pa.Table) -> bool:
+    """Return whether a job requests more cores or GPUs than the largest node has."""
+    for requests, name in ((jobs.cpu, "cpu_milli"), (jobs.gpu, "gpu_count")):
+        largest = column(nodes, name).max(initial=0)
+        if largest and (requests > largest).any():
+            return True
+    return False
 
 
 def _warning(jobs: JobRows, rows: Array, problem: str) -> Iterator[WarningRecord]:

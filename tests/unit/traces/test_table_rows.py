@@ -495,3 +495,13 @@ def test_nothing_is_inferred_for_the_reader_of_a_published_format(jobs, name, in
     trace = outcome(imported, jobs, NODES, manifest={"importer": "mine"})
     assert (trace if trace == REFUSED else column(trace.pods, name)) == literal
     assert trace == REFUSED or all("never start" in note or "differs" in note for note in trace.manifest.notes)
+
+
+@pytest.mark.parametrize("pods", [{}, {"pods": [2]}])
+def test_the_hint_for_a_job_with_more_cores_than_a_node_names_each_total(pods):
+    jobs = {"cpu": [96], "mem_gb": 8}
+    trace = imported(jobs | pods, NODES)
+    assert noted(trace, "can never start", "give --total cpu --total memory")
+    assert noted(trace, "add their number as a column pods") == (not pods)
+    followed = imported(jobs | {"pods": [2]}, NODES, totals=["cpu", "memory"], gangs=True)
+    assert not noted(followed, "can never start")
