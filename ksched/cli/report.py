@@ -182,15 +182,17 @@ def _width(console: Console) -> int:
 
 def _print_table(comparison: Comparison, verbose: bool, divergence: list[dict[str, Any]] | None = None) -> Printed:
     """Print the comparison; returns what a later command may print again."""
-    from ksched.report import comparison_table
     from ksched.report.cache import Printed
+    from ksched.report.page.brief import step_lines
     from ksched.report.page.screen import one_screen
+    from ksched.report.page.terminal import full_summary
 
     console = Console(record=True)
     width = _width(console)
-    shown = (
-        comparison_table(comparison, width=width, divergence=divergence) if verbose else one_screen(comparison, width)
-    )
+    if verbose:
+        shown = full_summary(comparison, step_lines(comparison), width, divergence)
+    else:
+        shown = one_screen(comparison, width)
     console.print(shown, width=width, crop=False)
     if any(finding.patches for finding in comparison.answer.findings):  # their path depends on the working directory
         return Printed("", width)

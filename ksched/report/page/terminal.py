@@ -62,9 +62,17 @@ def comparison_table(
         pack ...
         Workload generated (synthetic): 38 jobs (40 pods) on 6 nodes of ...
     """
+    steps = [Text(line.plain) for line in step_lines(comparison)]  # wrapped, since a caller's console may crop them
+    return full_summary(comparison, steps, width, divergence)
+
+
+def full_summary(
+    comparison: Comparison, steps: Sequence[Text], width: int, divergence: Sequence[Mapping[str, Any]] | None
+) -> RenderableType:
+    """Build the summary of :func:`comparison_table` with the given lines of next steps."""
     parts: list[RenderableType] = [*answer_lines(comparison)]
     parts += map(Text, explanation(comparison))
-    parts += [Text(line.plain) for line in step_lines(comparison)]  # a caller's console may crop long lines
+    parts += steps
     warnings = [warning.text for warning in validity.ranked_warnings(comparison, not_printed)]
     parts += [Text(f"! {text}", style="yellow") for text in (*warnings, *validity.import_notes(comparison))]
     if comparison.results.question:

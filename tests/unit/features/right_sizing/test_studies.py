@@ -15,7 +15,7 @@ from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.planner import Planner, run_in_scratch
 from ksched.report import RunTables
 from ksched.report.analysis.diagnosis import workload_profile
-from ksched.traces import write_trace
+from ksched.traces import from_jobs, write_trace
 from tests.unit.features.right_sizing.histories import History, container
 from tests.unit.features.usage.traces import replay
 
