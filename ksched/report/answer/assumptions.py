@@ -19,6 +19,7 @@ from ksched.report.answer.guessed_bounds import binding_bounds
 from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch, Rollout
 from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.results import Run
+from ksched.report.data.weighed_nodes import recorded
 from ksched.units import SECOND, US_PER_HOUR
 
 _NOTICEABLE_SHARE = 0.1
@@ -153,7 +154,7 @@ def _about_nodes(
     late_share = 1 - window_us / max(runs[0].t_end_us, 1)
     if metric.topic != "cost" or not window_us:
         return assumptions
-    assumptions = replace(assumptions, adds_autoscaler=all(map(_adds_autoscaler, runs)))
+    assumptions = replace(assumptions, adds_autoscaler=all(_adds_autoscaler(comparison, run) for run in runs))
     if _removes_no_node(comparison):
         assumptions = replace(assumptions, unscaled_s=window_us / 1e6)
     if late_share < _NOTICEABLE_SHARE:
@@ -163,8 +164,14 @@ def _about_nodes(
     return replace(assumptions, late_share=late_share)
 
 
-def _adds_autoscaler(run: Run) -> bool:
-    return has_node_groups(run.config) and "recorded" in run.counts and "recorded_nodes" not in run.counts
+def _adds_autoscaler(comparison: Comparison, run: Run) -> bool:
+    """Return whether a run has node groups, although the nodes of its record never changed."""
+    if not has_node_groups(run.config) or "recorded_nodes" in run.counts:
+        return False
+    periods = recorded(comparison.tables(run).replay, is_in_use=False)
+    if periods is None:
+        return "recorded" in run.counts
+    return periods["begin"].nunique() == 1 and periods["end"].nunique() == 1
 
 
 def _removes_no_node(comparison: Comparison) -> bool:
@@ -226,7 +233,7 @@ def _in_own_metric(comparison: Comparison, finding: Finding) -> list[Mismatch]:
     """Name the metric if the baseline is further from the record than from the policy, although it began alike."""
     result = finding.result
     run = comparison.runs[result.workload][comparison.baseline][0]
-    if not _starts_as_recorded(run) or _adds_autoscaler(run):
+    if not _starts_as_recorded(run) or _adds_autoscaler(comparison, run):
         return []
     # Only the answer on a single workload states the record, and with it the policy that the cluster seems to run.
     if finding.matches_record and len(comparison.workloads) == 1:

@@ -3,6 +3,7 @@
 import json
 import re
 
+import pandas as pd
 import pytest
 from typer.testing import CliRunner
 
@@ -182,9 +183,9 @@ def answer_to(*words):
 
 def test_the_path_of_the_patches_can_be_copied_in_any_working_directory(tmp_path, monkeypatch):
     trace = stored(oversized(), tmp_path)
-    for folder in (tmp_path, trace):
+    for folder, options in ((tmp_path, ["--verbose"]), (tmp_path, []), (trace, [])):
         monkeypatch.chdir(folder)
-        text = answer_to(trace, "--baseline", "FirstFit", "-o", tmp_path / ("long-" * 8))
+        text = answer_to(trace, "--baseline", "FirstFit", "-o", tmp_path / ("long-" * 12), *options)
         (path,) = re.findall(r"^Patches to apply: (.*)$", text, re.MULTILINE)
         assert len(list((folder / path).glob("*.yaml"))) == 1
     assert "except while restarting" in " ".join(text.split())
@@ -197,3 +198,35 @@ def test_the_risk_includes_the_work_that_an_evicted_job_loses(tmp_path):
         history.pod(f"Job/training-{node}", node=node, begin=1, end=20, cpu=1000)
     text = " ".join(answer_to(stored(history, tmp_path), "--autoscale", "-o", tmp_path / "out").split())
     assert re.search(r"Risk: .*wasted CPU time", text), text
+
+
+def half_empty_table(**of_nodes):
+    """Two small pods have a day of usage on two of four nodes, which cost 1 an hour each."""
+    times = pd.date_range("2026-03-02", periods=25 * 12, freq="5min")
+    pods = pd.DataFrame({"pod": ["web-0", "web-1"], "node": ["a", "b"], "workload": "web", "kind": "Deployment"})
+    rows = pods.merge(pd.DataFrame({"time": times}), how="cross")
+    rows = rows.assign(cpu_request="5", memory_request="1Gi", cpu_usage="100m", memory_usage="100Mi")
+    return from_jobs(rows, pd.DataFrame({"name": list("abcd"), "cpu": 8, "mem_gb": 32, "price": 1, **of_nodes}))
+
+
+def half_empty_history():
+    """The replay of so many days begins late."""
+    history = History(24 * 6)
+    for node in "ab":
+        history.pod("Deployment/web", container(cpu=5000), node=node)
+    return history.trace()
+
+
+@pytest.mark.parametrize(("make_trace", "nodes"), [(half_empty_table, 4), (half_empty_history, 3)])
+def test_the_nodes_that_an_added_autoscaler_removes_are_no_error_of_the_replay(tmp_path, make_trace, nodes):
+    write_trace(make_trace(), tmp_path / "trace")
+    words = ["--autoscale", "--metric", "nodes_provisioned", "--verbose", "-o", tmp_path / "out"]
+    text = " ".join(answer_to(tmp_path / "trace", *words).split())
+    assert "differs from the record" not in text
+    assert f"The real cluster, without an autoscaler, had {nodes}.0" in text
+
+
+def test_a_table_whose_nodes_change_is_not_said_to_lack_an_autoscaler(tmp_path):
+    write_trace(half_empty_table(left=[None, None, None, "2026-03-02 20:00"]), tmp_path / "trace")
+    text = " ".join(answer_to(tmp_path / "trace", "--autoscale", "--verbose", "-o", tmp_path / "out").split())
+    assert "The real cluster had" in text
