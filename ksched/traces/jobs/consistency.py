@@ -235,7 +235,7 @@ def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: M
         elif usual if vote is None else vote:
             rows.note(taken[name].column, f"read as totals over {over}; give --total none if that is wrong")
         else:
-            text = f"read as the request of each of the {over}; give --total {name} if that is wrong"
+            text = f"read as the request of each of the {over}; name the totals with --total if that is wrong"
             rows.note(taken[name].column, text)
     return {name for name, vote in votes.items() if (usual if vote is None else vote)}
 
