@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import shutil
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from ksched.errors import InputError
-from ksched.report import Comparison, all_metrics, open_results
+from ksched.report import all_metrics, compare, open_results
 from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.analysis.precision import judge, parse_target
 from ksched.report.page import validity
@@ -100,15 +99,13 @@ def test_the_verdict_looks_at_the_given_seeds_alone(copied: Path) -> None:
     assert (copied / "until.json").read_bytes() == noted
 
 
-def test_the_report_says_why_it_stopped_as_long_as_that_is_what_is_here(copied: Path, found_small: Comparison) -> None:
+def test_the_report_says_why_it_stopped_as_long_as_that_is_what_is_here(copied: Path) -> None:
     stop = judge(copied, parse_target("scheduled_pods=1000", all_metrics()), SEEDS[:2], 11)
     assert not open_results(copied).stopped, "there are runs of more seeds here"
     for run in open_results(copied).finished:
         if run.axes["seed"] not in SEEDS[:2]:
             shutil.rmtree(run.path)
-    results = open_results(copied)
-    cells = {(policy, "demo"): {"policy": policy, "trace": "demo"} for policy in results.axes["policy"]}
-    told = validity.warnings(replace(found_small, results=results, cells=cells))
+    told = validity.warnings(compare(open_results(copied)))
     assert stop.text in told and not any("have not finished" in text for text in told)
 
 
