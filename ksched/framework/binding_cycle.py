@@ -22,9 +22,6 @@ from ksched.framework.protocols import Handle
 from ksched.framework.status import Code, Status
 from ksched.tables import Memo, PodView, SpecInfo
 
-PluginsBySpec = Memo[SpecInfo, tuple[PluginRecord, ...]]
-"""The plugins of one extension point that do not skip pods of a spec: those for volumes skip most."""
-
 _MAX_PERMIT_WAIT_S = 15 * 60
 """A Permit plugin cannot hold a pod longer than this (upstream: maxTimeout)."""
 
@@ -48,8 +45,9 @@ class BindingCycle:
         """The names of the plugins that ksched ships."""
         self.planned: Mapping[str, NodeLimits] = {}
         """By uid, where a job policy's plan wants a pod."""
-        self._reserving: PluginsBySpec = Memo()
-        self._pre_binding: PluginsBySpec = Memo()
+        self.skips_by_template = not any(plugin.may_skip_by_amounts for plugin in self.records.values())
+        """Whether the same plugins skip all pods of a template."""
+        self._acting: Memo[tuple[str, SpecInfo], tuple[PluginRecord, ...]] = Memo()
         self.extenders = Extenders(profile.extenders)
         self._extending = bool(self.extenders)
 
@@ -58,8 +56,15 @@ class BindingCycle:
         return [plugin for plugin in self.records.values() if hook in plugin.hooks]
 
     def plugins_for(self, point: str, pod: PodView) -> tuple[PluginRecord, ...]:
-        """Return the plugins of a point that do not skip pods of this spec."""
-        return tuple(plugin for plugin in self.at[point] if not plugin.always_skips(point, pod))
+        """Return the plugins of a point that do not skip pods of this spec: those for volumes skip most."""
+        info = pod.info
+        if self.skips_by_template:
+            info = info.template or info
+        plugins = self._acting.get((point, info))
+        if plugins is None:
+            plugins = tuple(plugin for plugin in self.at[point] if not plugin.always_skips(point, pod))
+            self._acting[point, info] = plugins
+        return plugins
 
     def assumed(self, plugin: str, pod: PodView, node_name: str) -> PodView:
         """Return a pod as a plugin sees it from Reserve on. Shipped plugins read only the argument ``node_name``."""
@@ -69,9 +74,7 @@ class BindingCycle:
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run Reserve. On failure, unreserve all plugins as upstream does and return the status."""
-        plugins = self._reserving.get(pod.info)
-        if plugins is None:
-            plugins = self._reserving[pod.info] = self.plugins_for("reserve", pod)
+        plugins = self.plugins_for("reserve", pod)
         for plugin in plugins:
             cycle.plugin = plugin.name
             result = plugin.call("reserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
@@ -116,9 +119,7 @@ class BindingCycle:
 
         WAIT: a plugin is not done; call this again in ``timeout_s`` seconds, and it resumes at that plugin.
         """
-        plugins = self._pre_binding.get(pod.info)
-        if plugins is None:
-            plugins = self._pre_binding[pod.info] = self.plugins_for("preBind", pod)
+        plugins = self.plugins_for("preBind", pod)
         for plugin in plugins[cycle.pre_bound :]:
             cycle.plugin = plugin.name
             result = plugin.call("pre_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)

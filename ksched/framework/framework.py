@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
+from ksched.framework.binding_cycle import BindingCycle, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
@@ -25,6 +25,7 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
 from ksched.framework.decide.selection import NodeOrder, TieBreak
 from ksched.framework.decide.signatures import SignatureCache
+from ksched.framework.decide.templates import Templates
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
@@ -45,7 +46,7 @@ from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
-from ksched.tables import ExpectedPod, Memo, NodeTable, NodeView, PodView
+from ksched.tables import ExpectedPod, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int32Array, IntArray
 from ksched.tables.changes import Rows
 
@@ -112,7 +113,6 @@ class Framework(BindingCycle):
         self.node_local_check: NodeLocalCheck | None = None
         self.effects: EffectCounter | None = None
         """Counts what the plugins do in a sample of the decisions."""
-        self._enqueuing: PluginsBySpec = Memo()
         sorter = self.at["queueSort"][0]
         self.queue_sort_key: Callable[[PodView, int], Any] = partial(sorter.call, "queue_sort_key")
         """The active queue's key: smallest first."""
@@ -123,11 +123,23 @@ class Framework(BindingCycle):
 
     def _start_cache(self) -> None:
         self.signature_cache: SignatureCache | None = None
+        self.templates: Templates | None = None
         self.evaluation: Callable[[PodView, Cycle], Evaluation] = partial(PlainEvaluation, self.deciding)
         """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
         if self.algorithm is not Algorithm.PLAIN and Shortcut.SIGNATURE_CACHE.is_on():
             self.signature_cache = SignatureCache(self.deciding)
             self.evaluation = partial(CachedEvaluation, self.signature_cache)
+            self.templates = Templates(self.signature_cache)
+
+    def _evaluation_to_place(self, pod: PodView, cycle: Cycle) -> Evaluation:
+        """Start an evaluation that is the pod's last if it finds a node."""
+        if self.templates is None or pod.info.template is None:
+            return self.evaluation(pod, cycle)
+        if cycle.attempt > pod.earlier_attempts + 1:  # it may fail again, and bulk retries need its signature
+            return self.evaluation(pod, cycle)
+        if self.node_local_check is not None and self.node_local_check.is_due:  # it checks the signature's results
+            return self.evaluation(pod, cycle)
+        return self.templates.evaluation(pod, cycle)
 
     def _deciding_plugins(self) -> DecidingPlugins:
         scores = [(self.records[enabled.plugin.name], enabled.weight) for enabled in self.profile.points["score"]]
@@ -203,7 +215,7 @@ class Framework(BindingCycle):
         effects = self.effects if self.effects is not None and self.effects.samples(pod) else None
 
         # PreFilter may reject the pod before any node is looked at.
-        evaluation = self.evaluation(pod, cycle)
+        evaluation = self._evaluation_to_place(pod, cycle)
         status = evaluation.pre_filter().status
         if status is not None:
             if effects is not None:
@@ -542,10 +554,7 @@ class Framework(BindingCycle):
         """Run PreEnqueue; return the first failure, or None if the pod may be queued."""
         if self.objects.kinds_seen:
             self._show_claims(pod)
-        plugins = self._enqueuing.get(pod.info)
-        if plugins is None:
-            plugins = self._enqueuing[pod.info] = self.plugins_for("preEnqueue", pod)
-        for plugin in plugins:
+        for plugin in self.plugins_for("preEnqueue", pod):
             status = plugin.call("pre_enqueue", pod)
             if status is not None and (status := failure(plugin, "pre_enqueue", status)) is not None:
                 return status

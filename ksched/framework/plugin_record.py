@@ -150,6 +150,8 @@ class PluginRecord:
 
     only_gangs: bool = _promise()
     """Its hooks do nothing for a pod that is in no gang."""
+    ignores_amounts: bool = _promise()
+    """It reads no pod labels, and no positive amount of a resource other than GPUs."""
     passes_whole_gangs: bool = _promise(hook="permit")
     """It needs no call for a complete gang whose pods all find nodes."""
     pre_filter_never_rejects: bool = _promise(hook="pre_filter")
@@ -176,6 +178,11 @@ class PluginRecord:
     def holds_reservations(self) -> bool:
         """Whether a backfilling policy has promised nodes to jobs at the moment."""
         return getattr(self.instance, "holds_reservations", False)
+
+    @property
+    def may_skip_by_amounts(self) -> bool:
+        """Whether ``skips`` or ``is_dormant`` may differ between the pods of a template. No built-in plugin's do."""
+        return not self.is_shipped and not self.hooks.isdisjoint(("skips", "is_dormant"))
 
     def implements(self, point: str) -> bool:
         """Return whether the plugin has the hook of an extension point."""

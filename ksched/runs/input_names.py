@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.runs.source import expected_pods
 from ksched.tables import NodeTable
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster, origins_of
 from ksched.traces.replaying.pod_metadata import metadata_keys
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.schema import ReplayMode
 
 
 def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
     """Collect the names of all pods of a trace, and of the nodes of a table."""
     known = KnownNames(table)
-    for pod in expected_pods(trace):
-        known.add_spec(pod.info.spec)
+    for spec in shapes_of(trace).templates():
+        known.add_spec(spec)
     labels, annotations = metadata_keys(trace, mode)
     known.is_imported = is_cluster(trace)
     if known.is_imported:

@@ -225,7 +225,6 @@ class Simulation:
             _check_unchanged(spec, self.trace, hashes)
         self.scheduler: Scheduler = cluster.scheduler
 
-        expected = expected_pods(self.trace)
         frameworks = self.frameworks()
         self.unknown_names = unknown_names_of(setup.scheduler.profiles)
         self.unknown_names.watch_values()
@@ -236,11 +235,12 @@ class Simulation:
             if scheduler.jobs is not None:
                 scheduler.jobs.planner.confirmed.keeps = spec.keeps_starts
         for framework in frameworks:
-            framework.expect(expected)
+            if framework.with_hook("expect"):
+                framework.expect(expected_pods(self.trace))
 
         # The recorder comes before the cluster's objects, so that it sees the first nodes arrive.
         table = self.scheduler.cache.table
-        probes = {name: PROBES[name](table, expected) for name in spec.config["probes"]}
+        probes = {name: PROBES[name](table, expected_pods(self.trace)) for name in spec.config["probes"]}
         model = setup.options.scheduler
         is_unlimited = setup.is_timed and not model.rate_limit and spec.external is None
         ignored_limit = setup.scheduler.rate_limit if is_unlimited else None

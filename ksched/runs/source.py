@@ -9,7 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from ksched.objects import KubeObject, Namespace, Node, PodDisruptionBudget
+from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, KubeObject, Namespace, Node, PodDisruptionBudget, gpu_request
 from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
@@ -176,16 +176,14 @@ def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
 @per_trace
 def shapes(trace: Trace) -> dict[Shape, int]:
     """Return the same request shapes in the form that :class:`StateSampler` takes."""
-    found: Counter[Shape] = Counter()
-    for pod in expected_pods(trace):
-        info, gpu = pod.info, pod.info.gpu
-        shape = Shape(
-            info.requests.get("cpu", 0),
-            info.requests.get("memory", 0),
-            gpu.count if gpu else 0,
-            gpu.milli if gpu else 0,
-            tuple(sorted(set(allowed_models(info.spec)))),
-            info.requests.get("ephemeral-storage", 0),
-        )
-        found[shape] += pod.count
-    return dict(found)
+    distinct = shapes_of(trace)
+    devices = []
+    for spec in distinct.templates():
+        gpu = gpu_request(spec)
+        models = tuple(sorted(set(allowed_models(spec))))
+        devices.append((gpu.count, gpu.milli, models) if gpu else (0, 0, models))
+    columns = (*map(distinct.requests, (CPU, MEMORY, EPHEMERAL_STORAGE)), distinct.template, distinct.count)
+    counts: Counter[Shape] = Counter()
+    for cpu, memory, disk, template, count in zip(*(values.tolist() for values in columns), strict=True):
+        counts[Shape(cpu, memory, *devices[template], disk)] += count
+    return dict(counts)

@@ -681,15 +681,15 @@ class NodeTable:
     def _new_contribution(self, info: SpecInfo) -> _Contribution:
         requests = {NONZERO_ROWS + self.resource_row(resource): amount for resource, amount in info.requests.items()}
         nonzero = info.held_nonzero if self._sidecar_requests else info.held_without_sidecars
-        held = np.zeros(max([POD_SLOTS, *requests]) + 1, dtype=np.int64)
+        held = [0] * (max([POD_SLOTS, *requests]) + 1)
         held[:NONZERO_ROWS] = nonzero[CPU], nonzero[MEMORY]
         for row, amount in requests.items():
             held[row] = amount
         held[POD_SLOTS] += 1
         return _Contribution(
-            held=held,
-            amounts=[(row, amount) for row, amount in enumerate(held.tolist()) if amount],
-            step=packed(held.tolist()),
+            held=np.array(held, dtype=np.int64),
+            amounts=[(row, amount) for row, amount in enumerate(held) if amount],
+            step=packed(held),
             priority=info.priority,
             columns=[column for column in self._columns if column.tracks(info)],
         )

@@ -27,6 +27,7 @@ from ksched.objects.gpu import device_indices
 from ksched.objects.job_identity import gang_name, job_name
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.selectors import requirement_matches
+from ksched.objects.resources import amount as amount_of
 from ksched.objects.resources import (
     container_requests,
     held_nonzero_requests,
@@ -35,6 +36,7 @@ from ksched.objects.resources import (
     pod_limits,
     resized_requests,
 )
+from ksched.objects.spec_templates import template_of
 from ksched.objects.wellknown import (
     APP_LABEL,
     COMPLETION_INDEX,
@@ -98,6 +100,8 @@ class SpecInfo:
     """Claims and disks, excluding node-local volumes (emptyDir, configMap, ...)."""
     has_claimed_gpus: bool = False
     """Whether ``gpu`` comes from ResourceClaims, and so not from the spec alone."""
+    template: SpecInfo | None = None
+    """What it shares with the specs that differ from it only in their amounts, if there are any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -372,7 +376,9 @@ class PodView:
         # Results are cached by the identity of ``info``, so equal pods keep sharing one.
         info = _with_claims.get((self.info, gpu))
         if info is None:
-            info = _with_claims[self.info, gpu] = replace(self.info, gpu=gpu, has_claimed_gpus=gpu is not None)
+            info = _with_claims[self.info, gpu] = replace(
+                self.info, gpu=gpu, has_claimed_gpus=gpu is not None, template=None
+            )
         self.info = info
         self.gpu = gpu
 
@@ -429,7 +435,9 @@ class PodView:
         reported = resized_requests(self.pod) if self.pod.status.reports_resources else None
         if reported is not None:
             requests, nonzero = reported
-            self.info = replace(self.info, requests=requests, held_nonzero=nonzero, held_without_sidecars=nonzero)
+            self.info = replace(
+                self.info, requests=requests, held_nonzero=nonzero, held_without_sidecars=nonzero, template=None
+            )
 
     @property
     def scheduler_name(self) -> str:
@@ -543,7 +551,9 @@ _with_claims: Memo[tuple[SpecInfo, GpuRequest | None], SpecInfo] = Memo()
 _assumed: IdentityCache[Pod, PodView] = IdentityCache()
 _unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
 """The latest compiled spec without a node, by its containers, which its bound copies share."""
-_after_spec = attrgetter(*[field.name for field in fields(SpecInfo)[1:]])
+_FIELDS = [field.name for field in fields(SpecInfo) if field.name != "template"]
+_after_spec = attrgetter(*_FIELDS[1:])
+_after_amounts = attrgetter(*_FIELDS[_FIELDS.index("tolerations") :])
 
 
 def compile_spec(spec: PodSpec) -> SpecInfo:
@@ -591,7 +601,19 @@ def _number(text: str | None) -> float | None:
         return None
 
 
+def _compile_amounts(spec: PodSpec, template: SpecInfo) -> SpecInfo:
+    """Compile a spec whose one container has other amounts than its template's."""
+    quantities = spec.containers[0].resources.requests
+    requests = {name: amount_of(name, quantities[name]) for name in template.requests}
+    nonzero = {name: requests.get(name, default) for name, default in template.nonzero_requests.items()}
+    rest = (*_after_amounts(template), template)
+    return SpecInfo(spec, template.priority, requests, nonzero, nonzero, nonzero, *rest)
+
+
 def _compile(spec: PodSpec) -> SpecInfo:
+    template = template_of(spec)
+    if template is not None:
+        return _compile_amounts(spec, compile_spec(template))
     return SpecInfo(
         spec=spec,
         priority=spec.priority or 0,

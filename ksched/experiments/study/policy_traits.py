@@ -17,8 +17,8 @@ from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.policies.names import DEFAULT, absolute_reference, expand_profile_name, plugins_of
 from ksched.runs.recording.preferences import Preferences, soft_taints
-from ksched.runs.source import expected_pods
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.trace import Trace, per_trace
 
 _SETTINGS = "autoscaler"
@@ -210,8 +210,8 @@ def orders_jobs(name: str, where: str) -> bool:
 def preference_scores(trace: Trace) -> frozenset[str]:
     """Name the default scores for which a trace has preferences or soft taints."""
     preferences = Preferences()
-    for pod in expected_pods(trace):
-        preferences.code(pod.info.spec)
+    for spec in shapes_of(trace).templates():
+        preferences.code(spec)
     if any(map(soft_taints, [*cluster_nodes(trace), *later_nodes(trace)])):
         preferences.scores.add("TaintToleration")
     return frozenset(preferences.scores)

@@ -18,14 +18,15 @@ from ksched.common.accounting.rule_names import CONSTRAINTS, GANGS, GPU_DEVICES,
 from ksched.framework import Framework, load_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile
+from ksched.objects import gpu_request
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.node_labels import topology_label
 from ksched.runs.feature import Setup
 from ksched.runs.recording.pod_log import PodLog
 from ksched.runs.replay_options import claims_gpus
-from ksched.runs.source import expected_pods
 from ksched.tables import WHOLE, NodeTable, PodView
 from ksched.traces.replaying.pod_metadata import gang_count, has_pod_key, node_limits
+from ksched.traces.replaying.specs import shapes_of
 
 Devices = tuple[int, ...]
 Check = Callable[[PodView, int, Devices], str | None]
@@ -96,7 +97,7 @@ def _checks(setup: Setup, scheduler: Scheduler) -> dict[str, Check]:
     omitted = _omitted_filters(setup)
     if omitted.points["filter"]:
         checks[CONSTRAINTS] = partial(_rejection, Framework(omitted, table, objects=scheduler.objects))
-    has_shares = any(pod.info.gpu and pod.info.gpu.milli < WHOLE for pod in expected_pods(trace))
+    has_shares = any(gpu and gpu.milli < WHOLE for gpu in map(gpu_request, shapes_of(trace).templates()))
     if has_shares and not claims_gpus(setup.replay):
         checks[GPU_DEVICES] = partial(_device_shortage, table)
     if has_pod_key(trace, _REQUIRED_TOPOLOGY):

@@ -48,22 +48,25 @@ class CachedEvaluation(PlainEvaluation):
     A search that is restricted to a few rows bypasses the cache.
     """
 
-    kept: SignatureEntry
-
-    __slots__ = ("_cache", "_labels_read", "_uncached")
+    __slots__ = ("_cache", "_entry", "_labels_read", "_uncached")
 
     def __init__(self, cache: SignatureCache, pod: PodView, cycle: Cycle) -> None:
         self.plugins = cache.plugins
         self.pod = pod
         self.cycle = cycle
         self._cache = cache
-        self.kept = entry = cache.entry(pod)
+        self._find_entry()
+        entry = self._entry
         contents = cycle.objects.kinds_seen, entry.table.counts.any_terms
         if entry.uncached is None or entry.uncached.contents != contents:
             entry.uncached = UncachedCalls(self.plugins, pod, entry.pre_filter_answers, contents)
         self._uncached = entry.uncached
-        self._node_local = entry.node_local
-        self._labels_read = cache.labels_read.version
+
+    def _find_entry(self) -> None:
+        self._entry: SignatureEntry = self._cache.entry(self.pod)
+        self.kept = self._entry
+        self._node_local = self._entry.node_local
+        self._labels_read = self._cache.labels_read.version
 
     def cache_key(self) -> Hashable | None:
         read = self._cache.labels_read
@@ -76,9 +79,7 @@ class CachedEvaluation(PlainEvaluation):
     def _reset_cache(self) -> None:
         """Reset the cache after a plugin first reads a label: pods with different values of it shared the entry."""
         self._cache.forget()
-        self.kept = self._cache.entry(self.pod)
-        self._node_local = self.kept.node_local
-        self._labels_read = self._cache.labels_read.version
+        self._find_entry()
 
     # -- pre filter -----------------------------------------------------------------------------------------
 
@@ -125,7 +126,7 @@ class CachedEvaluation(PlainEvaluation):
         return found
 
     def _filter(self) -> Filtered:
-        entry = self.kept
+        entry = self._entry
         entry.filter()
         first = entry.first
         uncached = self._uncached.filters(self.outcome.skipped)
@@ -148,7 +149,7 @@ class CachedEvaluation(PlainEvaluation):
             if codes is None:
                 continue
             if latest is None:
-                latest = self.kept.latest_filter(verdicts)
+                latest = self._entry.latest_filter(verdicts)
             if latest < 0:
                 first = codes
             elif latest < order:
@@ -174,9 +175,9 @@ class CachedEvaluation(PlainEvaluation):
         return found
 
     def _score(self, feasible: BoolArray) -> Scored:
-        if not self.kept.count:
-            self.kept.filter()  # the entry is new, see _reset_cache
-        entry = self.kept
+        if not self._entry.count:
+            self._entry.filter()  # the entry is new, see _reset_cache
+        entry = self._entry
         scored = entry.score(feasible)
         # A signature that is seen once between two changes of the nodes would not repay the effort.
         version = entry.table.logs[NODE].position
@@ -208,10 +209,10 @@ class CachedEvaluation(PlainEvaluation):
 
     def search(self, *, needs_scores: bool) -> Found | None:
         """Refresh the signature's array of totals, if it has one and no uncached filter takes part."""
-        state, calls = self.kept.totals, self._uncached
+        state, calls = self._entry.totals, self._uncached
         if state is None or calls.filters(self.outcome.skipped):
             return None
-        best, totals = self._cache.best_rows(self.kept, needs_scores=needs_scores), state.totals
+        best, totals = self._cache.best_rows(self._entry, needs_scores=needs_scores), state.totals
         if best is None:
             if self._cache.labels_read.version != self._labels_read:
                 self._reset_cache()

@@ -57,9 +57,7 @@ class PlainEvaluation:
         self.cycle = cycle
         self.outcome = PreFilterOutcome(frozenset())
         self.kept = CachedResults()
-        self._node_local: Mapping[str, CallArgs] = {
-            name: (NodeLocalCycle(name), NodeLocalPod(pod, name, pod.plain_labels)) for name in plugins.node_local
-        }
+        self._node_local: Mapping[str, CallArgs] = {name: node_local_args(name, pod) for name in plugins.node_local}
 
     def cache_key(self) -> Hashable | None:
         """Return all that node-local plugins have read of the pod; None if their results are not cached."""
@@ -123,6 +121,11 @@ class PlainEvaluation:
 
 Evaluation: TypeAlias = PlainEvaluation
 """An evaluation by either algorithm: the cached one is a subclass."""
+
+
+def node_local_args(plugin: str, pod: PodView) -> CallArgs:
+    """Return the cycle and the pod for a call of a node-local plugin whose results are not cached."""
+    return NodeLocalCycle(plugin), NodeLocalPod(pod, plugin, pod.plain_labels)
 
 
 def always_filters(plugin: PluginRecord) -> bool:

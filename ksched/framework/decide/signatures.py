@@ -19,7 +19,7 @@ from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.totals import NoLongerValid, StateTotals
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
-from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
+from ksched.tables import ALL_GROUPS, ELSEWHERE, Memo, NodeTable, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import IntArray
 from ksched.tables.changes import Rows
 
@@ -27,13 +27,20 @@ C = TypeVar("C", bound=CachedColumn)
 _CACHE_BYTES = 256 << 20
 _BYTES_PER_ROW = 48
 """Approximate size per node of one signature's arrays."""
+_BYTES_PER_ENTRY = 20_000
+"""Approximate size of the rest of an entry."""
 _MIN_ENTRIES = 64
+_USES_BEFORE_ENTRY = 8
+"""Building an entry costs about as much as it saves in this many decisions."""
 
 
 class SignatureCache:
-    """An LRU cache of entries by signature."""
+    """An LRU cache of entries by signature. ``by_template`` leaves the amounts out of it."""
 
-    def __init__(self, plugins: DecidingPlugins) -> None:
+    def __init__(self, plugins: DecidingPlugins, *, by_template: bool = False) -> None:
+        self._by_template = by_template
+        self._shares_templates = not any(plugin.may_skip_by_amounts for plugin in plugins.all)
+        self._uses: Memo[SpecInfo, int] = Memo()
         self.plugins = plugins
         self.labels_read = LabelsRead()
         self.entries: OrderedDict[Hashable, SignatureEntry] = OrderedDict()
@@ -42,12 +49,22 @@ class SignatureCache:
         self._memo = StateMemo()
         self._table = plugins.table
 
+    def is_rare(self, pod: PodView) -> bool:
+        """Return whether a pod is better evaluated through its template (:mod:`.templates`)."""
+        if pod.info.template is None or not self._shares_templates:
+            return False
+        return self._uses.get(pod.info, 0) < _USES_BEFORE_ENTRY
+
+    def count_use(self, pod: PodView) -> None:
+        """Count an evaluation that an entry of the pod's signature could have served."""
+        self._uses[pod.info] = self._uses.get(pod.info, 0) + 1
+
     def entry(self, pod: PodView) -> SignatureEntry:
         """Return the entry of the pod's signature without refreshing it."""
         while True:
             version = self.labels_read.version
             labels = relevant_labels(pod.plain_labels, self.labels_read) if version else ()
-            key = (pod.info, pod.namespace, labels)
+            key = (pod.info.template if self._by_template else pod.info, pod.namespace, labels)
             entry = self.entries.get(key)
             if entry is None:
                 entry = self._new_entry(pod, key)
@@ -55,6 +72,7 @@ class SignatureCache:
                     self.forget()  # a plugin just read a label that belongs to the key from now on
                     continue
                 self.entries[key] = entry
+                self._uses[pod.info] = _USES_BEFORE_ENTRY
                 self._trim()
             self.entries.move_to_end(key)
             return entry
@@ -94,7 +112,7 @@ class SignatureCache:
         self.columns.clear()
 
     def _trim(self) -> None:
-        limit = max(_MIN_ENTRIES, _CACHE_BYTES // (_BYTES_PER_ROW * max(self._table.n, 1)))
+        limit = max(_MIN_ENTRIES, _CACHE_BYTES // (_BYTES_PER_ENTRY + _BYTES_PER_ROW * self._table.n))
         while len(self.entries) > limit:
             self.entries.popitem(last=False)
         while len(self.columns) > 4 * limit:

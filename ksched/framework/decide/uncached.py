@@ -37,6 +37,7 @@ class UncachedCalls:
         "filters_are_cached",
         "outcome",
         "pre_filters",
+        "resource_filters",
         "scores",
         "scores_are_pure",
         "selective",
@@ -77,12 +78,15 @@ class UncachedCalls:
         self._filters: dict[frozenset[str], list[tuple[int, PluginRecord]]] = {}
         self.selective = [plugin for plugin in self.pre_filters if plugin.skips_unconcerned_pods]
         """Plugins that can tell without a cycle whether they would skip a pod."""
+        others = [plugin for _, plugin in self.filters(self.outcome.skipped | {one.name for one in self.selective})]
+        self.resource_filters = [plugin for plugin in others if plugin.node_local and plugin.filters_only_by_resources]
+        """The filters of a template's entry that only compare a pod's amounts with what is free."""
         self.filters_are_cached = (
             self.outcome == PreFilterOutcome(self.outcome.skipped)
             and all(plugin.only_gangs or plugin in self.selective for plugin in self.pre_filters)
-            and not self.filters(self.outcome.skipped | {plugin.name for plugin in self.selective})
+            and others == self.resource_filters
         )
-        """Whether cached results tell where a pod fits that is in no gang and concerns no ``selective`` plugin."""
+        """Whether cached results and those tell where a pod fits, unless a gang or ``selective`` plugin has a say."""
 
     def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
         """Return the outcome where the filters of these plugins are skipped too."""

@@ -121,6 +121,8 @@ class CapacityModel:
         """By shape, int64[shapes, resources]."""
         self.gpus: Int64Array = np.zeros((16, 2), dtype=np.int64)  # by shape: milli of each device, and devices
         self.examples: list[PodView] = []
+        """By shape, a pod with its node constraints and GPUs."""
+        self._templates: Memo[tuple[SpecInfo, int], tuple[str, PodView]] = Memo()
         self._filters = {enabled.plugin.name for enabled in profile.points["filter"]}
         fit = profile.args.get("NodeResourcesFit", {})
         self._ignored = {*(fit.get("ignoredResources") or ()), *(fit.get("ignoredResourceGroups") or ())}
@@ -170,10 +172,18 @@ class CapacityModel:
             self.shares_gpus |= pod.gpu.milli < WHOLE
             if pod.requests.keys().isdisjoint(GPU_RESOURCES):
                 requests[CLAIMED_GPUS] = pod.gpu.total_milli
-        spec = pod.info.spec
-        selection = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
+        selection, example = self._read_template(pod, limit)
         key = (*requests.items(), selection, labels, limit)
-        return self._number(key, requests, (selection, labels), pod)
+        return self._number(key, requests, (selection, labels), example)
+
+    def _read_template(self, pod: PodView, limit: int) -> tuple[str, PodView]:
+        """Return a key of the pod's node constraints, and a pod that differs from it at most in its amounts."""
+        key = pod.info.template or pod.info, limit
+        if key not in self._templates:
+            spec = pod.info.spec
+            selection = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
+            self._templates[key] = selection, pod
+        return self._templates[key]
 
     def shapes_of(self, pods: list[PodView]) -> list[int]:
         """Return :meth:`shape_of` for the pods of a job, which mostly differ in nothing that it reads."""

@@ -31,7 +31,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
-from ksched.runs.source import expected_pods, setup_source
+from ksched.runs.source import setup_source
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.kernel import Kernel
 from ksched.tables.pod_view import completion_index
@@ -39,6 +39,7 @@ from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.replaying.pod_templates import pods_of
 from ksched.traces.replaying.replay import Arrival, PodRows
 from ksched.traces.replaying.service_identity import table_identities
+from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import daemon_rows
 
 COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
@@ -115,10 +116,10 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
     supported = _SUPPORTED_SPEC
     if is_recorded or table_identities(setup.trace()):
         supported |= _RECORDED_SPEC
-    for pod in expected_pods(setup.trace()):
-        if fields := pod.info.spec.model_fields_set - supported:
+    for spec in shapes_of(setup.trace()).templates():
+        if fields := spec.model_fields_set - supported:
             yield f"pods set spec.{camel(min(fields))}"
-        if setup.is_timed and any(volume.ephemeral is not None for volume in pod.info.spec.volumes):
+        if setup.is_timed and any(volume.ephemeral is not None for volume in spec.volumes):
             yield "pods have ephemeral volumes"
 
 

@@ -15,6 +15,7 @@ from ksched.framework.cycle import first_tie_breaks
 from ksched.objects import Pod, PodSpec
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.spec_templates import with_amounts
 from ksched.objects.wellknown import RUNNING
 from ksched.runs.direct.bypass.dispatcher import QueueBypass
 from ksched.runs.direct.jobs import Jobs
@@ -87,14 +88,21 @@ class NewRows(RowOwner):
 
     def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | bool:
         """Admit the first pod of a spec as an object, which then stands for all. Return False if it cannot."""
-        spec, admitted = template.spec, None
-        if not (spec.scheduling_group or spec.workload_ref):
+        spec = template.spec
+        known = self._admitted[template.is_bare]
+        admitted = None
+        if (common := self._admission.shared_template(spec)) is not None:
+            shared = known.get(common) or self._admit(template.replaced(spec=common), arrival)
+            if type(shared) is Admitted:
+                own = with_amounts(shared.info.spec, spec.containers[0].resources)
+                admitted = Admitted(shared.pod, compile_spec(own), compile_spec(spec))
+        elif not (spec.scheduling_group or spec.workload_ref):
             pod = template.bare_pod(arrival.workload, 0) if template.is_bare else self._jobs.blank(template)
             with suppress(ApiError):  # the store reports it
                 pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
                 if self._admission.ignores_metadata(spec):
                     admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec), compile_spec(spec))
-        return self._admitted[template.is_bare].put(spec, admitted or False)
+        return known.put(spec, admitted or False)
 
     def _create(self, submission: Submission, names: Iterable[str], positions: Sequence[int]) -> None:
         """Create rows of one submission, and offer them to the scheduler."""
@@ -134,6 +142,7 @@ class NewRows(RowOwner):
 
     def _build(self, row: PodRow) -> Pod:
         blank, job = row.submission.admitted.pod, row.submission.job
+        spec = row.submission.admitted.info.spec
         fields = {
             "name": row.name,
             "uid": row.uid,
@@ -148,9 +157,9 @@ class NewRows(RowOwner):
                 **fields, generate_name=job.prefix(row.index), owner_references=job.owners
             )
         if not row.node_name:
-            return blank.replaced(metadata=metadata)
+            return blank.replaced(metadata=metadata, spec=spec)
         status = blank.status.replaced(phase=RUNNING, start_time=self._clock.format(row.started_ns // SECOND))
-        spec = self._store.bound_specs.get(blank.spec, row.node_name)
+        spec = self._store.bound_specs.get(spec, row.node_name)
         return blank.replaced(metadata=metadata, spec=spec, status=status)
 
     def _hand_to_store(self, row: PodRow, run_ns: int | None) -> StoredPod:

@@ -23,7 +23,7 @@ _NAMESPACE = f"{DEFAULT_NAMESPACE}/"
 
 
 class Admitted(NamedTuple):
-    """What admission makes of all pods of one spec: a ``pod`` whose metadata is still to be filled in, and its spec.
+    """What admission makes of all pods of one spec: a ``pod`` that lacks its metadata and amounts, and its spec.
 
     ``submitted`` is the spec as it was before.
     """

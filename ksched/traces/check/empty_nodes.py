@@ -27,18 +27,21 @@ class EmptyCluster:
 
     def __init__(self, trace: Trace, nodes: Sequence[Node] | None = None) -> None:
         self.shapes = shapes_of(trace)
-        specs = [self.shapes.spec(shape) for shape in range(len(self.shapes))]
+        specs = self.shapes.templates()
         self.kinds, self.kind = _kinds(cluster_nodes(trace) if nodes is None else nodes, _named_nodes(specs))
         self.count = np.bincount(self.kind, minlength=len(self.kinds))
         asked = [{**pod_requests(spec), "pods": 1} for spec in specs]
         free = [allocatable_amounts(node.status) for node in self.kinds]
         self.resources = sorted({name for amounts in asked for name in amounts})
-        self.asked = _table(asked, self.resources)
+        self.asked = np.ones((len(self.shapes), len(self.resources)), dtype=np.int64)
+        for position, resource in enumerate(self.resources):
+            if resource != "pods":
+                self.asked[:, position] = self.shapes.requests(resource)
         self.room = _table(free, self.resources)
-        self.takes = (self.asked[:, None] <= self.room).all(axis=2) & self._admitted(specs)
+        self.takes = (self.asked[:, None] <= self.room).all(axis=2) & self._admitted(specs)[self.shapes.template]
 
     def _admitted(self, specs: Sequence[PodSpec]) -> Array:
-        """Return bool[S, K]: whether labels and taints admit each shape."""
+        """Return bool[specs, K]: whether labels and taints admit each spec."""
         rows: dict[str, list[bool]] = {}
         result = np.zeros((len(specs), len(self.kinds)), dtype=bool)
         for shape, spec in enumerate(specs):

@@ -43,7 +43,8 @@ def room(trace: Trace) -> Room:
     shape = cluster.shapes.code[rows]
     runs = np.asarray(cluster.takes.any(axis=1))[shape]
     rows, start, end, shape = rows[runs], start[runs], end[runs], shape[runs]
-    if not len(rows) or _changes(trace) or any(map(_minds_others, map(cluster.shapes.spec, np.unique(shape).tolist()))):
+    minds_others = np.array([_minds_others(spec) for spec in cluster.shapes.templates()], dtype=bool)
+    if not len(rows) or _changes(trace) or minds_others[cluster.shapes.template[shape]].any():
         return Room(False)
     devices = _Devices(trace, cluster)
     end += min(SLACK_US, int(start.max() - start.min()) // 1000)

@@ -380,7 +380,6 @@ class _LogicalPods:
         self._names = trace.workloads.column("name")
         self._listed: list[str] | None = None
         self.metadata = PodMetadata(trace, mode, self.siblings)
-        self._specs: dict[tuple[int, bool], PodSpec] = {}
         self._lasting: dict[int, tuple[str, Pod]] = {}
         self.has_owner = self._needs_owner(mode, has_workloads)
         """Marks the workloads whose owner is derived."""
@@ -436,11 +435,7 @@ class _LogicalPods:
         return name if self.siblings.item(workload) == 1 else f"{name}-{self.index[row]}"
 
     def spec(self, shape: int, is_service: bool) -> PodSpec:
-        spec = self._specs.get((shape, is_service))
-        if spec is None:
-            policy = "Always" if is_service else "Never"
-            spec = self._specs[shape, is_service] = self.shapes.spec(shape, policy, claims=self._claims)
-        return spec
+        return self.shapes.spec(shape, "Always" if is_service else "Never", claims=self._claims)
 
     def pod(self, i: int, name: str | None = None) -> tuple[str, Pod]:
         """Build the workload annotation and Pod of logical pod ``i``, or of its clone ``name``."""

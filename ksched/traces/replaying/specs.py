@@ -1,11 +1,14 @@
-"""Build one shared PodSpec for each shape: each distinct combination of the columns that go into a spec."""
+"""Build one shared PodSpec for each shape: each distinct combination of the columns that go into a spec.
+
+Shapes that differ only in their amounts share a template, which is built and validated once.
+"""
 
 from __future__ import annotations
 
 import json
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -19,7 +22,10 @@ from ksched.objects.apis.devices import ResourceClaimTemplate
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES
 from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
+from ksched.objects.spec_templates import with_amounts
+from ksched.tables import Memo
 from ksched.traces.build import MAX_US
+from ksched.traces.replaying.amounts import AMOUNT_COLUMNS, Amounts
 from ksched.traces.replaying.gpu_claims import GPU_CLAIM, gpu_template
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, cluster_nodes, names_gpus, whole_millicores
 from ksched.traces.schema import ConstraintOp
@@ -32,6 +38,8 @@ _NUMERIC = ("cpu_milli", "cpu_limit", "memory_b", "memory_limit", "disk_b", "gpu
             "constraint_set", "spec_ref")  # fmt: skip
 _SPEC_COLUMNS = [*_NUMERIC, "gpu_models", "extended", "affinity", "containers", "pod_id"]
 _BLOCK = 1024
+_ADD_TO_REQUESTS = frozenset({"initContainers", "overhead", "resources", "runtimeClassName"})
+"""Fields with which a pod's request may differ from that of its container."""
 _VALID_NAME = re.compile(r"(?!-)[a-z0-9-]{1,50}(?<!-)")
 _INVALID_NAME = re.compile(r"[^a-z0-9-]+")
 _OPERATORS = {
@@ -52,21 +60,42 @@ class Shapes:
     """The distinct pod shapes of a trace.
 
     ``code`` int32[pods] is each row's shape. ``first`` is each shape's first row, and ``count`` its number of rows.
+    ``template`` int64[shapes] is each shape's position in :meth:`templates`.
     """
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace
         self._priority = _priorities(trace)
         self._constraints = _constraint_terms(trace)
-        self._templates = _template_specs(trace)
+        self._stored_specs = _template_specs(trace)
         self._names_gpus = names_gpus(trace)
-        self._specs: dict[tuple[int, str, bool], PodSpec] = {}
+        self._templates: dict[tuple[int, str, bool], PodSpec] = {}
+        self._specs: Memo[tuple[int, str, bool], PodSpec] = Memo()
         self._examples: dict[int, list[dict[str, Any]]] = {}
-        keys = _shape_keys(trace, self._priority)
+        codes = _column_codes(trace, self._priority)
+        keys = _combined(codes.values(), trace.pods.num_rows)
         _, first, code, count = np.unique(keys, return_index=True, return_inverse=True, return_counts=True)
         self.code: Array = code.astype(np.int32)
         self.first: Array = first
         self.count: Array = count
+        self._amounts = Amounts.read(trace.pods.select(AMOUNT_COLUMNS).take(first))
+        keys = _combined(self._template_codes(codes), len(first))
+        _, example, template, members = np.unique(keys, return_index=True, return_inverse=True, return_counts=True)
+        self.template: Array = template
+        self._template_rows: Array = first[example]
+        self._is_shared: Array = members > 1
+        """By template: whether it has several shapes."""
+
+    def _template_codes(self, codes: Mapping[str, Array]) -> Iterator[Array]:
+        """Yield codes that are all equal for the shapes of one template."""
+        pods = self._trace.pods
+        adding = [number for number, spec in self._stored_specs.items() if not _ADD_TO_REQUESTS.isdisjoint(spec)]
+        is_composite = valid(pods, "containers") | np.isin(column(pods, "spec_ref", -1), adding)
+        yield _codes(np.arange(len(self)), is_composite[self.first])
+        for name, of_rows in codes.items():
+            if name not in AMOUNT_COLUMNS:
+                yield of_rows[self.first]
+        yield from map(_ranks, self._amounts.classes())
 
     def __len__(self) -> int:
         return len(self.first)
@@ -76,10 +105,34 @@ class Shapes:
 
         With ``claims`` it claims its GPUs (:mod:`ksched.traces.replaying.gpu_claims`) instead of requesting a resource.
         """
-        spec = self._specs.get((shape, restart_policy, claims))
+        key = shape, restart_policy, claims
+        spec = self._specs.get(key)
         if spec is None:
-            spec = self._specs[shape, restart_policy, claims] = self._build(shape, restart_policy, claims)
+            number = self.template.item(shape)
+            spec = self._template(number, restart_policy, claims)
+            if self._is_shared.item(number):
+                spec = with_amounts(spec, self._amounts.resources(shape, spec.containers[0].resources))
+            self._specs[key] = spec
         return spec
+
+    def templates(self) -> list[PodSpec]:
+        """List the templates, each with the amounts of one of its shapes."""
+        return [self._template(number, "Always", False) for number in range(len(self._template_rows))]
+
+    def requests(self, resource: str) -> Array:
+        """Return each shape's effective request, int64[shapes], without building its spec."""
+        of_templates = [pod_requests(spec).get(resource, 0) for spec in self.templates()]
+        requests = np.array(of_templates, dtype=np.int64)[self.template]
+        own = self._amounts.requests.get(resource)
+        if own is None:
+            return requests
+        return np.where(self._is_shared[self.template] & (own > 0), own, requests)
+
+    def _template(self, number: int, restart_policy: str, claims: bool) -> PodSpec:
+        key = number, restart_policy, claims
+        if key not in self._templates:
+            self._templates[key] = self._build(*key)
+        return self._templates[key]
 
     def gpu_templates(self) -> list[ResourceClaimTemplate]:
         """List the claim templates that the specs refer to."""
@@ -87,17 +140,18 @@ class Shapes:
         found = (_gpu_template(pod) for pod in wanted if pod["gpu_count"])
         return list({template.name: template for template in found}.values())
 
-    def _example(self, shape: int) -> dict[str, Any]:
-        """Return the row of a shape's first pod. Arrow converts a block of rows almost as fast as one."""
-        block, position = divmod(shape, _BLOCK)
+    def _example(self, number: int) -> dict[str, Any]:
+        """Return the row of a template's example pod. Arrow converts a block of rows almost as fast as one."""
+        block, position = divmod(number, _BLOCK)
         if block not in self._examples:
-            rows = self.first[block * _BLOCK : (block + 1) * _BLOCK]
+            rows = self._template_rows[block * _BLOCK : (block + 1) * _BLOCK]
             self._examples[block] = self._trace.pods.select(_SPEC_COLUMNS).take(rows).to_pylist()
         return dict(self._examples[block][position])
 
-    def _build(self, shape: int, restart_policy: str, claims: bool) -> PodSpec:
-        row, pod = int(self.first[shape]), self._example(shape)
-        data: dict[str, Any] = dict(self._templates.get(pod["spec_ref"], {}))
+    def _build(self, number: int, restart_policy: str, claims: bool) -> PodSpec:
+        row = self._template_rows.item(number)
+        pod = self._example(number)
+        data: dict[str, Any] = dict(self._stored_specs.get(pod["spec_ref"], {}))
         template = _gpu_template(pod) if claims and pod["gpu_count"] else None
         if template is not None:
             pod.update(gpu_count=None, gpu_models=None)
@@ -177,22 +231,29 @@ def shapes_of(trace: Trace) -> Shapes:
     return Shapes(trace)
 
 
-def _shape_keys(trace: Trace, priority: tuple[Array, Array]) -> Array:
-    """Label the rows so that those with the same shape are equal."""
+def _column_codes(trace: Trace, priority: tuple[Array, Array]) -> dict[str, Array]:
+    """Number the distinct values of each column that goes into a spec."""
     pods = trace.pods
-    parts = [_codes(column(pods, name), valid(pods, name)) for name in _NUMERIC if pods[name].null_count < len(pods)]
-    parts.append(_codes(*priority))
-    parts.append(_text_codes(pc.binary_join(pods.column("gpu_models").combine_chunks(), "|")))
-    parts.append(_text_codes(pods.column("affinity").combine_chunks().cast(pa.utf8())))
+    filled = [name for name in _NUMERIC if pods[name].null_count < len(pods)]
+    codes = {name: _codes(column(pods, name), valid(pods, name)) for name in filled}
+    codes["priority"] = _codes(*priority)
+    codes["gpu_models"] = _text_codes(pc.binary_join(pods.column("gpu_models").combine_chunks(), "|"))
+    codes["affinity"] = _text_codes(pods.column("affinity").combine_chunks().cast(pa.utf8()))
     if pods["containers"].null_count < pods.num_rows:
-        parts.append(_text_codes(pods["containers"].combine_chunks().cast(pa.utf8())))
+        codes["containers"] = _text_codes(pods["containers"].combine_chunks().cast(pa.utf8()))
     extended = pods.column("extended")
     if extended.null_count < pods.num_rows:
         texts = [None if value is None else json.dumps(value) for value in extended.to_pylist()]
-        parts.append(_text_codes(pa.array(texts, pa.utf8())))
-    keys = np.zeros(pods.num_rows, dtype=np.int64)
-    for codes in parts:
-        keys = _ranks(keys * (int(codes.max(initial=0)) + 1) + codes)
+        codes["extended"] = _text_codes(pa.array(texts, pa.utf8()))
+    return codes
+
+
+def _combined(columns: Iterable[Array], rows: int) -> Array:
+    """Label the rows so that those with the same codes in all columns are equal."""
+    keys = np.zeros(rows, dtype=np.int64)
+    for codes in columns:
+        if highest := int(codes.max(initial=0)):
+            keys = _ranks(keys * (highest + 1) + codes)
     return keys
 
 

@@ -37,6 +37,7 @@ class GpuShare:
 
     name = "GpuShare"
     node_local = True
+    ignores_amounts = True
     Args = GpuShareArgs
 
     def __init__(self, args: GpuShareArgs) -> None:

@@ -26,6 +26,7 @@ class ImageLocality:
 
     name = "ImageLocality"
     node_local = True
+    ignores_amounts = True
 
     def __init__(self, features: Features = DEFAULT_FEATURES) -> None:
         self._with_volumes = features.image_volumes

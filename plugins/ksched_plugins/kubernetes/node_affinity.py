@@ -61,6 +61,7 @@ class NodeAffinity:
 
     name = "NodeAffinity"
     node_local = True
+    ignores_amounts = True
     normalizer = DefaultNormalizer()
     Args = NodeAffinityArgs
 

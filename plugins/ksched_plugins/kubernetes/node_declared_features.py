@@ -24,6 +24,7 @@ class NodeDeclaredFeatures:
 
     name = "NodeDeclaredFeatures"
     node_local = True
+    ignores_amounts = True
 
     def signature(self, pod: PodView) -> Hashable:
         return needed_features(pod)

@@ -19,6 +19,7 @@ class NodeName:
 
     name = "NodeName"
     node_local = True
+    ignores_amounts = True
 
     def signature(self, pod: PodView) -> str | None:
         return pod.info.spec.node_name

@@ -24,6 +24,7 @@ class NodePorts:
 
     name = "NodePorts"
     node_local = True
+    ignores_amounts = True
 
     def __init__(self, features: Features = DEFAULT_FEATURES) -> None:
         self._with_sidecars = features.sidecar_host_ports

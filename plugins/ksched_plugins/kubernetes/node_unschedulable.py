@@ -23,6 +23,7 @@ class NodeUnschedulable:
 
     name = "NodeUnschedulable"
     node_local = True
+    ignores_amounts = True
 
     def signature(self, pod: PodView) -> bool:
         return any(tolerates(toleration, CORDON) for toleration in pod.tolerations)

@@ -45,6 +45,7 @@ class TaintToleration:
 
     name = "TaintToleration"
     node_local = True
+    ignores_amounts = True
     normalizer = DefaultNormalizer(reverse=True)
 
     def __init__(self, features: Features = DEFAULT_FEATURES) -> None:

@@ -32,6 +32,7 @@ from ksched.objects.core.pod import Pod, PodSpec, PodStatus
 from ksched.objects.kinds import DECLARED, default
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
+from ksched.objects.spec_templates import template_of, with_amounts
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 
 # In upstream's order. PodTopologyLabels (which also handles bindings) and ResourceQuota (which writes) run separately.
@@ -182,20 +183,37 @@ class Admission:
         return new
 
     def _admit_spec(self, pod: Pod, metadata: ObjectMeta) -> _Admitted:
+        admitted = self._admit_as_template(pod, metadata) or self._admit_in_full(pod, metadata)
+        self._specs.put(pod.spec, admitted)
+        self._specs.put(admitted.spec, admitted)
+        return admitted
+
+    def _admit_as_template(self, pod: Pod, metadata: ObjectMeta) -> _Admitted | None:
+        template = self.shared_template(pod.spec)
+        if template is None:
+            return None
+        shared = self._specs.get(template) or self._admit_spec(pod.replaced(spec=template), metadata)
+        return shared._replace(spec=with_amounts(shared.spec, pod.spec.containers[0].resources))
+
+    def shared_template(self, spec: PodSpec) -> PodSpec | None:
+        """Return the template whose admission also holds for a spec; None if the spec's own amounts may matter."""
+        template = template_of(spec)
+        if template is None or self._depends_on_namespace():  # a LimitRange checks the amounts
+            return None
+        resources = spec.containers[0].resources
+        if not resources.limits.keys() <= resources.requests.keys():  # a limit becomes a request
+            return None
+        return template
+
+    def _depends_on_namespace(self) -> bool:
+        return self._around.is_strict or bool(self._around.objects.every("limitranges"))
+
+    def _admit_in_full(self, pod: Pod, metadata: ObjectMeta) -> _Admitted:
         completed = self._admit_one(pod, metadata)
         spec = _shared(pod.spec, completed.spec)
         added = {key: text for key, text in completed.metadata.annotations.items() if key not in metadata.annotations}
-        by_namespace = self._around.is_strict or self._around.objects.every("limitranges")
-        admitted = _Admitted(
-            spec,
-            initial_status(spec),
-            label_keys(spec, **self._merging),
-            added,
-            metadata.namespace if by_namespace else None,
-        )
-        self._specs.put(pod.spec, admitted)
-        self._specs.put(spec, admitted)
-        return admitted
+        namespace = metadata.namespace if self._depends_on_namespace() else None
+        return _Admitted(spec, initial_status(spec), label_keys(spec, **self._merging), added, namespace)
 
     def _with_own_labels(self, pod: Pod, keys: tuple[str, ...]) -> PodSpec:
         """Merge the pod's labels into its selectors. Pods with equal values share the resulting spec."""

@@ -8,15 +8,18 @@ import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import CallArgs
-from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
+from ksched.framework.decide.plain import node_local_args, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
+from ksched.framework.decide.templates import with_free_amounts
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.framework import Framework
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
 from ksched.tables.changes import Rows
+
+NewCycle = Callable[[Framework, PodView], Cycle]
 
 
 class DirectChoice:
@@ -28,6 +31,8 @@ class DirectChoice:
     def __init__(self, framework: Framework, cache: SignatureCache) -> None:
         self._framework = framework
         self._cache = cache
+        assert framework.templates is not None
+        self._templates = framework.templates.cache
         self._check = framework.node_local_check
         self._effects = framework.effects
         self._table = framework.table
@@ -39,51 +44,35 @@ class DirectChoice:
         self.fills_in_order = is_first_fit and self._check is None
         """Whether :meth:`rows_in_order` gives the nodes that the scores would choose."""
 
-    def entry(self, pod: PodView) -> SignatureEntry | None:
-        """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
-        entry = self._cache.entry(pod)
+    def _calls_without_cycle(self, entry: SignatureEntry, pod: PodView) -> UncachedCalls | None:
+        """Return the calls that a pod needs beside the results in an entry, unless it needs a scheduling cycle."""
         calls = entry.uncached
-        if entry.totals is None or calls is None or not calls.filters_are_cached or self._nominator.concerns(pod):
+        if calls is None or not calls.filters_are_cached or self._nominator.concerns(pod):
             return None
         if calls.contents != (self._objects.kinds_seen, self._table.counts.any_terms):
             return None
         for plugin in calls.selective:
             if plugin.instance.concerns(pod):
                 return None
-        return entry
+        return calls
 
-    def row(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> int | None:
+    def row(self, pod: PodView, new_cycle: NewCycle) -> int | None:
         """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle.
 
         ``new_cycle`` is called if Score plugins are. None is returned before any that keeps state.
         """
-        entry = self.entry(pod)
-        if entry is None or (self._check is not None and self._check.is_due):
+        if self._check is not None and self._check.is_due:
             return None
         if self._effects is not None and self._effects.samples(pod):
             return None
-        state = entry.totals
-        calls = entry.uncached
-        assert state is not None and calls is not None
-
-        # Without cached scores all feasible nodes tie, and one test of all nodes is cheaper than following each change.
-        tied: Rows | None
-        if entry.parts:
-            tied = self._cache.best_rows(entry, needs_scores=False)
+        if self._cache.is_rare(pod):
+            tied = self._best_by_template(pod, new_cycle)
         else:
-            tied = self._cache.feasible_rows(state)
-        if tied is None or not len(tied):
+            tied = self._best_by_signature(pod, new_cycle)
+        if tied is None:
             return None
         if self._check is not None:
             self._check.count_unchecked()
-
-        if calls.calls_scores:
-            cycle = new_cycle(self._framework, pod)
-            if entry.parts:
-                rows = (state.totals >= 0).nonzero()[0]
-                tied = self._best_with_scores(calls, (cycle, pod), rows, state.totals.take(rows))
-            else:
-                tied = self._best_with_scores(calls, (cycle, pod), np.asarray(tied), None)
 
         if len(tied) == 1:
             return int(tied[0])
@@ -94,18 +83,63 @@ class DirectChoice:
             draw = new_cycle(self._framework, pod).tie_break()
         return int(tied[draw % len(tied)])
 
+    def _best_by_signature(self, pod: PodView, new_cycle: NewCycle) -> Rows | None:
+        """Return the best rows, from the totals of the pod's signature."""
+        entry = self._cache.entry(pod)
+        state = entry.totals
+        calls = self._calls_without_cycle(entry, pod)
+        if state is None or calls is None:
+            return None
+
+        # Without cached scores all feasible nodes tie, and one test of all nodes is cheaper than following each change.
+        tied: Rows | None
+        if entry.parts:
+            tied = self._cache.best_rows(entry, needs_scores=False)
+        else:
+            tied = self._cache.feasible_rows(state)
+        if tied is None or not len(tied):
+            return None
+        if not calls.calls_scores:
+            return tied
+
+        args = new_cycle(self._framework, pod), pod
+        if not entry.parts:
+            return self._best_with_scores(calls, args, np.asarray(tied), None)
+        rows = (state.totals >= 0).nonzero()[0]
+        return self._best_with_scores(calls, args, rows, state.totals.take(rows))
+
+    def _best_by_template(self, pod: PodView, new_cycle: NewCycle) -> Rows | None:
+        """Return the best rows, from the results for the pod's template and a comparison of its amounts."""
+        entry = self._templates.entry(pod)
+        calls = self._calls_without_cycle(entry, pod)
+        if calls is None:
+            return None
+
+        entry.filter()
+        feasible = entry.feasible
+        for plugin in calls.resource_filters:
+            feasible = with_free_amounts(self._table, feasible, plugin.call("required_resources", pod))
+        rows = feasible.nonzero()[0]
+        if not len(rows) or self._framework.verdicts.has_errors:
+            return None
+
+        self._cache.count_use(pod)
+        totals = entry.score(feasible).totals if entry.parts else None
+        return self._best_with_scores(calls, (new_cycle(self._framework, pod), pod), rows, totals)
+
     def _best_with_scores(
         self, calls: UncachedCalls, args: CallArgs, rows: IntArray, totals: Int64Array | None
     ) -> IntArray:
         """Add the scores that are not cached to the ``totals`` of the feasible ``rows``, and return the best rows."""
         if len(rows) == 1 and calls.scores_are_pure:
             return rows
-        cycle = args[0]
+        cycle, pod = args
         nodes = NodeView(self._table, None if len(rows) == self._table.n else rows)
         for plugin, weight, zeros in calls.scores:
             cycle.plugin = plugin.name
-            if zeros is None and wants_score(plugin, args, nodes):
-                scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))
+            own = node_local_args(plugin.name, pod) if plugin.node_local else args
+            if zeros is None and wants_score(plugin, own, nodes):
+                scores = normalized(plugin, own, nodes, raw_scores_of(plugin, own, nodes))
                 if weight != 1:
                     scores = weight * scores
                 totals = scores if totals is None else totals + scores
@@ -116,12 +150,15 @@ class DirectChoice:
 
     def room(self, pods: Sequence[PodView]) -> Int64Array | None:
         """Return how many pods of one spec each node is certain to take, if their requests alone decide that."""
-        entry = self.entry(pods[0])
-        if entry is None or entry.totals is None or entry.uncached is None:
+        if self._cache.is_rare(pods[0]):
             return None
-        if not entry.uncached.scores_are_pure:  # a plugin may ask for the gang's other pods in the queue
+        entry = self._cache.entry(pods[0])
+        calls = self._calls_without_cycle(entry, pods[0])
+        if calls is None or entry.totals is None:
             return None
-        if len(pods) > 1 and any(any(map(each.instance.concerns, pods)) for each in entry.uncached.selective):
+        if not calls.scores_are_pure:  # a plugin may ask for the gang's other pods in the queue
+            return None
+        if len(pods) > 1 and any(any(map(each.instance.concerns, pods)) for each in calls.selective):
             return None
         if self._cache.labels_read.version and any(self._cache.entry(pod) is not entry for pod in pods):
             return None

@@ -108,13 +108,15 @@ class QueueBypass(Dispatcher):
             self._loop.wake()
 
     def _route(self, pod: PodView) -> _Route | None:
-        if pod.info in self._routes:
-            return self._routes[pod.info]
         framework = self._scheduler.frameworks.get(pod.scheduler_name)
-        route = None
-        if framework is not None:
-            route = _route_through(framework, pod)
-        self._routes[pod.info] = route
+        if framework is None:
+            return None
+        shared = pod.info
+        if framework.skips_by_template:
+            shared = shared.template or shared
+        if shared not in self._routes:
+            self._routes[shared] = _route_through(framework, pod)
+        route = self._routes[pod.info] = self._routes[shared]
         return route
 
     def _is_undisturbed(self) -> bool:
