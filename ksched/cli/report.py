@@ -53,7 +53,8 @@ def report(
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.common.result_directory.named_code import may_run
-    from ksched.report import compare, find_metric, open_results, write_report
+    from ksched.report import find_metric, open_results, write_report
+    from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.cache import is_cacheable, store_summary
     from ksched.report.charts.figure import COLUMN_WIDTH, check_width
     from ksched.report.data.measurements import Measurements
@@ -67,7 +68,7 @@ def report(
     run_code = may_run(directory, _named_code(results, simulates=baseline is not None), run_code)
     with Console(stderr=True).status("reading results"):
         measurements = Measurements(replace(results, _run_code=run_code))
-        comparison = compare(measurements.results, baseline=baseline, metrics=own)
+        comparison = compare_for_report(measurements.results, baseline=baseline, metrics=own)
         _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
     printed = _print_table(comparison, verbose, None if baseline is None else [])
@@ -106,7 +107,8 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         verbose: Whether to print the full summary, which is not cached.
     """
     from ksched.experiments.inspection.divergence import divergences
-    from ksched.report import compare, write_report
+    from ksched.report import write_report
+    from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.cache import is_cacheable, load_summary, store_summary
     from ksched.report.data.measurements import Measurements
     from ksched.report.page.terminal import divergence_lines
@@ -119,12 +121,12 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         if before.text and before.width == _width(Console()) and not any_printed():
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
-            _print_table(compare(Measurements(results).results), verbose)
+            _print_table(compare_for_report(Measurements(results).results), verbose)
         _print_page(directory / "report" / "index.html")
         return
     with Console(stderr=True).status("reading results"):
         measurements = Measurements(results)
-        comparison = compare(measurements.results)
+        comparison = compare_for_report(measurements.results)
     printed = _print_table(comparison, verbose, [])
     with Console(stderr=True).status("finding where the policies diverge"):
         lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
@@ -142,11 +144,12 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
 
 def report_unfinished(directory: Path) -> None:
     """Report an interrupted comparison, if some run can be paired with the baseline's. Nothing is simulated."""
-    from ksched.report import compare, write_report
+    from ksched.report import write_report
+    from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.data.opening import open_results
 
     try:
-        comparison = compare(open_results(directory))
+        comparison = compare_for_report(open_results(directory))
     except InputError:  # no run of the baseline has finished
         return
     if comparison.answer.findings:

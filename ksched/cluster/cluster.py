@@ -89,7 +89,7 @@ class Cluster:
         self.clock = Clock(self.kernel, self.config.epoch)
         self.etcd = Etcd(self.kernel, self.streams, self.config.etcd)
         features = kubernetes_version(self.config.kubernetes).features
-        load = Load(self.kernel) if counts_load else None
+        load = self._new_load() if counts_load else None
         self.api = ApiServer(self.kernel, self.etcd, self.clock, self.streams, self.config.apiserver, features, load)
         self.client: Client = self.api.client("kubernetes-admin")
         self.processes = Processes()
@@ -122,6 +122,9 @@ class Cluster:
             self.proxies = KubeProxies(self.kernel, self.streams, client, self.config.proxy)
             self._connections = Connections(self.kernel, self.streams, self.proxies, self._answers)
         self.scheduler: Any = scheduler_factory(self) if scheduler_factory is not None else None
+
+    def _new_load(self) -> Load | None:
+        return Load(self.kernel)
 
     @property
     def schedulers(self) -> tuple[Any, ...]:

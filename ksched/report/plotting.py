@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ksched.errors import InputError
 from ksched.report import charts
-from ksched.report.analysis.comparison import Comparison, compare
+from ksched.report.analysis.comparison import Comparison, compare_for_report
 from ksched.report.charts import Figure
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import Results
@@ -38,7 +38,7 @@ def plot(source: Comparison | Results | Path | str, name: str, *, workload: str 
         'CDF of JCT'
     """
     if not isinstance(source, Comparison):
-        source = compare(source if isinstance(source, Results) else open_results(source))
+        source = compare_for_report(source if isinstance(source, Results) else open_results(source))
     workloads = f"set workload to one of {', '.join(map(repr, source.workloads))}"
     if workload is not None and workload not in source.workloads:
         raise InputError(f"there is no workload {workload!r}", hint=workloads)

@@ -16,7 +16,7 @@ import pyarrow.parquet as pq
 
 from ksched._compat import renamed_argument
 from ksched.errors import InputError
-from ksched.report.analysis.comparison import Comparison, compare
+from ksched.report.analysis.comparison import Comparison, compare_for_report
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
 from ksched.report.charts.figure import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
@@ -70,7 +70,7 @@ def write_report(
     directory = Path(directory)
     check_width(figure_width)
     if comparison is None:
-        comparison = compare(open_results(directory), baseline=baseline, metrics=metrics)
+        comparison = compare_for_report(open_results(directory), baseline=baseline, metrics=metrics)
     divergences, parts = first_divergences(comparison, divergence), all_sections(comparison)
     with _replacing(directory / "report") as folder:
         tables = report_tables(comparison, divergences) | _section_tables(parts)

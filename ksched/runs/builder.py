@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.cluster import Cluster, kube_scheduler
 from ksched.cluster.kubelet.config import RuntimeConfig
@@ -110,6 +111,10 @@ class AssembledCluster(Cluster):
         for feature in self.features:
             feature.attach(self)
 
+    def _new_load(self) -> Load | None:
+        options = self.setup.options
+        return Load(self.kernel, is_studied=options.has_slow_components or options.has_faults)
+
     @cached_property
     def pod_observers(self) -> PodObservers:
         """The recorders of pods, which have to register before the first pod is created."""
@@ -117,7 +122,7 @@ class AssembledCluster(Cluster):
 
     def workload_client(self, client: Client) -> WorkloadClient:
         """Wrap a client for writing the workloads of a trace."""
-        return WorkloadClient(client, self.processes)
+        return WorkloadClient(client, self.processes, self.controllers.trace_replicas)
 
     def row_client(self, ledger: JobLedger | None, recorder: Recorder) -> RowClient | None:
         """Return the client that submits pods without objects, if there is one. Without a ``ledger`` they never end."""

@@ -18,6 +18,7 @@ FEATURE_KEYS = {feature.key: feature for feature in feature_classes() if feature
 REALISTIC: dict[str, dict[str, Any]] = {
     "apiserver": {"request": "8ms", "response": "2ms", "watch": "1ms"},
     "scheduler": {"decision": "500us", "rate_limit": True},
+    "controllers": {"client": {}},
 }
 """The preset ``realistic``. docs/conformance.md says how it was measured."""
 
@@ -46,7 +47,7 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
     preset: Literal["ideal", "realistic"] = Field(
         "ideal",
         description="`realistic` gives the api-server's latencies and the scheduler's decision time measured values, "
-        "and applies kube-scheduler's rate limit; keys that are set take precedence",
+        "and applies the rate limits of kube-scheduler and of the controllers; keys that are set take precedence",
     )
     scheduler: SchedulerModel = SchedulerModel()
     full_model: bool = Field(
@@ -73,6 +74,8 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Omit later additions that are unset, so that they leave stored configurations unchanged."""
         dumped: dict[str, Any] = dump(self)
+        if self.preset == "realistic" and "controllers" in dumped:  # or the preset would restore a lifted limit
+            dumped["controllers"].setdefault("client", None)
         for key in ("full_model", "preset"):
             if getattr(self, key) == type(self).model_fields[key].default:
                 dumped.pop(key, None)
@@ -95,8 +98,14 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
     @property
     def has_latencies(self) -> bool:
         """Whether any component has a non-zero latency or a rate limit."""
-        parts = (self.etcd, self.apiserver, self.runtime, self.scheduler)
-        return self.images is not None or self.scheduler.rate_limit or any(map(_has_delays, parts))
+        return self.has_slow_components or not self.scheduler.decides_at_once
+
+    @property
+    def has_slow_components(self) -> bool:
+        """Whether anything but the scheduler's decisions takes time."""
+        parts = (self.etcd, self.apiserver, self.runtime)
+        is_limited = self.scheduler.rate_limit or self.controllers.client is not None
+        return self.images is not None or is_limited or any(map(_has_delays, parts))
 
     @property
     def has_faults(self) -> bool:

@@ -204,7 +204,7 @@ class Feature(Generic[OptionsT]):
         return {}
 
     @classmethod
-    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
         """Return facts for ``run.json``, given what plugins read in vain. A disabled feature is asked too."""
         return {}
 

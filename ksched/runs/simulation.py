@@ -42,7 +42,7 @@ from ksched.runs.recording.plugin_effects import count_effects, effects_table, s
 from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
-from ksched.runs.recording.request_rate import RequestRate
+from ksched.runs.recording.request_rate import RequestRate, controller_warnings
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
@@ -291,7 +291,7 @@ class Simulation:
         """The number of pods that the replay creates."""
         return self._driver.replay.pods
 
-    def feature_facts(self) -> dict[str, bool]:
+    def feature_facts(self) -> dict[str, Any]:
         """Collect what the features disclose about this run."""
         facts = {}
         for feature in feature_classes():
@@ -359,6 +359,15 @@ class Simulation:
             *self.missing_input(),
         ]
 
+    def _limit_warnings(self, replicas: pa.Table) -> list[WarningRecord]:
+        options = self._setup.replay
+        assert options is not None
+        has_controllers = self._setup.is_timed and options.get("expand") == "workloads"
+        if not has_controllers or self._setup.options.controllers.client is not None:
+            return []
+        texts = controller_warnings(replicas, starts_recorded="start" in options)
+        return [WarningRecord("rate-limit", text, "controllers") for text in texts]
+
     def output(self, timing: Mapping[str, Any] | None = None, *, close: bool = False) -> RunOutput:
         """Return the results of a finished run; call only once.
 
@@ -410,7 +419,7 @@ class Simulation:
             t_end_us=self._driver.end_ns // 1000,
             pending_time_meaningful=self._mode == "timestamp",
             notes=self._driver.notes(),
-            records=tuple(of_kind("pod-slots", warnings, Rank.DECISIVE)),
+            records=(*of_kind("pod-slots", warnings, Rank.DECISIVE), *self._limit_warnings(tables["replicas"])),
             timing=timing or {},
             attempts=self.recorder.decisions.attempts,
             disclosures=disclosures,

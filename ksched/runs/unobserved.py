@@ -38,7 +38,7 @@ def message_observers(setup: Setup) -> Iterator[str]:
     model = setup.options.scheduler
     if model.rate_limit:
         yield "the scheduler has a rate limit"
-    if not model.decision.is_zero:
+    if not model.decides_at_once:
         yield "decisions take time"
     if model.instances > 1:
         yield "there are several schedulers"

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.apiserver.server import ApiServer
+from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
 from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.objects import KubeObject, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX
@@ -18,9 +19,12 @@ from ksched.traces.replaying.replay import Arrival
 class WorkloadClient(PersistentClient):
     """The client of a trace's users."""
 
-    def __init__(self, client: Client, processes: Processes) -> None:
+    def __init__(
+        self, client: Client, processes: Processes, creators: Mapping[str, TraceReplicas] | None = None
+    ) -> None:
         super().__init__(client)
         self._processes = processes
+        self._creators = creators or {}
 
     def submit(self, arrival: Arrival, then: Then) -> None:
         """Register the run times of an arrival and create its objects; ``then`` receives each response."""
@@ -32,11 +36,22 @@ class WorkloadClient(PersistentClient):
             else:
                 self._processes.add(arrival.workload, arrival.run_ns)
         for obj in (*arrival.groups, *arrival.objects):
+            if arrival.nodes:  # the pod was running before the replay
+                self.create(obj, then)
+            else:
+                self._create_as_owner(obj, then)
+
+    def _create_as_owner(self, obj: KubeObject, then: Then) -> None:
+        """Create an object, within the rate limit of its controller if it has one."""
+        owner = obj.metadata.controller if self._creators else None
+        if owner is not None and isinstance(obj, Pod) and owner.kind in self._creators:
+            self._creators[owner.kind].create(obj, then)
+        else:
             self.create(obj, then)
 
     def resubmit(self, arrival: Arrival, position: int, then: Then) -> None:
         """Create one of an arrival's bare pods again."""
-        self.create(arrival.objects[position], then)
+        self._create_as_owner(arrival.objects[position], then)
 
     def finish(self) -> None:
         """Complete any deferred work at the end of the run."""

@@ -164,6 +164,13 @@ def node_limits(s, rng):
             job.max_per_node = (job.size + 1) // 2
 
 
+@feature(0.25)
+def distinct_requests(s, rng):
+    for job in s.jobs:
+        job.memory_gib = job.cpu * rng.randint(512, 1024) / 1024
+        job.cpu -= rng.randrange(3) / 8 if job.cpu >= 1 else 0
+
+
 @feature(0.3)
 def gpus(s, rng):
     s.nodes[0].gpus = s.nodes[1].gpus = 2
@@ -659,13 +666,24 @@ def etcd_latency(s, rng):
     s.lag += 2
 
 
-@feature(0.15, full_model=True)
+@feature(0.15)
 def scheduler_latency(s, rng):
     s.configure(scheduler={"decision": _delay(rng)})
     s.lag += 1
 
 
-@feature(0.3, needs="scheduler_latency", full_model=True)
+@feature(0.3, needs="scheduler_latency")
+def time_per_node(s, rng):
+    s.configure(scheduler={"decision_per_node": "3ms"})
+
+
+@feature(0.1, needs="direct")
+def slow_decisions(s, rng):
+    """Whole seconds let decisions coincide with arrivals and exits."""
+    s.configure(scheduler={"decision": rng.choice(["1s", "3s"])})
+
+
+@feature(0.3, needs="scheduler_latency")
 def decision_time(s, rng):
     s.policy |= {"decision_time": "20ms"}
 
@@ -680,6 +698,12 @@ def realistic_preset(s, rng):
 def tight_rate_limit(s, rng):
     s.policy = merged(s.policy, {"configuration": {"clientConnection": {"qps": rng.choice([2, 10]), "burst": 2}}})
     s.lag += 10
+
+
+@feature(0.08, full_model=True)
+def controller_limit(s, rng):
+    s.configure(controllers={"client": {"qps": rng.choice([5, 10]), "burst": 3}})
+    s.lag += 20
 
 
 @feature(0.15, full_model=True)
@@ -1199,6 +1223,7 @@ def history(s, rng):
 @feature(0.06, needs="direct")
 def untimed(s, rng):
     timed = ("checkpoints", "gang_scheduling", "kueue", "job_overheads", "domain_counts", "window")
+    timed += ("scheduler_latency", "slow_decisions")
     if "estimates" not in s.replay and not s.has(*timed):
         inflate = {"mode": "inflate", "resource": "cpu", "ratio": 2, "batch": rng.choice([1, 4])}
         s.replay = rng.choice([inflate, {"mode": "snapshot"}])

@@ -42,6 +42,10 @@ def differences(spec: RunSpec, direct: RunOutput) -> Iterator[str]:
     assert full.path == "full"
     for name in dict.fromkeys([*direct.tables, *full.tables]):
         ours, theirs = direct.tables.get(name), full.tables.get(name)
+        if name in direct.disclosures.get("deferred_tables", ()):
+            filled = [column for column in ours.column_names if not ours[column].null_count]
+            ours = ours.select(filled)
+            theirs = theirs.select(filled)
         if ours is None or theirs is None or ours.schema != theirs.schema:
             yield f"table {name} is missing on one path or has other columns"
         elif not ours.equals(theirs):

@@ -338,7 +338,7 @@ class PersistentClient:
         call(then=answered)
 
 
-_WRITES = frozenset({"create", "update", "update_status", "patch", "delete", "bind", "evict"})
+_LIMITED = frozenset({"get", "list", "scale", "create", "update", "update_status", "patch", "delete", "bind", "evict"})
 
 
 class TokenBucket:
@@ -360,7 +360,7 @@ class TokenBucket:
 
 
 class RateLimitedClient:
-    """A :class:`Client` whose writes wait for a token. Informers are not limited."""
+    """A :class:`Client` whose requests wait for a token. Informers are not limited."""
 
     def __init__(self, client: Client, kernel: Kernel, bucket: TokenBucket) -> None:
         self._client = client
@@ -369,7 +369,7 @@ class RateLimitedClient:
 
     def __getattr__(self, name: str) -> Any:
         found = getattr(self._client, name)
-        return partial(self._send, found) if name in _WRITES else found
+        return partial(self._send, found) if name in _LIMITED else found
 
     def _send(self, verb: Callable[..., object], *args: Any, **options: Any) -> None:
         if wait := self._bucket.take(self._kernel.now):

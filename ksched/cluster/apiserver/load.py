@@ -26,9 +26,13 @@ COUNTS = (*_COMPONENTS.values(), _OTHERS, _EVENTS)
 
 
 class Load:
-    """Counts by name, and the latency of each write (ns), since they were last taken."""
+    """Counts by name, and the latency of each write (ns), since they were last taken.
 
-    def __init__(self, kernel: Kernel) -> None:
+    If the control plane ``is_studied``, controllers also make the syncs that have nothing to do.
+    """
+
+    def __init__(self, kernel: Kernel, *, is_studied: bool = True) -> None:
+        self.is_studied = is_studied
         self._kernel = kernel
         self._counts = dict.fromkeys(COUNTS, 0)
         self._write_ns = array("q")

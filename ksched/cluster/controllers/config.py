@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Any
 
-from pydantic import Field, NonNegativeFloat, NonNegativeInt, PositiveInt
+from pydantic import (
+    Field,
+    NonNegativeFloat,
+    NonNegativeInt,
+    PositiveInt,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+)
 
 from ksched.common.options import Options
 from ksched.sim.delays import Duration
@@ -17,23 +24,35 @@ TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 POD_COLLECTION_PERIOD = 20 * SECOND
 
 
+class ClientLimit(Options):
+    """The rate limit of each controller's API client.
+
+    ``qps``: requests a second (kube-controller-manager's --kube-api-qps). ``burst``: requests that it may send at once
+    (--kube-api-burst).
+    """
+
+    qps: float = Field(20, ge=0.001, allow_inf_nan=False)
+    burst: PositiveInt = 30
+
+
 class ControllersConfig(Options):
     """Constants of kube-controller-manager.
 
     ``enabled``: whether it runs at all; without it only bare pods make sense. ``workers``: syncs of one controller
     under way at once. ``garbage_collector_workers``: those of the garbage collector. ``base_delay``, ``max_delay``:
     per-item retry back-off.
-    ``qps``, ``burst``: the retries of one controller together. ``job_sync_batch``: how long the Job controller waits
-    after a pod event for more of them. ``job_backoff``, ``job_max_backoff``: wait after failed pods of a Job.
-    ``burst_replicas``: creations or deletions one ReplicaSet sync may make. ``expectations_timeout``: after this
-    long a controller stops waiting for events it expected. ``provisioning``: how long it takes to make a volume.
-    ``node_monitor_period``: how often it is looked at how nodes are; ``node_monitor_grace_period``: a node that has not
-    renewed its lease for so long is Unknown, ``node_startup_grace_period``: one whose kubelet has never reported.
-    ``node_eviction_rate``: of how many failing nodes a second, in each zone, the pods are evicted;
-    ``unhealthy_zone_threshold``: from this share of failing nodes on, the rate is ``secondary_node_eviction_rate``, or
-    0 in zones of up to ``large_cluster_size_threshold`` nodes.
+    ``qps``, ``burst``: the retries of one controller together; `client` limits its requests. ``job_sync_batch``: how
+    long the Job controller waits after a pod event for more of them. ``job_backoff``, ``job_max_backoff``: wait after
+    failed pods of a Job. ``burst_replicas``: creations or deletions one ReplicaSet sync may make.
+    ``expectations_timeout``: after this long a controller stops waiting for events it expected. ``provisioning``: how
+    long it takes to make a volume. ``node_monitor_period``: how often it is looked at how nodes are;
+    ``node_monitor_grace_period``: a node that has not renewed its lease for so long is Unknown,
+    ``node_startup_grace_period``: one whose kubelet has never reported. ``node_eviction_rate``: of how many failing
+    nodes a second, in each zone, the pods are evicted; ``unhealthy_zone_threshold``: from this share of failing nodes
+    on, the rate is ``secondary_node_eviction_rate``, or 0 in zones of up to ``large_cluster_size_threshold`` nodes.
     ``terminated_pods``: when more pods than this have ended the oldest are removed (0: never), which changes no result
-    and keeps memory small.
+    and keeps memory small. ``client``: limit the requests of each controller, its events included, as upstream does; by
+    default there is no limit.
     """
 
     enabled: bool = True
@@ -57,3 +76,9 @@ class ControllersConfig(Options):
     unhealthy_zone_threshold: NonNegativeFloat = 0.55
     large_cluster_size_threshold: NonNegativeInt = 50
     terminated_pods: NonNegativeInt = 12_500
+    client: ClientLimit | None = None
+
+    @model_serializer(mode="wrap")
+    def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Omit a later addition that is unset, so that it leaves stored configurations unchanged."""
+        return {key: value for key, value in dump(self).items() if value or key != "client"}

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
+from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.nodes.lifecycle import NodeLifecycleController
@@ -58,7 +59,7 @@ class OnDemand:
     def _start(self) -> None:
         informers = [self._context.informer(cls) for cls in self._kinds]
         if all(informer.synced for informer in informers):
-            self.controller = self._make(self._context)
+            self.controller = self._make(self._context.with_own_client())
         else:
             self._context.kernel.call_later(_POLL, self._start)
 
@@ -83,14 +84,18 @@ class ControllerManager:
         """
         self.moved_pods: set[str] = set()
         """The uids of interrupted pods that their Jobs replace without a back-off, as after a suspension."""
+        self.trace_replicas: dict[str, TraceReplicas] = {}
+        """Under a rate limit, what creates the replicas that a trace lists, by the kind of their owner."""
         if not config.enabled:
             return
         context = Context(kernel, clock, api.client("kube-controller-manager"), config)
         if workloads:
             self._start_workload_controllers(context)
-        self.ttl = TTLController(context)  # annotates nodes before the next controller reads their taints
-        self.node_lifecycle = NodeLifecycleController(context)
-        self.taint_eviction = TaintEvictionController(context)
+        self.ttl = TTLController(
+            context.with_own_client()
+        )  # annotates nodes before the next controller reads their taints
+        self.node_lifecycle = NodeLifecycleController(context.with_own_client())
+        self.taint_eviction = TaintEvictionController(context.with_own_client())
         if context.is_full_control_plane:
             self.additional = start_additional_controllers(context, usage)
         elif endpoints:
@@ -108,20 +113,27 @@ class ControllerManager:
         from ksched.cluster.controllers.storage.persistentvolume import PersistentVolumeController
         from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimController
 
-        self.deployment = DeploymentController(context)
-        self.replicaset = ReplicaSetController(context)
-        self.job = JobController(context, self.moved_pods)
-        self.ttl_after_finished = TTLAfterFinishedController(context)
-        self.ephemeral_volume = EphemeralVolumeController(context)
-        self.resource_claim = ResourceClaimController(context)
-        self.persistent_volume = PersistentVolumeController(context)
-        self.garbage_collector = GarbageCollector(context)
-        self.pod_garbage_collector = PodGarbageCollector(context)
+        of_deployments = context.with_own_client()
+        of_replica_sets = context.with_own_client()
+        self.deployment = DeploymentController(of_deployments)
+        self.replicaset = ReplicaSetController(of_replica_sets)
+        if context.config.client is not None:
+            self.trace_replicas = {
+                "ReplicaSet": TraceReplicas(of_replica_sets, of_deployments),
+                "StatefulSet": TraceReplicas(context.with_own_client()),
+            }
+        self.job = JobController(context.with_own_client(), self.moved_pods)
+        self.ttl_after_finished = TTLAfterFinishedController(context.with_own_client())
+        self.ephemeral_volume = EphemeralVolumeController(context.with_own_client())
+        self.resource_claim = ResourceClaimController(context.with_own_client())
+        self.persistent_volume = PersistentVolumeController(context.with_own_client())
+        self.garbage_collector = GarbageCollector(context.with_own_client(qps_factor=2))
+        self.pod_garbage_collector = PodGarbageCollector(context.with_own_client())
         self.cron_job = OnDemand(context, CronJob, _cron_jobs)
         self.daemon_set = OnDemand(context, DaemonSet, _daemon_sets, Node, ControllerRevision)
         self.replication_controller = OnDemand(context, ReplicationController, ReplicationManager)
         self.stateful_set = OnDemand(context, StatefulSet, _stateful_sets, ControllerRevision, PersistentVolumeClaim)
-        self.disruption = DisruptionController(context)
+        self.disruption = DisruptionController(context.with_own_client())
 
 
 def start_additional_controllers(context: Context, usage: UsageSource) -> tuple[object, ...]:
@@ -135,14 +147,14 @@ def start_additional_controllers(context: Context, usage: UsageSource) -> tuple[
     from ksched.cluster.controllers.storage.claims import VolumeProtectionController
 
     return (
-        EndpointsController(context),
-        EndpointSliceController(context),
-        EndpointSliceMirroringController(context),
-        HorizontalPodAutoscalerController(context, usage),
-        NamespaceController(context),
-        ResourceQuotaController(context),
-        ServiceAccountController(context),
-        VolumeProtectionController(context),
+        EndpointsController(context.with_own_client()),
+        EndpointSliceController(context.with_own_client()),
+        EndpointSliceMirroringController(context.with_own_client()),
+        HorizontalPodAutoscalerController(context.with_own_client(), usage),
+        NamespaceController(context.with_own_client(qps_factor=20, burst_factor=100)),
+        ResourceQuotaController(context.with_own_client()),
+        ServiceAccountController(context.with_own_client()),
+        VolumeProtectionController(context.with_own_client()),
     )
 
 

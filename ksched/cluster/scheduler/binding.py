@@ -60,7 +60,10 @@ class BindingCycles:
         for pod, node, added in decided:
             self._state.cluster.bind(pod, node, added, lambda result, error: None)
         for attempt in attempts:
-            self._run(attempt)
+            if self._kernel.now < self._state.search_ends:
+                self._kernel.call_at(self._state.search_ends, self._continue, attempt, priority=BIND)
+            else:
+                self._run(attempt)
         self._wake()  # for pods that failed immediately and were requeued
 
     def _run(self, attempt: Attempt) -> None:
@@ -98,7 +101,7 @@ class BindingCycles:
             self._kernel.call_at(self._kernel.now, self._continue, attempt, priority=SCHEDULE)
 
     def _continue(self, attempt: Attempt) -> None:
-        """Resume after PreBind's delay, unless the pod has been deleted."""
+        """Resume after a delay of the search or of PreBind, unless the pod has been deleted."""
         if self._state.still_wanted(attempt.pod):
             self._run(attempt)
         else:

@@ -80,6 +80,9 @@ class SchedulingLoop:
     def _pop_next(self) -> None:
         """Pop the next pod and schedule it after the decision latency."""
         now = self._kernel.now
+        if now < self._state.search_ends:
+            self._kernel.call_at(self._state.search_ends, self._begin_cycle, priority=SCHEDULE)
+            return
         self._queue.flush(now)
         self._state.retries.run()  # shortcut: fails at once the pods at the head that are known to fail
         queued = self._queue.pop()

@@ -11,7 +11,7 @@ from ksched.framework import (
     TieBreak,
 )
 from ksched.framework.decide.cached import Algorithm
-from ksched.sim.delays import Constant, Delay
+from ksched.sim.delays import Constant, Delay, Duration
 
 
 class SchedulerModel(Options):
@@ -25,10 +25,12 @@ class SchedulerModel(Options):
     share the pods, each with its own cache, which lags by the cluster's latencies. If two choose the same capacity, the
     kubelet rejects the second pod (OutOfcpu) and its controller replaces it. ``rate_limit``: limit the scheduler's
     requests to ``clientConnection.qps`` and ``burst`` of its configuration, and let each failed attempt wait for the
-    update of the pod's status, as kube-scheduler does.
+    update of the pod's status, as kube-scheduler does. ``decision_per_node``: what a cycle also takes for each node
+    that it examines; ``percentageOfNodesToScore`` lowers their number.
     """
 
     decision: Delay = Constant()
+    decision_per_node: Duration = 0
     tie_break: TieBreak = TieBreak.RANDOM
     candidates: int = 5
     queueing_hints: bool | None = None
@@ -36,7 +38,14 @@ class SchedulerModel(Options):
     instances: int = Field(default=1, ge=1, le=100)
     rate_limit: bool = False
 
+    @property
+    def decides_at_once(self) -> bool:
+        """Whether a scheduling cycle takes no time."""
+        return self.decision.is_zero and not self.decision_per_node
+
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Omit a later addition that is unset, so that it leaves stored configurations unchanged."""
-        return {key: value for key, value in dump(self).items() if value or key != "rate_limit"}
+        return {
+            key: value for key, value in dump(self).items() if value or key not in ("rate_limit", "decision_per_node")
+        }

@@ -64,7 +64,10 @@ class SchedulerState:
         self.has_hints = self.features.scheduler_queueing_hints
         if model.queueing_hints is not None:
             self.has_hints = model.queueing_hints
-        self.decides_at_once = model.decision.is_zero
+        self.decides_at_once = model.decides_at_once
+        self._time_per_node = model.decision_per_node
+        self.search_ends = 0
+        """When the nodes of the latest decision have all been examined (ns). Its binding and the next cycle wait."""
         self.candidates = model.candidates
 
         # All profiles share one view of the cluster, and one queue.
@@ -138,6 +141,8 @@ class SchedulerState:
 
     def publish(self, decision: Decision) -> None:
         """Notify the listeners of a decision."""
+        if self._time_per_node:
+            self.search_ends = max(self.search_ends, self.kernel.now) + self._time_per_node * decision.evaluated
         for listener in self.on_decision:
             listener(decision)
 

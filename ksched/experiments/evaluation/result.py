@@ -73,12 +73,20 @@ class Evaluation:
     @cached_property
     def comparison(self) -> report.Comparison:
         """Paired differences from the baseline; ``comparison.frame`` has the confidence intervals and p-values."""
-        return report.compare(self._results, metrics=self._metrics)
+        if any(run.deferred_tables for run in self._results.finished):
+            return report.compare(self._results, metrics=self._metrics)
+        return self._reported
+
+    @cached_property
+    def _reported(self) -> report.Comparison:
+        from ksched.report.analysis.comparison import compare_for_report
+
+        return compare_for_report(self._results, metrics=self._metrics)
 
     @property
     def answer(self) -> report.Answer:
         """The result, its evidence, its regressions, its assumptions and its warnings. ``print`` words them."""
-        return self.comparison.answer
+        return self._reported.answer
 
     @property
     def notes(self) -> list[str]:
@@ -186,7 +194,7 @@ class Evaluation:
         Returns:
             What that function returns.
         """
-        return report.plot(self.comparison, name, **options)
+        return report.plot(self._reported, name, **options)
 
     def report(self, directory: Path | str = "report", **options: Any) -> Path:
         """Write the HTML report, its tables and its figures.
@@ -199,7 +207,7 @@ class Evaluation:
             The path of ``index.html``.
         """
         if not {"baseline", "metrics"} & options.keys():
-            options["comparison"] = self.comparison
+            options["comparison"] = self._reported
         page, target = report.write_report(self.directory, **{"metrics": self._metrics, **options}), Path(directory)
         if target.resolve() != page.parent.resolve():
             with writing(target):
@@ -258,5 +266,5 @@ class Evaluation:
         from ksched.common.terminal import Console
 
         console = Console(file=io.StringIO(), record=True, width=_WIDTH, force_jupyter=False)
-        console.print(report.comparison_table(self.comparison, width=_WIDTH))
+        console.print(report.comparison_table(self._reported, width=_WIDTH))
         return console

@@ -30,7 +30,7 @@ from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.experiments.tuning.candidates import check_train, searched_policy, with_candidates
 from ksched.experiments.tuning.overlap import arriving_jobs, share_jobs
-from ksched.report.analysis.comparison import compare
+from ksched.report.analysis.comparison import compare_for_report
 from ksched.report.analysis.eligibility import Eligibility, first_bar
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
@@ -88,7 +88,7 @@ class Tuned:
         results = self.sweep.results
         if not any("recorded" in run.counts for run in results.finished):
             return []
-        comparison = compare(results)
+        comparison = compare_for_report(results)
         return [*mismatch(comparison.answer), *record_sentences(comparison)]
 
     @cached_property

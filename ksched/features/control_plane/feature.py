@@ -15,10 +15,11 @@ from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.objects import Pod
-from ksched.runs.feature import Feature
+from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.columns import NEVER, numbers
 from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.recorder import Recorder
+from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
     from ksched.cluster.kubelet.pods.worker import StartUp
@@ -29,7 +30,7 @@ _QUEUES = ("active_pods", "backoff_pods", "unschedulable_pods")
 class ControlPlaneFeature(Feature[None]):
     """Measures the load in runs with latencies or faults, and start-up in runs with latencies.
 
-    With checkpoints alone, only the queue lengths are measured, which both replay paths have.
+    The direct path has only the queue lengths, since it makes no requests.
     """
 
     @property
@@ -41,15 +42,33 @@ class ControlPlaneFeature(Feature[None]):
         return self.setup.options.has_latencies or self.setup.options.has_faults
 
     def check(self, replay: Mapping[str, Any]) -> None:
-        if self.setup.options.scheduler.rate_limit and not self.setup.is_timed:
-            raise InputError(
-                f"the scheduler's rate limit needs a timed replay, but the mode is {replay['mode']}",
-                where=self.setup.where(("scheduler", "rate_limit")),
-                hint="replay the trace in mode timestamp, or remove rate_limit and the preset that sets it",
-            )
+        options = self.setup.options
+        if self.setup.is_timed:
+            return
+        if options.scheduler.rate_limit:
+            self._refuse("the scheduler's rate limit", ("scheduler", "rate_limit"), replay["mode"])
+        if options.controllers.client is not None and options.preset == "ideal":
+            self._refuse("the controllers' rate limit", ("controllers", "client"), replay["mode"])
+
+    def _refuse(self, what: str, key: tuple[str, str], mode: str) -> None:
+        raise InputError(
+            f"{what} needs a timed replay, but the mode is {mode}",
+            where=self.setup.where(key),
+            hint=f"replay the trace in mode timestamp, or remove {key[-1]} and the preset that sets it",
+        )
 
     def needs_full_model(self) -> str | None:
-        return "the cluster has latencies or faults" if self.counts_load else None
+        options = self.setup.options
+        if options.has_slow_components or options.has_faults:
+            return "the cluster has latencies or faults"
+        if options.has_latencies and not self.setup.is_timed:
+            return "decisions take time in a replay without times"
+        return None
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
+        is_deferred = setup.options.has_latencies and cluster.api.load is None
+        return {"deferred_tables": ["control_plane"]} if is_deferred else {}
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         load = LoadLog(cluster)
@@ -110,7 +129,7 @@ class StartupLog:
         cluster.kubelets.on_start_up.append(self._started)
 
     def _observer(self, scheduler: Scheduler) -> Callable[[Decision], None]:
-        takes_time = not scheduler.config.decision.is_zero
+        takes_time = not scheduler.config.decides_at_once
 
         def decided(decision: Decision) -> None:
             row = self._pods.row(decision.pod.uid)
@@ -118,7 +137,7 @@ class StartupLog:
                 now = self._kernel.now
                 self._decided.append(row)
                 self._t_taken.append((scheduler.loop.cycle_began if takes_time else now) // 1000)
-                self._t_decided.append(now // 1000)
+                self._t_decided.append(max(now, scheduler.state.search_ends) // 1000)
 
         return decided
 

@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
 from pathlib import Path
 
 import numpy as np
 import pandas as pd
 
+from ksched.errors import InputError
+from ksched.features.control_plane.phases import (
+    AFTER_CREATION,
+    NEEDS_LATENCIES,
+    PHASE_METRICS,
+    PHASE_NAMES,
+    phases_of_any_run,
+    rejected_pods,
+)
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures, time_unit
 from ksched.report.charts.figure import NEUTRAL, Figure
@@ -22,10 +30,9 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.data.columns import read_tables
-from ksched.report.data.results import RunTables, once_a_run
-from ksched.report.metrics.needs import TIMED, feature_need
-from ksched.report.metrics.registry import REDUCED, Guardrail, Metric, metric
-from ksched.report.page.numbers import change, listed, scale
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import Guardrail, metric
+from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time, ratio
 
@@ -34,56 +41,7 @@ PHASES = tuple(name for name in STARTUP.names if name.endswith("_us"))
 """The columns of ``startup`` whose sum is the start-up time, in the order in which they happen."""
 
 
-PHASE_NAMES = {
-    "queue": "queueing",
-    "schedule": "scheduling",
-    "bind": "binding",
-    "pull": "pulling images",
-    "start": "starting containers",
-}
-_STATISTICS = ("mean", "p50", "p99")
-_NEED = feature_need("control_plane", "a control plane with latencies or faults", "set `cluster: {preset: realistic}`")
-
-
-@once_a_run
-def phases(run: RunTables) -> pd.DataFrame | None:
-    """Return each started pod's seconds by phase (column), or None without latencies or started pods."""
-    startup = run.optional("startup")
-    if startup is None or not run.run.pending_time_meaningful:
-        return None
-    startup = startup[startup["row"].isin(run.pods.index)]
-    seconds = startup[list(PHASES)].astype("float64") / 1e6
-    return seconds.rename(columns=lambda name: name.removesuffix("_us")) if len(seconds) else None
-
-
-def _of_starts(statistic: str) -> Metric:
-    word, reduce = REDUCED[statistic]
-
-    def function(run: RunTables) -> float:
-        found = phases(run)
-        return math.nan if found is None else reduce(found.sum(axis=1).to_numpy())
-
-    return Metric(
-        f"startup_{statistic}", f"Start-up time, {statistic}", "s", "lower", function, common="t_running_us",
-        meaning=f"{word} of the seconds from creation until a pod was reported running, where the cluster has "
-        "latencies. Every attempt counts separately; compared on replicas that ran under both policies.",
-        needs=(_NEED,),
-    )  # fmt: skip
-
-
-def _of_phases(statistic: str) -> Metric:
-    word, reduce = REDUCED[statistic]
-
-    def function(run: RunTables) -> Mapping[str, float]:
-        found = phases(run)
-        return {} if found is None else {str(name): reduce(values.to_numpy()) for name, values in found.items()}
-
-    return Metric(
-        f"startup_phase_{statistic}", f"Start-up phase, {statistic}", "s", "lower", function, common="t_running_us",
-        meaning=f"{word} of the seconds that pods which ran spent in the queue, being scheduled, being bound, with "
-        "their images being pulled, and being started.",
-        parts=tuple(name.removesuffix("_us") for name in PHASES), needs=(_NEED,),
-    )  # fmt: skip
+_NEEDS_COUNTS = NEEDS_LATENCIES._replace(table="control_plane")
 
 
 REQUESTS = tuple(name for name in CONTROL_PLANE.names if name.endswith("_requests"))
@@ -92,17 +50,26 @@ QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
 """Columns of ``control_plane``: pending pods by scheduler queue."""
 
 
+def _counts(run: RunTables) -> pd.DataFrame | None:
+    try:
+        return run.in_window("control_plane")
+    except InputError as error:
+        if run.run.deferred_tables:  # a replay that is impossible fails these metrics, and not the whole comparison
+            raise RuntimeError(error.message) from error
+        raise
+
+
 @metric(
     "api_requests",
     title="Requests to the api-server",
     unit="requests",
     better="lower",
     term="API requests",
-    needs=(_NEED,),
+    needs=(_NEEDS_COUNTS,),
 )
 def api_requests(run: RunTables) -> float:
     """Requests of all components and users together, over the run; renewals of leases are not counted."""
-    load = run.in_window("control_plane")
+    load = _counts(run)
     return math.nan if load is None else float(load[list(REQUESTS)].to_numpy(dtype="float64", na_value=math.nan).sum())
 
 
@@ -112,37 +79,31 @@ def api_requests(run: RunTables) -> float:
     unit="s",
     better="lower",
     term="mean etcd write latency",
-    needs=(_NEED,),
+    needs=(_NEEDS_COUNTS,),
 )
 def etcd_write_mean(run: RunTables) -> float:
     """Mean latency of the api-server's writes to etcd, in seconds."""
-    load = run.in_window("control_plane")
+    load = _counts(run)
     if load is None or not load["etcd_writes"].any():
         return math.nan
     written = load[load["etcd_writes"] > 0]
     return float(np.average(written["etcd_write_mean_us"], weights=written["etcd_writes"])) / 1e6
 
 
-@metric("rejected_pods", title="Pods rejected by a kubelet", unit="pods", better="lower", needs=(TIMED,))
-def rejected_pods(run: RunTables) -> float:
-    """Pods that were bound to a node whose kubelet did not admit them, as when two schedulers race for its room."""
-    if not run.run.pending_time_meaningful:
-        return math.nan
-    return float((run.pods["t_scheduled_us"].notna() & ~run.held_node).sum())
-
-
-METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean, rejected_pods)
+METRICS = (*PHASE_METRICS, api_requests, etcd_write_mean)
 GUARDRAILS = (Guardrail(("startup_mean",)), Guardrail((rejected_pods.name,)))
 
 SLOWEST = 0.01
 """The share of pods whose start is shown beside that of all."""
-STARTS = ("Queueing", "After queueing", "After queueing, slowest 1%")
+STARTS = ("From submission", "After queueing", "After queueing, slowest 1%")
 """Panels of the chart of start-up times: a long queue would hide all else on one axis."""
 LOADS = ("API requests per second", "etcd write latency (ms)", "Queue length (pods)")
 """Panels of the chart of load."""
 
 
-_COLOURS = dict(zip(PHASE_NAMES, (NEUTRAL, "#8a63d2", "#2aa5b8", "#e07b1a", "#2f6fde"), strict=True))
+_COLOURS = dict(
+    zip(PHASE_NAMES, ("#3f9d5b", "#d1495b", NEUTRAL, "#8a63d2", "#2aa5b8", "#e07b1a", "#2f6fde"), strict=True)
+)
 
 
 _NOTABLE = 0.1
@@ -151,12 +112,16 @@ _NOTABLE = 0.1
 
 def section(comparison: Comparison, workload: str) -> Section:
     """Compare start-up times and draw the load of the control plane."""
-    starts, load = start_up(comparison, workload), time_series(comparison, workload)
+    starts = start_up(comparison, workload)
     figures = [_start_up_figure(comparison, starts)] if len(starts) and starts["seconds"].any() else []
-    note = "Lease renewals are not counted."
-    figures += time_figures(comparison, workload, load, "control-plane", "Control-plane load", note)
-    tables = metric_table(comparison, workload, ("startup_mean", "startup_p99"))
-    return Section("Start-up and control plane", _sentences(comparison, workload), tables, figures)
+    needs_replay = any(run.deferred_tables for runs in comparison.runs[workload].values() for run in runs)
+    if not needs_replay:
+        load = time_series(comparison, workload)
+        note = "Lease renewals are not counted."
+        figures += time_figures(comparison, workload, load, "control-plane", "Control-plane load", note)
+    shown = ("startup_mean", "startup_p99", "scheduling_throughput", "conflict_rate")
+    tables = metric_table(comparison, workload, shown if len(starts) else ())
+    return Section("Start-up and control plane", _sentences(starts), tables, figures)
 
 
 def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
@@ -185,14 +150,16 @@ def _load(load: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Average start-up times over pods, then seeds: columns policy, panel (of STARTS), phase, seconds."""
     rows = []
-    for policy, runs in comparison.runs[workload].items():
+    by_policy = comparison.runs[workload]
+    has_latencies = any("startup" in run.counts for runs in by_policy.values() for run in runs)
+    for policy, runs in by_policy.items():
         for run in runs:
-            found = phases(comparison.tables(run))
+            found = phases_of_any_run(comparison.tables(run).measured) if has_latencies else None
             if found is None:
                 continue
-            then = found.drop(columns="queue")
+            then = found[AFTER_CREATION].drop(columns="queue")
             slowest = then.loc[then.sum(axis=1).nlargest(max(1, round(SLOWEST * len(then)))).index]
-            for panel, some in zip(STARTS, (found[["queue"]], then, slowest), strict=True):
+            for panel, some in zip(STARTS, (found, then, slowest), strict=True):
                 rows += [(policy, panel, str(phase), seconds) for phase, seconds in some.mean().items()]
     frame = pd.DataFrame(rows, columns=["policy", "panel", "phase", "seconds"])
     return frame.groupby(["policy", "panel", "phase"], sort=False)["seconds"].mean().reset_index()
@@ -221,40 +188,25 @@ def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
         tooltip=tooltip("policy", "phase", time="time"),
     )
     spec = chart(bars.drop(columns="seconds"), [stacked], max(40, 24 * len(present)), panels="panel", independent="x")
-    return Figure("startup", "Start-up latency by phase", "Mean time from a pod's creation until it runs.", spec)
+    return Figure("startup", "Start-up latency by phase", "Mean time from submission until a pod runs.", spec)
 
 
-def _sentences(comparison: Comparison, workload: str) -> list[str]:
-    """Describe each policy's start-up time and its main phases, if recorded."""
-    baseline = comparison.baseline
-    whole = comparison.mean(baseline, workload, "startup_mean")
-    if math.isnan(whole):
-        return []
-    by_phase = {phase: comparison.mean(baseline, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
-    if whole:
-        after = f"{scale('s', whole).value(whole)} after its creation: {_main_phases(by_phase, whole)}"
-    else:
-        after = "as soon as it is created"
-    sentences = [f"Under {baseline} a pod runs {after}."]
-    for policy in comparison.policies[1:]:
-        row = comparison.row(policy, workload, "startup_mean")
-        if row is None:
-            continue
-        if not row["diff"]:
-            sentences.append(f"Start-up time under {policy}: no difference.")
-            continue
-        text = f"Start-up time under {policy}: {change(row)}"
-        if not row["typical_lo"] <= 0 <= row["typical_hi"]:
-            rows = {phase: comparison.row(policy, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
-            parts = {phase: float(one["diff"]) for phase, one in rows.items() if one is not None}
-            text += f"; {_main_phases(parts, row['diff'])}"
-        sentences.append(f"{text}.")
+def _sentences(starts: pd.DataFrame) -> list[str]:
+    """Give each policy's time from submission to start, with its main phases."""
+    sentences = []
+    for policy, rows in starts[starts["panel"] == STARTS[0]].groupby("policy", sort=False):
+        by_phase = dict(zip(rows["phase"], rows["seconds"], strict=True))
+        whole = sum(by_phase.values())
+        after = "as soon as it is submitted"
+        if whole:
+            after = f"{scale('s', whole).value(whole)} after its submission: {_main_phases(by_phase, whole)}"
+        sentences.append(f"Under {policy} a pod runs {after}.")
     return sentences
 
 
 def _main_phases(seconds: dict[str, float], whole: float) -> str:
-    """Name the phases that make up most of a time, or of a difference: "9 s of it is pulling images"."""
+    """Name the phases that make up most of a time: "9 s of it is pulling images"."""
     shares = {phase: value / whole for phase, value in seconds.items() if value / whole >= _NOTABLE}
     most = sorted(shares, key=lambda phase: -shares[phase])
-    named = [f"{scale('s', seconds[phase]).value(abs(seconds[phase]))} of it is {PHASE_NAMES[phase]}" for phase in most]
+    named = [f"{scale('s', seconds[phase]).value(seconds[phase])} of it is {PHASE_NAMES[phase]}" for phase in most]
     return listed([named[0], *(text.replace(" of it is", "") for text in named[1:])]) if named else "no phase dominates"

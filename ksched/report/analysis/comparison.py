@@ -41,6 +41,7 @@ from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.periods import PeriodWaits
 from ksched.report.analysis.primary import (
     Key,
+    NamedMetrics,
     by_pressure,
     keys_of,
     metrics_of,
@@ -392,9 +393,28 @@ def compare(
         >>> round(comparison.row("pack", "generated", "imbalance_mean", "cpu")["diff"], 1)
         1.2
     """
+    return _compare(results, baseline, metrics_of(results, metrics, primary))
+
+
+def compare_for_report(
+    results: Results, *, baseline: str | Mapping[str, str] | None = None, metrics: Iterable[Metric | Function] = ()
+) -> Comparison:
+    """Do :func:`compare`, but leave out the metrics that would cost a replay, unless they are asked for."""
+    metrics = list(metrics)
+    known, declared = metrics_of(results, metrics)
+    deferred = {table for run in results.finished for table in run.deferred_tables}
+    asked = {text.partition(".")[0] for text in declared}
+    kept = {}
+    for name, metric in known.items():
+        costs_replay = any(need.table in deferred for need in metric.needs)
+        if name in asked or metric in metrics or not costs_replay:
+            kept[name] = metric
+    return _compare(results, baseline, NamedMetrics(kept, declared))
+
+
+def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: NamedMetrics) -> Comparison:
     reference = baseline_of(results, baseline)
     grid = Grid(results, reference)
-    named = metrics_of(results, metrics, primary)
     everything, declared = named
     collected = collect(grid, everything)
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}

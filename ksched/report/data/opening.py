@@ -48,7 +48,7 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     facts = {p.name: _read_facts(p) for p in folders if not p.name.endswith(".failed")}
     cells = _cells(plan)
     finished = [
-        select_window(_run(runs_directory / run_id, facts[run_id], axes, experiment))
+        select_window(_run(runs_directory / run_id, facts[run_id], axes, experiment, run_code))
         for run_id, axes in cells or ((name, {k: str(v) for k, v in facts[name]["axes"].items()}) for name in facts)
         if run_id in facts
     ]
@@ -87,7 +87,7 @@ def further_runs(results: Results, key: str) -> list[Run]:
     for run_id, axes in _cells(results.plan, key):
         folder = results.directory / "runs" / run_id
         if folder.is_dir():
-            runs.append(select_window(_run(folder, _read_facts(folder), axes, results.experiment)))
+            runs.append(select_window(_run(folder, _read_facts(folder), axes, results.experiment, results._run_code)))
     return runs
 
 
@@ -189,7 +189,13 @@ def _cells(plan: Mapping[str, Any], key: str = "runs") -> list[tuple[str, dict[s
     ]
 
 
-def _run(folder: Path, facts: Mapping[str, Any], axes: Mapping[str, str], experiment: Mapping[str, Any]) -> Run:
+def _run(
+    folder: Path,
+    facts: Mapping[str, Any],
+    axes: Mapping[str, str],
+    experiment: Mapping[str, Any],
+    run_code: bool | None,
+) -> Run:
     return Run(
         path=folder,
         run_id=folder.name,
@@ -203,6 +209,7 @@ def _run(folder: Path, facts: Mapping[str, Any], axes: Mapping[str, str], experi
         config=facts.get("config") or {},
         facts=facts,
         experiment=experiment,
+        _run_code=run_code,
     )
 
 

@@ -95,6 +95,8 @@ class Run:
     experiment: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """The experiment file that the results were opened with."""
     _measurements: RunMeasurements | None = field(default=None, repr=False, compare=False, kw_only=True)
+    _run_code: bool | None = field(default=None, repr=False, compare=False, kw_only=True)
+    _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
 
     @property
     def label(self) -> str:
@@ -119,11 +121,33 @@ class Run:
 
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         """Read a table like :meth:`table`, as Arrow."""
+        if table in self.deferred_tables:
+            return self._complete(table, columns)
         if table not in _ACCOUNTS or table in self.counts:
             return self._read(table, columns)
         derived = self._derive_accounts()[table]
         _check_columns(columns or (), derived.schema.names, f"{self.path}: {table}")
         return derived if columns is None else derived.select(list(columns))
+
+    @property
+    def deferred_tables(self) -> Sequence[str]:
+        """The tables with columns that are filled by a replay in the full model, when they are first read; internal."""
+        return self.facts.get("deferred_tables") or ()
+
+    def _complete(self, table: str, columns: Sequence[str] | None) -> pa.Table:
+        from ksched.report.data.deferred_tables import completed
+
+        stored = self._read(table, columns)
+        if not any(column.null_count for column in stored.columns):
+            return stored
+        if table not in self._completed:
+            self._completed[table] = completed(self._spec_for(table), table, self._read(table))
+        return self._completed[table].select(stored.column_names)
+
+    def _spec_for(self, table: str) -> RunSpec:
+        from ksched.report.data.deferred_tables import stored_spec
+
+        return stored_spec(self.path, table, self._run_code)
 
     def _derive_accounts(self) -> dict[str, pa.Table]:
         return derive_accounts(
@@ -180,6 +204,11 @@ class InMemoryRun(Run):
     """A finished run whose tables were never written."""
 
     tables: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    spec: RunSpec | None = field(default=None, repr=False, compare=False)
+
+    def _spec_for(self, table: str) -> RunSpec:
+        assert self.spec is not None
+        return self.spec
 
     @classmethod
     def of(cls, spec: RunSpec, output: RunOutput, axes: Mapping[str, str] | None = None) -> InMemoryRun:
@@ -197,6 +226,7 @@ class InMemoryRun(Run):
             config=spec.config,
             facts=output.disclosures,
             tables=output.tables,
+            spec=spec,
         )
 
     def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:

@@ -45,6 +45,8 @@ class Need(NamedTuple):
     what: str
     remedy: str
     is_met: Callable[[Setting], bool]
+    table: str = ""
+    """A table that the metric reads, and that may cost a replay (``Run.deferred_tables``)."""
 
 
 def feature_need(feature: str, what: str, remedy: str) -> Need:

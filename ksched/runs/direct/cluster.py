@@ -168,6 +168,9 @@ class DirectCluster(AssembledCluster):
             self._port.starts_at_binding = not any(each.post_binds or each.order_changes for each in frameworks)
         self._workloads = _DirectClient(self, self._pods, self._jobs, budgets if setup.is_timed else ())
 
+    def _new_load(self) -> None:
+        """Count nothing, since most requests are never made."""
+
     def connect_scaler(self, user: str) -> DirectScalingPort:
         return DirectScalingPort(self.api.client(user), self._pods)
 

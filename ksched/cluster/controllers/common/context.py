@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from copy import copy
+from typing import Any, cast
 
-from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.client import Client, RateLimitedClient, TokenBucket
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
-from ksched.cluster.controllers.common.events import NORMAL, Recorder
+from ksched.cluster.controllers.common.events import NORMAL, QueuedRecorder, Recorder
 from ksched.cluster.controllers.common.pods import Dependents
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, checked
 from ksched.cluster.controllers.config import ControllersConfig
@@ -35,6 +36,17 @@ class Context:
         self.events = Recorder(client, clock, enabled=self.is_full_control_plane)
         self._informers: dict[str, Informer[Any]] = {}
         self._dependents: dict[str, Dependents] = {}
+
+    def with_own_client(self, qps_factor: int = 1, burst_factor: int = 1) -> Context:
+        """Return the context of one controller: the informers are shared, but the client's rate limit is its own."""
+        limit = self.config.client
+        if limit is None:
+            return self
+        own = copy(self)
+        bucket = TokenBucket(limit.qps * qps_factor, limit.burst * burst_factor)
+        own.client = cast(Client, RateLimitedClient(self.client, self.kernel, bucket))
+        own.events = QueuedRecorder(own.client, self.clock, stores=self.is_full_control_plane)
+        return own
 
     def informer(self, cls: type[KubeObject]) -> Informer[Any]:
         """Return the shared informer of a kind."""

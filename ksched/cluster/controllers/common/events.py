@@ -5,10 +5,15 @@ Identical events share one object with a count. Events that differ only in messa
 
 from __future__ import annotations
 
+from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.clock import Clock
+from ksched.cluster.controllers.common.workqueue import Call
+from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta, ObjectReference
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.sim.kernel import MINUTE
@@ -25,6 +30,8 @@ BURST = 25
 """Token bucket size per component and object."""
 REFILL = 5 * MINUTE
 """Time to refill one token."""
+_MAX_QUEUED = 1000
+"""Events that a broadcaster holds. It drops further ones."""
 
 
 class Recorder:
@@ -71,10 +78,10 @@ class Recorder:
             reporting_component="" if is_combined else component,
             reporting_instance="",
         )
-        if earlier:
-            self._count(event)
-        else:
-            self._client.create(event)
+        self._send(partial(self._count if earlier else self._client.create, event))
+
+    def _send(self, write: Call) -> None:
+        write(lambda result, error: None)
 
     def _is_combined(self, key: tuple[str, ...], message: str) -> bool:
         """Note a message, and return whether enough similar ones came before it to aggregate them."""
@@ -95,17 +102,58 @@ class Recorder:
         self._next_free[source] = free + REFILL
         return True
 
-    def _count(self, event: Event) -> None:
+    def _count(self, event: Event, then: Then) -> None:
         """Increment the Event's count, recreating it if it was deleted."""
 
         def again(current: Event) -> Event:
             return current.replaced(count=event.count, message=event.message, last_timestamp=event.last_timestamp)
 
         def written(result: object, error: object) -> None:
-            if error is not None:
-                self._client.create(event)
+            if error is None:
+                then(result, None)
+            else:
+                self._client.create(event, then)
 
         self._client.patch(type(event), event.namespace, event.name, again, written)
+
+
+class QueuedRecorder(Recorder):
+    """Sends one controller's events one at a time, so that they hold at most one token of its client's rate limit.
+
+    Unless it ``stores`` them, each is only an :func:`empty_request`.
+    """
+
+    def __init__(self, client: Client, clock: Clock, *, stores: bool) -> None:
+        super().__init__(client, clock, enabled=True)
+        self._stores = stores
+        self._queue: deque[Call] = deque()
+
+    def record(
+        self, component: str, about: KubeObject | ObjectReference, reason: str, message: str, kind: str = NORMAL
+    ) -> None:
+        if self._stores:
+            super().record(component, about, reason, message, kind)
+            return
+        uid = about.uid if isinstance(about, ObjectReference) else about.metadata.uid
+        if self._is_allowed((uid or "", kind)):
+            self._send(empty_request(self._client))
+
+    def _send(self, write: Call) -> None:
+        if len(self._queue) > _MAX_QUEUED:
+            return
+        self._queue.append(write)
+        if len(self._queue) == 1:
+            write(self._sent)
+
+    def _sent(self, result: object, error: object) -> None:
+        self._queue.popleft()
+        if self._queue:
+            self._queue[0](self._sent)
+
+
+def empty_request(client: Client) -> Call:
+    """Return a request that takes a token and a round trip, in place of a write that nothing in a replay would read."""
+    return partial(client.get, Pod, DEFAULT_NAMESPACE, "")
 
 
 def reference_to(obj: KubeObject) -> ObjectReference:

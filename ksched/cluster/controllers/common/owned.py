@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
-from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import controller_reference, referred
@@ -140,7 +141,8 @@ class Owned:
         self._kernel = context.kernel
         # The scheduler's notes on a pending pod give these owners nothing to do. The idle syncs are modelled only
         # where the control plane itself is studied; the direct path does not store the notes.
-        is_studied = context.is_full_control_plane or context.client.api.load is not None
+        load = context.client.api.load
+        is_studied = context.is_full_control_plane or (load is not None and load.is_studied)
         self._ignores_scheduler = owner.KIND in ("Job", "ReplicaSet") and not is_studied
         context.informer(cls).add_handler(self._added, self._updated, self._deleted)
         context.informer(cls).on_relist.append(self._relisted)
@@ -243,10 +245,7 @@ class Owned:
     def create(self, key: str, objects: Sequence[KubeObject]) -> Any:
         """Create objects until one fails; return the number created and the first error."""
         self.expectations.expect_creations(key, len(objects))
-        answers = yield from in_batches([call(self._client.create, obj) for obj in objects])
-        if self._events.enabled:
-            for obj, error in answers:
-                self._report(key, "Create", "Error creating" if error else f"Created pod: {obj.name}", error)
+        answers = yield from in_batches([partial(self._create_one, key, obj) for obj in objects])
         errors = [error for _, error in answers if error is not None]
         created = len(answers) - len(errors)
         if self._written is not None:
@@ -255,6 +254,13 @@ class Owned:
                     self._written.note(key, obj)
         self.expectations.creation_observed(key, len(objects) - created)
         return created, errors[0] if errors else None
+
+    def _create_one(self, key: str, obj: KubeObject, then: Then) -> None:
+        def created(result: Any, error: ApiError | None) -> None:
+            self._report(key, "Create", "Error creating" if error else f"Created pod: {result.name}", error)
+            then(result, error)
+
+        self._client.create(obj, created if self._events.enabled else then)
 
     def delete(self, key: str, objects: Sequence[KubeObject]) -> Any:
         """Delete objects; return those deleted or terminating, and the first error other than 404."""

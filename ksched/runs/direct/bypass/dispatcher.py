@@ -72,7 +72,7 @@ class QueueBypass(Dispatcher):
         self._sort_key = first.queue_sort_key
         order = first.at["queueSort"][0]
         keys_follow_from_spec = "retry_signature" in order.hooks and not order.order_changes
-        if Shortcut.QUEUE_BYPASS.is_on() and keys_follow_from_spec:
+        if Shortcut.QUEUE_BYPASS.is_on() and keys_follow_from_spec and scheduler.state.decides_at_once:
             scheduler.state.dispatcher = self
             first.pods.before_listing = self.enqueue
 

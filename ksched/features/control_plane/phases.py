@@ -1,0 +1,159 @@
+"""Divide the time from a replica's submission to its start into phases, and measure the scheduler's throughput."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+
+import numpy as np
+import pandas as pd
+
+from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.metrics.needs import TIMED, feature_need
+from ksched.report.metrics.registry import REDUCED, Metric, metric
+from ksched.report.views.series import Floats
+
+PHASE_NAMES = {
+    "create": "waiting for the controller",
+    "rejected": "rejected attempts",
+    "queue": "queueing",
+    "schedule": "scheduling",
+    "bind": "binding",
+    "pull": "pulling images",
+    "start": "starting containers",
+}
+"""In the order in which they happen. Those up to the binding add up to the wait."""
+AFTER_CREATION = ["queue", "schedule", "bind", "pull", "start"]
+"""The phases that the table ``startup`` has."""
+NEEDS_LATENCIES = feature_need(
+    "control_plane", "a control plane with latencies or faults", "set `cluster: {preset: realistic}`"
+)
+_STATISTICS = ("mean", "p50", "p99")
+
+
+@once_a_run
+def phases(run: RunTables) -> pd.DataFrame | None:
+    """Return :func:`phases_of_any_run`, or None if the control plane has no latencies."""
+    return phases_of_any_run(run) if "startup" in run.run.counts else None
+
+
+def phases_of_any_run(run: RunTables) -> pd.DataFrame | None:
+    """Return the seconds of each pod that ran, with a column for each phase; None if there is no such pod."""
+    if not run.run.pending_time_meaningful:
+        return None
+    # A comparison may have left out the pods that never ran, whose time counts for their successors.
+    seconds = _phases_of_all_pods(run.replay if len(run.replay.pods) == run.run.counts["pods"] else RunTables(run.run))
+    seconds = seconds[seconds.index.isin(run.pods.index)]
+    return seconds if len(seconds) else None
+
+
+def _times(rows: pd.DataFrame, name: str) -> Floats:
+    return np.asarray(rows[name].to_numpy(dtype="float64", na_value=np.nan))
+
+
+@once_a_run
+def _phases_of_all_pods(run: RunTables) -> pd.DataFrame:
+    created = _times(run.pods, "t_create_us")
+    ran = ~np.isnan(_times(run.pods, "t_running_us"))
+    needed, first_created = _beginnings(run, created, ran)
+    us = pd.DataFrame({"create": first_created - needed, "rejected": created - first_created})
+    startup = run.optional("startup")
+    if startup is None:
+        us["queue"] = _times(run.pods, "t_running_us") - created
+        us = us[ran]
+    else:
+        recorded = {phase: _times(startup, f"{phase}_us") for phase in AFTER_CREATION}
+        us = us.iloc[startup["row"].to_numpy(dtype=np.int64)].assign(**recorded)
+    return us.reindex(columns=list(PHASE_NAMES), fill_value=0.0) / 1e6
+
+
+def _beginnings(run: RunTables, created: Floats, ran: np.ndarray) -> tuple[Floats, Floats]:
+    """Return for each pod since when its replica has needed one, and when the first pod since then was created (us)."""
+    order = np.argsort(run.replica_rows, kind="stable")
+    replica = run.replica_rows[order]
+    earlier = np.roll(order, 1)
+    is_first = (np.diff(replica, prepend=-1) != 0) | (replica < 0)
+    submitted = np.append(_times(run.replicas, "t_submit_us"), np.nan)[replica]  # surplus pods have no replica
+    since = np.where(is_first, submitted, _times(run.pods, "t_end_us")[earlier])
+    since = np.fmin(since, created[order])  # a replacement may exist before its predecessor has ended
+
+    # The attempts that never ran belong to the next one that does.
+    begins = is_first | ran[earlier]
+    leader = np.maximum.accumulate(np.where(begins, np.arange(len(order)), 0))
+    by_pod = leader[np.argsort(order)]
+    return since[by_pod], created[order][by_pod]
+
+
+def _of_starts(statistic: str) -> Metric:
+    word, reduce = REDUCED[statistic]
+
+    def function(run: RunTables) -> float:
+        seconds = phases(run)
+        return math.nan if seconds is None else reduce(seconds[AFTER_CREATION].sum(axis=1).to_numpy())
+
+    return Metric(
+        f"startup_{statistic}", f"Start-up time, {statistic}", "s", "lower", function, common="t_running_us",
+        meaning=f"{word} of the seconds from creation until a pod was reported running, where the cluster has "
+        "latencies. Every attempt counts separately; compared on replicas that ran under both policies.",
+        needs=(NEEDS_LATENCIES,),
+    )  # fmt: skip
+
+
+def _of_phases(statistic: str) -> Metric:
+    word, reduce = REDUCED[statistic]
+
+    def function(run: RunTables) -> Mapping[str, float]:
+        seconds = phases(run)
+        return {} if seconds is None else {str(name): reduce(values.to_numpy()) for name, values in seconds.items()}
+
+    return Metric(
+        f"startup_phase_{statistic}", f"Start-up phase, {statistic}", "s", "lower", function, common="t_running_us",
+        meaning=f"{word} of the seconds in each phase from submission to start, over the pods that ran: waiting for "
+        "the controller (`create`), earlier pods that never ran and the back-off after them (`rejected`), the "
+        "scheduler's `queue`, its decision (`schedule`), `bind`, image `pull` and container `start`.",
+        parts=tuple(PHASE_NAMES), needs=(NEEDS_LATENCIES,),
+    )  # fmt: skip
+
+
+@metric(
+    "scheduling_throughput", title="Scheduling throughput", unit="pods/s", better="higher", needs=(NEEDS_LATENCIES,)
+)
+def scheduling_throughput(run: RunTables) -> float:
+    """Replicas that got a node, per second in which at least one of them was waiting for its first node.
+
+    For a burst, that is its size divided by the time until its last binding. Rejected pods do not count.
+    """
+    if "startup" not in run.run.counts or not run.run.pending_time_meaningful:
+        return math.nan
+    placed = run.replicas[run.replicas["t_start_us"].notna()].sort_values("t_submit_us")
+    submitted = _times(placed, "t_submit_us")
+    busy_until = np.maximum.accumulate(_times(placed, "t_start_us"))
+    busy_from = np.maximum(submitted, np.append(0.0, busy_until)[:-1])
+    busy_us = float((busy_until - busy_from).sum())
+    return len(placed) / busy_us * 1e6 if busy_us else math.nan
+
+
+@metric("rejected_pods", title="Pods rejected by a kubelet", unit="pods", better="lower", needs=(TIMED,))
+def rejected_pods(run: RunTables) -> float:
+    """Pods that were bound to a node whose kubelet did not admit them, as when two schedulers chose the same node."""
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    return float((run.pods["t_scheduled_us"].notna() & ~run.held_node).sum())
+
+
+@metric("conflict_rate", title="Conflict rate", unit="%", better="lower", needs=(TIMED,))
+def conflict_rate(run: RunTables) -> float:
+    """The share of all bindings that a kubelet rejected, as when two schedulers chose the same node."""
+    bindings = int(run.pods["t_scheduled_us"].count())
+    if not bindings or not run.run.pending_time_meaningful:
+        return math.nan
+    return 100 * (bindings - int(run.held_node.sum())) / bindings
+
+
+PHASE_METRICS = (
+    *map(_of_starts, _STATISTICS),
+    *map(_of_phases, _STATISTICS),
+    scheduling_throughput,
+    rejected_pods,
+    conflict_rate,
+)
