@@ -37,10 +37,6 @@ from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time, ratio
 
 STARTUP, CONTROL_PLANE = read_tables(Path(__file__).parent, "recorded")
-PHASES = tuple(name for name in STARTUP.names if name.endswith("_us"))
-"""The columns of ``startup`` whose sum is the start-up time, in the order in which they happen."""
-
-
 _NEEDS_COUNTS = NEEDS_LATENCIES._replace(table="control_plane")
 
 

@@ -6,6 +6,7 @@ recomputed only for nodes whose pods changed since the last sample.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from operator import itemgetter
 from typing import NamedTuple
@@ -23,7 +24,7 @@ Floats = npt.NDArray[np.float64]
 RESOURCES = ("cpu", "memory", "gpu")
 GPU = RESOURCES.index("gpu")
 MAX_SHAPES = 1000
-"""A trace with more distinct request shapes is represented by its most frequent ones."""
+"""A trace with more distinct request shapes is represented by a sample of this many pods."""
 
 _SHARE, _WASTE = range(2)
 _DISK, _DEVICES = 2, -1
@@ -78,8 +79,7 @@ class StateSampler:
 
     def __init__(self, table: NodeTable, shapes: Mapping[Shape, int]) -> None:
         self._table = table
-        # Most frequent first; equal counts in the shapes' own order, so that the cut does not depend on the input's.
-        common = sorted(shapes.items(), key=lambda item: (-item[1], item[0]))[:MAX_SHAPES]
+        common = _representative(shapes)
         self._has_disk = any(shape.disk_b for shape in shapes)
         rows = table.resource_rows((CPU, MEMORY, EPHEMERAL_STORAGE) if self._has_disk else (CPU, MEMORY))
         assert rows is not None  # every table has these
@@ -161,6 +161,17 @@ class StateSampler:
         used = capacity - free
         # An overcommitted node strands nothing.
         return used, np.stack([used / np.maximum(capacity, 1), np.maximum(free, 0) * (unfit / self._pods)])
+
+
+def _representative(shapes: Mapping[Shape, int]) -> list[tuple[Shape, int]]:
+    """Return the shapes with their counts or, of too many, those of evenly spaced pods in the order of their sizes."""
+    ordered = sorted(shapes.items())
+    if len(ordered) <= MAX_SHAPES:
+        return ordered
+    ends = np.cumsum([count for _, count in ordered])
+    pods = (np.arange(MAX_SHAPES) + 0.5) * ends[-1] / MAX_SHAPES
+    counts = Counter(np.searchsorted(ends, pods, side="right").tolist())
+    return [(ordered[position][0], count) for position, count in counts.items()]
 
 
 class _Nodes:

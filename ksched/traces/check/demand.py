@@ -192,8 +192,12 @@ def infeasible(trace: Trace, scheduler: Scheduler | None = None) -> Iterator[Fin
         return
     takes = cluster.takes.any(axis=1)
     if scheduler is not None:
-        specs = [cluster.shapes.spec(shape) for shape in range(len(cluster.shapes))]
-        takes = np.array(scheduler(specs, [*cluster.kinds, *EmptyCluster(trace, later_nodes(trace)).kinds]), dtype=bool)
+        later = EmptyCluster(trace, later_nodes(trace))
+        # Shapes of one template that have enough resources on the same nodes get the same result.
+        keys = np.column_stack([cluster.shapes.template, cluster.takes, later.takes])
+        _, examples, group = np.unique(keys, axis=0, return_index=True, return_inverse=True)
+        specs = [cluster.shapes.spec(shape) for shape in examples.tolist()]
+        takes = np.array(scheduler(specs, [*cluster.kinds, *later.kinds]), dtype=bool)[group.ravel()]
     elif not takes.all():
         takes = takes | EmptyCluster(trace, later_nodes(trace)).takes.any(axis=1)
     impossible = np.flatnonzero(~takes)

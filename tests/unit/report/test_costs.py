@@ -103,13 +103,12 @@ def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
 
 
 @pytest.mark.slow
-def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) -> None:
+def test_a_sentence_says_when_pods_start_and_why(found: Comparison) -> None:
     (lost,) = costs.interruptions_section(found, "demo").sentences
     first, second = control_plane.section(found, "demo").sentences
     assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")
-    assert "packing" in second and f"{found.row('packing', 'demo', 'startup_mean')['relative']:+.1f}%; " in second
-    assert "of it is pulling images and 3.0" in second
+    assert second.startswith("Under packing a pod runs 22.4 s after its submission: 16.4 s of it is pulling images")
 
 
 @pytest.mark.slow
@@ -182,7 +181,9 @@ def test_the_terminal_shows_costs_only_where_there_are_some(found: Comparison, f
     assert "start-up" not in plain
 
 
-@pytest.mark.parametrize(("seconds", "said"), [(0, "no difference."), (1, "1.00 s of it is starting containers.")])
+@pytest.mark.parametrize(
+    ("seconds", "said"), [(0, "as soon as it is submitted."), (1, "1.00 s of it is starting containers.")]
+)
 @pytest.mark.slow
 def test_pods_may_start_in_no_time(tmp_path: Path, seconds: int, said: str) -> None:
     fabricate(tmp_path, Plan({"default": Effect(), "slow": Effect()}, seeds=(1,), pods=PODS))
