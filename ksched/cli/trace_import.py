@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 from rich.table import Table
 from rich.text import Text
 
-from ksched.cli import table_options
+from ksched.cli import prometheus_options, table_options
 from ksched.cli.options import Force
+from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
 from ksched.common.terminal import Console
 from ksched.errors import InputError
@@ -128,10 +129,6 @@ def print_import_notes(manifest: Manifest) -> None:
         console.print(note, soft_wrap=True)
 
 
-def _of_prometheus(name: str, metavar: str, text: str) -> Any:
-    return typer.Option(name, metavar=metavar, help=text, rich_help_panel="Prometheus")
-
-
 def convert(
     source: Annotated[
         str, typer.Argument(metavar="FORMAT[:NAME]", help="Format of the source: prometheus, recording, openb, swf ...")
@@ -153,26 +150,22 @@ def convert(
     keep_annotation: KeepAnnotation = None,
     force: Force = False,
     since: Annotated[
-        str | None, _of_prometheus("--from", "TIME", "A date, or a duration before the end; default: 7d.")
+        str | None, prometheus_option("--from", "TIME", "A date, or a duration before the end; default: 7d.")
     ] = None,
     until: Annotated[
-        str | None, _of_prometheus("--to", "TIME", "A date, or a duration before now; default: the last scrape.")
+        str | None, prometheus_option("--to", "TIME", "A date, or a duration before now; default: the last scrape.")
     ] = None,
-    select: Annotated[
-        list[str] | None, _of_prometheus("--select", "LABEL=VALUE", "Choose one cluster of a shared store; repeatable.")
-    ] = None,
+    select: prometheus_options.Select = None,
     no_usage: Annotated[
         bool, typer.Option("--no-usage", help="Leave out what containers used.", rich_help_panel="Prometheus")
     ] = False,
-    header: Annotated[
-        list[str] | None, _of_prometheus("--header", "'NAME: VALUE'", "Send this HTTP header; repeatable.")
-    ] = None,
-    token_file: Annotated[Path | None, _of_prometheus("--token-file", "FILE", "Send this bearer token.")] = None,
-    user: Annotated[str | None, _of_prometheus("--user", "NAME[:PASSWORD]", "Use basic authentication.")] = None,
-    password_file: Annotated[Path | None, _of_prometheus("--password-file", "FILE", "The password of --user.")] = None,
-    ca_cert: Annotated[Path | None, _of_prometheus("--ca-cert", "FILE", "Trust this authority (PEM).")] = None,
-    cert: Annotated[Path | None, _of_prometheus("--cert", "FILE", "Send this client certificate (PEM).")] = None,
-    key: Annotated[Path | None, _of_prometheus("--key", "FILE", "The private key of --cert.")] = None,
+    header: prometheus_options.Header = None,
+    token_file: prometheus_options.TokenFile = None,
+    user: prometheus_options.User = None,
+    password_file: prometheus_options.PasswordFile = None,
+    ca_cert: prometheus_options.CaCert = None,
+    cert: prometheus_options.Cert = None,
+    key: prometheus_options.Key = None,
 ) -> None:
     """Convert a public trace, or a cluster's Prometheus data, snapshot, recording or audit log, into a trace."""
     from ksched.traces import write_trace

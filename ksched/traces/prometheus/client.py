@@ -79,14 +79,16 @@ _Error = TypeVar("_Error", bound=InputError)
 
 
 class Client:
-    """Sends queries to one server, and reports each pause to ``on_pause``.
+    """Sends queries to one server, and reports each pause to ``on_pause``. The ``option`` gave its URL.
 
     Attributes:
         address: Has no credentials, and may be printed.
         pauses: How often it has waited for the server.
     """
 
-    def __init__(self, url: str, access: Access, on_pause: Callable[[str], object] = lambda text: None) -> None:
+    def __init__(
+        self, url: str, access: Access, on_pause: Callable[[str], object] = lambda text: None, *, option: str = "--data"
+    ) -> None:
         self.pauses = 0
         self._on_pause = on_pause
         self._token_file = access.token_file
@@ -100,7 +102,7 @@ class Client:
             is_valid = False
         # A password with a slash would become a part of the path, which is printed.
         if not is_valid or "@" in parts.path + parts.query + parts.fragment:
-            raise InputError("expected a URL that starts with http:// or https://", where="--data", hint=_ADDRESS)
+            raise InputError("expected a URL that starts with http:// or https://", where=option, hint=_ADDRESS)
         self.address = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{_PAGES.sub('', parts.path, count=1)}"
         self._secrets = [value for _, value in parse_qsl(parts.query)]
         self._parameters = dict(parse_qsl(parts.query))

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from ksched.common import nouns
+from ksched.errors import InputError
 from ksched.objects import CPU, MEMORY
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod
 from ksched.traces.kubernetes.measurements import WHOLE_POD, Measured, Windows
@@ -52,7 +53,11 @@ class Measuring:
     def read(self, span: Span) -> None:
         """Add a piece of time."""
         if self._reads_usage:
-            self._usage.read(span)
+            try:
+                self._usage.read(span)
+            except InputError as error:
+                hint = "; ".join(filter(None, [error.hint, "--no-usage leaves out the queries for usage"]))
+                raise InputError(error.message, where=error.where, hint=hint) from None
             self._oom_kills.read(span)
 
     def match(self, lives: Sequence[tuple[SeenPod, Life]]) -> None:

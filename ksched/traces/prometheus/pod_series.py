@@ -106,35 +106,20 @@ class SeenPod:
     node_selector: Pairs = ()
 
 
-class PodSeries:
-    """The pods of a cluster, read one piece of time after the other.
+class PodOwners:
+    """The pods of a cluster with only their names, nodes and controllers, and the ``parents`` of those."""
 
-    Attributes:
-        metrics: The names of the metrics that had samples.
-        parents: The Deployments of ReplicaSets and the CronJobs of Jobs.
-        parallelism: How many pods each Job runs at a time.
-    """
-
-    def __init__(self, queries: Queries, coverage: Coverage) -> None:
+    def __init__(self, queries: Queries) -> None:
         self.pods: dict[str, SeenPod] = {}
         self.metrics: set[str] = set()
         self.parents: dict[Owner, Owner | None] = {}
         self.parallelism: dict[Owner, int] = {}
         self._queries = queries
-        self._coverage = coverage
         self._shared: dict[object, object] = {}
 
     def read(self, span: Span) -> None:
         """Add a piece of time."""
-        self._queries.keep_for(())
-        pods = self._read_identities(span)
-        self._queries.keep_for(f"{pod.uid} {pod.name} {pod.node}" for pod in pods)
-        if not pods:
-            return
-        self._read_times(span, pods)
-        self._read_requests(span)
-        self._read_containers(span)
-        self._read_specs(span)
+        self._read_identities(span)
         self._read_owners(span)
 
     def _share(self, value: T) -> T:
@@ -145,19 +130,6 @@ class PodSeries:
         for row in self._queries.over(query, span):
             self.metrics.add(metric)
             yield row
-
-    def _of_pods(self, metric: str, query: str, span: Span) -> Iterator[tuple[SeenPod, Labels, float]]:
-        for labels, value in self._rows(metric, query, span):
-            if "uid" not in labels:
-                hint = "ksched needs kube-state-metrics 2.1 or later, and a scrape configuration that keeps this label"
-                raise InputError(f"{metric} lacks the label uid", where=self._queries.address, hint=hint)
-            if (pod := self.pods.get(labels["uid"])) is not None:
-                yield pod, labels, value
-
-    def _maxima(self, metric: str, span: Span, by: str = "", only: str = "") -> Iterator[tuple[SeenPod, Labels, float]]:
-        """Yield the greatest value of a metric for each pod and further labels."""
-        grouping = f"uid,{by}".rstrip(",")
-        return self._of_pods(metric, f"max by ({grouping}) (max_over_time({metric}{{{only}$selected}}[$range]))", span)
 
     def _read_identities(self, span: Span) -> list[SeenPod]:
         """Add the pods, and list those of this span. Binding changes a pod's series, so it may have two."""
@@ -179,6 +151,59 @@ class PodSeries:
         if labels.get(kind, "<none>") == "<none>" or name not in labels:
             return None
         return self._share(Owner(labels[kind], own_label(labels, "namespace"), labels[name]))
+
+    def _read_owners(self, span: Span) -> None:
+        for kind, (metric, label) in _OWNER_METRICS.items():
+            query = (
+                f"max by ({_NAMESPACE},{label},owner_kind,owner_name) (max_over_time({metric}{{$selected}}[$range]))"
+            )
+            for labels, _ in self._rows(metric, query, span):
+                owned = Owner(kind, own_label(labels, "namespace"), labels.get(label, ""))
+                self.parents[owned] = self.parents.get(owned) or self._owner(labels, "owner_kind", "owner_name")
+        query = f"max by ({_NAMESPACE},job_name) (max_over_time(kube_job_spec_parallelism{{$selected}}[$range]))"
+        for labels, value in self._rows("kube_job_spec_parallelism", query, span):
+            job = Owner("Job", own_label(labels, "namespace"), labels.get("job_name", ""))
+            self.parallelism[job] = max(self.parallelism.get(job, 0), int(value))
+
+
+class PodSeries(PodOwners):
+    """The pods of a cluster, read one piece of time after the other.
+
+    Attributes:
+        metrics: The names of the metrics that had samples.
+        parents: The Deployments of ReplicaSets and the CronJobs of Jobs.
+        parallelism: How many pods each Job runs at a time.
+    """
+
+    def __init__(self, queries: Queries, coverage: Coverage) -> None:
+        super().__init__(queries)
+        self._coverage = coverage
+
+    def read(self, span: Span) -> None:
+        """Add a piece of time."""
+        self._queries.keep_for(())
+        pods = self._read_identities(span)
+        self._queries.keep_for(f"{pod.uid} {pod.name} {pod.node}" for pod in pods)
+        if not pods:
+            return
+        self._read_times(span, pods)
+        self._read_requests(span)
+        self._read_containers(span)
+        self._read_specs(span)
+        self._read_owners(span)
+
+    def _of_pods(self, metric: str, query: str, span: Span) -> Iterator[tuple[SeenPod, Labels, float]]:
+        for labels, value in self._rows(metric, query, span):
+            if "uid" not in labels:
+                hint = "ksched needs kube-state-metrics 2.1 or later, and a scrape configuration that keeps this label"
+                raise InputError(f"{metric} lacks the label uid", where=self._queries.address, hint=hint)
+            if (pod := self.pods.get(labels["uid"])) is not None:
+                yield pod, labels, value
+
+    def _maxima(self, metric: str, span: Span, by: str = "", only: str = "") -> Iterator[tuple[SeenPod, Labels, float]]:
+        """Yield the greatest value of a metric for each pod and further labels."""
+        grouping = f"uid,{by}".rstrip(",")
+        return self._of_pods(metric, f"max by ({grouping}) (max_over_time({metric}{{{only}$selected}}[$range]))", span)
 
     def _read_times(self, span: Span, pods: list[SeenPod]) -> None:
         for metric, field in _TIMES.items():
@@ -269,19 +294,6 @@ class PodSeries:
             for pod, labels, _ in self._of_pods(metric, f"max_over_time({metric}{{$selected}}[$range])", span):
                 pairs = sorted(prefixed_labels(labels, prefix).items())
                 setattr(pod, field, max(getattr(pod, field), self._share(tuple(pairs))))
-
-    def _read_owners(self, span: Span) -> None:
-        for kind, (metric, label) in _OWNER_METRICS.items():
-            query = (
-                f"max by ({_NAMESPACE},{label},owner_kind,owner_name) (max_over_time({metric}{{$selected}}[$range]))"
-            )
-            for labels, _ in self._rows(metric, query, span):
-                owned = Owner(kind, own_label(labels, "namespace"), labels.get(label, ""))
-                self.parents[owned] = self.parents.get(owned) or self._owner(labels, "owner_kind", "owner_name")
-        query = f"max by ({_NAMESPACE},job_name) (max_over_time(kube_job_spec_parallelism{{$selected}}[$range]))"
-        for labels, value in self._rows("kube_job_spec_parallelism", query, span):
-            job = Owner("Job", own_label(labels, "namespace"), labels.get("job_name", ""))
-            self.parallelism[job] = max(self.parallelism.get(job, 0), int(value))
 
 
 def prefixed_labels(labels: Labels, prefix: str) -> dict[str, str]:

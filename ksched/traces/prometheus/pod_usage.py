@@ -82,6 +82,12 @@ def container_windows(samples: Sequence[Samples], containers: Sequence[str], beg
     return series
 
 
+def cpu_and_peak_memory(samples: Sequence[Samples], numbers: Array) -> dict[str, Array]:
+    """Return the mean CPU and highest memory of each container in some successive windows, float32[2, windows]."""
+    containers = sorted({own.container for own in samples})
+    return {name: _merged(own, numbers)[[0, _PEAK]] for name, own in _by_container(samples, containers).items()}
+
+
 def _by_container(samples: Sequence[Samples], containers: Sequence[str]) -> Mapping[str, Sequence[Samples]]:
     """Choose the samples of the containers, or else the totals of the pod."""
     by_name: defaultdict[str, list[Samples]] = defaultdict(list)

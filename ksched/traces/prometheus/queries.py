@@ -21,6 +21,7 @@ import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from string import Template
 from typing import Any, NamedTuple
 
@@ -93,7 +94,9 @@ class Queries:
         resumed: The number of answers that were kept from an earlier attempt.
     """
 
-    def __init__(self, client: Client, selectors: Sequence[str], spelling: Spelling) -> None:
+    def __init__(
+        self, client: Client, selectors: Sequence[str], spelling: Spelling, *, keeps_answers: bool = True
+    ) -> None:
         self.spelling = spelling
         self.address = client.address
         self.selected = matchers(selectors)
@@ -103,14 +106,11 @@ class Queries:
         self._client = client
         self._refused: dict[str, int] = {}
         """By query, the shortest time for which it was too large."""
-        parent = cache_directory() / "prometheus"
-        self._folder = parent / _digest(client.identity(with_token=False), self.selected)
         self._credentials = client.identity(with_token=True)
         self._scope = self._credentials
-        with suppress(OSError):
-            for folder in list(parent.iterdir()):
-                if folder.stat().st_mtime < time.time() - _KEPT_S:
-                    shutil.rmtree(folder)
+        self._folder: Path | None = None
+        if keeps_answers:
+            self._folder = _cleaned_cache() / _digest(client.identity(with_token=False), self.selected)
 
     def set_step(self, step_s: int) -> None:
         """Set the step. Before Prometheus 3, a range includes its start, so two windows could share a sample."""
@@ -160,7 +160,8 @@ class Queries:
 
     def forget(self) -> None:
         """Delete the kept answers."""
-        shutil.rmtree(self._folder, ignore_errors=True)
+        if self._folder is not None:
+            shutil.rmtree(self._folder, ignore_errors=True)
 
     def _text(self, query: str, range_s: int) -> str:
         window_ms = self.step_s * 1000 - int(self._has_closed_ranges)
@@ -214,15 +215,14 @@ class Queries:
 
     def _kept(self, endpoint: str, parameters: Mapping[str, str]) -> Any:
         """Return a kept answer, or else get it and keep it if the cache is usable. Return None if the query fails."""
+        if self._folder is None:
+            return self._try(endpoint, parameters)
         path = self._folder / f"{_digest(self._scope, *parameters.values())}.json.gz"
         with suppress(OSError, EOFError, ValueError, zlib.error):
             result = json.loads(gzip.decompress(path.read_bytes()))
             self.resumed += 1
             return result
-        try:
-            result = self._client.get(endpoint, parameters, is_divisible=True)
-        except QueryFailed:
-            return None
+        result = self._try(endpoint, parameters)
         # An empty answer is cheap, and the data may still arrive.
         if result:
             with suppress(OSError, InputError):
@@ -230,6 +230,12 @@ class Queries:
                 with replacing(path, "cannot be written") as temporary:
                     temporary.write_bytes(gzip.compress(json.dumps(result).encode(), compresslevel=1))
         return result
+
+    def _try(self, endpoint: str, parameters: Mapping[str, str]) -> Any:
+        try:
+            return self._client.get(endpoint, parameters, is_divisible=True)
+        except QueryFailed:
+            return None
 
     def _labels(self, result: Any) -> list[dict[str, str]]:
         labels = [dict(series["metric"]) for series in result]
@@ -253,6 +259,16 @@ class Queries:
     def _malformed(self) -> InputError:
         self.forget()
         return InputError("sent a result that is not a list of series", where=self.address)
+
+
+def _cleaned_cache() -> Path:
+    """Return the folder of all kept answers, after deleting the old ones."""
+    parent = cache_directory() / "prometheus"
+    with suppress(OSError):
+        for folder in list(parent.iterdir()):
+            if folder.stat().st_mtime < time.time() - _KEPT_S:
+                shutil.rmtree(folder)
+    return parent
 
 
 def _digest(*texts: str) -> str:

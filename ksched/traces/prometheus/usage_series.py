@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.errors import InputError
 from ksched.traces.kubernetes.measurements import WHOLE_POD, WINDOW_S
 from ksched.traces.prometheus.queries import Labels, Queries, Span, own_label
 from ksched.traces.trace import Array
@@ -56,30 +55,30 @@ class Samples(NamedTuple):
 class UsageSeries:
     """The usage of a cluster, read one piece of time after the other.
 
+    Without ``details``, only the mean CPU and the highest memory are read.
+
     Attributes:
         samples: By the namespace and name of a pod.
     """
 
-    def __init__(self, queries: Queries) -> None:
+    def __init__(self, queries: Queries, *, details: bool = True) -> None:
+        self._has_details = details
         self.samples: defaultdict[tuple[str, str], list[Samples]] = defaultdict(list)
         self._queries = queries
 
     def read(self, span: Span) -> None:
         """Add the windows that overlap a piece of time."""
         span = Span(span.begin, math.ceil(span.end / WINDOW_S) * WINDOW_S)
-        try:
-            with self._queries.stepping(WINDOW_S):
-                self._read_shape(_CONTAINERS, span)
-                self._read_shape(_OLD_CONTAINERS, span)
-                of_containers = f"count_over_time({WORKING_SET}{{{_CONTAINERS},$selected}}[$window])"
-                self._read_shape(_POD_TOTALS, span, f" unless on ({_POD}) {of_containers}")
-        except InputError as error:
-            hint = "; ".join(filter(None, [error.hint, "--no-usage leaves out the queries for usage"]))
-            raise InputError(error.message, where=error.where, hint=hint) from None
+        with self._queries.stepping(WINDOW_S):
+            self._read_shape(_CONTAINERS, span)
+            self._read_shape(_OLD_CONTAINERS, span)
+            of_containers = f"count_over_time({WORKING_SET}{{{_CONTAINERS},$selected}}[$window])"
+            self._read_shape(_POD_TOTALS, span, f" unless on ({_POD}) {of_containers}")
 
     def _read_shape(self, matchers: str, span: Span, exclusion: str = "") -> None:
         memory = f"{WORKING_SET}{{{matchers},$selected}}[$window]"
-        if self._add(["mem_max"], f"max by ({_CGROUP}) (max_over_time({memory})){exclusion}", span):
+        has_memory = self._add(["mem_max"], f"max by ({_CGROUP}) (max_over_time({memory})){exclusion}", span)
+        if has_memory and self._has_details:
             self._add(["mem_mean"], f"avg by ({_CGROUP}) (avg_over_time({memory})){exclusion}", span)
 
         counter = f"{CPU_SECONDS}{{{matchers},$selected}}"
@@ -92,6 +91,8 @@ class UsageSeries:
         step_s = next((step for step in _RATE_STEPS_S if 2 * most * step <= WINDOW_S), _RATE_STEPS_S[-1])
         cores = f"avg_over_time(irate({counter}[{_TWO_SCRAPES}])[$window:{step_s}s]) and {scrapes}"
         self._add(["cpu_mean"], f"1000 * avg by ({_CGROUP}) (sum without (cpu) ({cores})){exclusion}", span)
+        if not self._has_details:
+            return
         if most > len(RATE_COLUMNS):  # or no interval has the two scrapes that a rate needs
             cores = f"rate({counter}[{_SHORT_RATE_S}s])"
             with self._queries.stepping(_SHORT_RATE_S):

@@ -23,7 +23,6 @@ from ksched.objects.apis.scheduling import SYSTEM_CLASSES
 from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.objects.spec_templates import with_amounts
-from ksched.tables import Memo
 from ksched.traces.build import MAX_US
 from ksched.traces.replaying.amounts import AMOUNT_COLUMNS, Amounts
 from ksched.traces.replaying.gpu_claims import GPU_CLAIM, gpu_template
@@ -38,6 +37,8 @@ _NUMERIC = ("cpu_milli", "cpu_limit", "memory_b", "memory_limit", "disk_b", "gpu
             "constraint_set", "spec_ref")  # fmt: skip
 _SPEC_COLUMNS = [*_NUMERIC, "gpu_models", "extended", "affinity", "containers", "pod_id"]
 _BLOCK = 1024
+_MAX_SPECS = 1 << 13
+"""Shapes whose specs are kept. Another copy of a template is cheap."""
 _ADD_TO_REQUESTS = frozenset({"initContainers", "overhead", "resources", "runtimeClassName"})
 """Fields with which a pod's request may differ from that of its container."""
 _VALID_NAME = re.compile(r"(?!-)[a-z0-9-]{1,50}(?<!-)")
@@ -70,7 +71,7 @@ class Shapes:
         self._stored_specs = _template_specs(trace)
         self._names_gpus = names_gpus(trace)
         self._templates: dict[tuple[int, str, bool], PodSpec] = {}
-        self._specs: Memo[tuple[int, str, bool], PodSpec] = Memo()
+        self._specs: dict[tuple[int, str, bool], PodSpec] = {}
         self._examples: dict[int, list[dict[str, Any]]] = {}
         codes = _column_codes(trace, self._priority)
         keys = _combined(codes.values(), trace.pods.num_rows)
@@ -112,6 +113,8 @@ class Shapes:
             spec = self._template(number, restart_policy, claims)
             if self._is_shared.item(number):
                 spec = with_amounts(spec, self._amounts.resources(shape, spec.containers[0].resources))
+            if len(self._specs) >= _MAX_SPECS:
+                self._specs.clear()
             self._specs[key] = spec
         return spec
 

@@ -1,0 +1,131 @@
+"""Keep a usage history current from Prometheus, in a thread of its own."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
+
+import numpy as np
+
+from ksched.common.nouns import count
+from ksched.errors import InputError
+from ksched.live.history import LiveHistory
+from ksched.live.services import service_of_controller
+from ksched.tables.arrays import AnyArray
+from ksched.traces.kubernetes.measurements import WINDOW_S
+from ksched.traces.prometheus.client import Access, Client
+from ksched.traces.prometheus.exporters import require_one_cluster
+from ksched.traces.prometheus.pod_series import Owner, PodOwners
+from ksched.traces.prometheus.pod_usage import cpu_and_peak_memory
+from ksched.traces.prometheus.queries import Queries, Span
+from ksched.traces.prometheus.spelling import Spelling
+from ksched.traces.prometheus.usage_series import WORKING_SET, UsageSeries
+from ksched.units import SECOND
+
+POLL_S = 15.0
+_STEPS_AT_ONCE = 36
+"""Bounds the memory of a response."""
+
+
+@contextmanager
+def following_prometheus(
+    url: str, access: Access, selectors: Sequence[str], history: LiveHistory, warn: Callable[[str], object]
+) -> Iterator[None]:
+    """Fill a history, and then refresh it in the background until the block ends.
+
+    Raises:
+        InputError: The first reading has failed. Later failures are passed to ``warn``.
+    """
+    with closing(Client(url, access, lambda text: warn(f"Prometheus: {text}"), option="--prometheus")) as client:
+        reader = _Reader(Queries(client, selectors, Spelling(), keeps_answers=False), history, warn)
+        reader.start()
+        stop = threading.Event()
+        # A query cannot be interrupted, so the process does not wait for this thread.
+        threading.Thread(target=reader.follow, args=(stop,), name="prometheus", daemon=True).start()
+        try:
+            yield
+        finally:
+            stop.set()
+
+
+class _Reader:
+    def __init__(self, queries: Queries, history: LiveHistory, warn: Callable[[str], object]) -> None:
+        self._queries = queries
+        self._history = history
+        self._warn = warn
+        self._has_owners = False
+
+    def start(self) -> None:
+        """Read all steps that the history keeps, and say what was found."""
+        queries = self._queries
+        now = queries.now()
+        queries.set_step(WINDOW_S)
+        require_one_cluster(queries, Span(now - 2 * WINDOW_S, now))
+        self._warn(f"reading the usage history from {queries.address}")
+        self.refresh()
+        if not len(self._history):
+            self._warn(f"Prometheus has no samples of {WORKING_SET}, so all usage is unknown; let it scrape cAdvisor")
+        elif not self._has_owners:
+            hint = "let it scrape kube-state-metrics, which tells whose replica a pod is"
+            raise InputError("has no samples of kube_pod_info", where=queries.address, hint=hint)
+        else:
+            self._warn(f"read the usage history of {count(len(self._history), 'workload', ',')}")
+
+    def follow(self, stop: threading.Event) -> None:
+        """Refresh until ``stop`` is set."""
+        is_failing = False
+        while not stop.wait(POLL_S):
+            try:
+                self.refresh()
+            except Exception as error:
+                # Only the client's own messages are certain to hold no credentials.
+                problem = error.message if isinstance(error, InputError) else type(error).__name__
+                if not is_failing:
+                    self._warn(f"Prometheus: {problem}; scheduling goes on, and new samples are unknown")
+                is_failing = True
+            else:
+                if is_failing:
+                    self._warn("Prometheus: the usage history is current again")
+                is_failing = False
+
+    def refresh(self) -> None:
+        """Read the steps that have ended since the last call."""
+        history = self._history
+        now = self._queries.now()
+        history.clock_offset = now * SECOND - time.time_ns()
+        present = now // WINDOW_S
+        if present <= history.end:
+            return
+        # The last step is read again, since a store may receive samples late.
+        for first in range(max(history.end - 1, present - history.length), present, _STEPS_AT_ONCE):
+            steps = range(first, min(first + _STEPS_AT_ONCE, present))
+            history.add(steps, self._read(steps))
+
+    def _read(self, steps: range) -> dict[Owner, dict[tuple[str, str], AnyArray]]:
+        span = Span(steps.start * WINDOW_S, steps.stop * WINDOW_S)
+        usage = UsageSeries(self._queries, details=False)
+        usage.read(span)
+        if not usage.samples:
+            return {}
+        services = self._services(Span(span.begin - WINDOW_S, span.end + WINDOW_S))
+        numbers = np.arange(steps.start, steps.stop)
+        by_service: dict[Owner, dict[tuple[str, str], AnyArray]] = defaultdict(dict)
+        for (namespace, pod), samples in usage.samples.items():
+            service = services.get((namespace, pod)) or Owner("Pod", namespace, pod)
+            for container, values in cpu_and_peak_memory(samples, numbers).items():
+                by_service[service][pod, container] = np.rint(values)
+        return by_service
+
+    def _services(self, span: Span) -> dict[tuple[str, str], Owner]:
+        """Return the service of each pod that has a controller, by namespace and name."""
+        owners = PodOwners(self._queries)
+        owners.read(span)
+        self._has_owners |= bool(owners.pods)
+        services = {}
+        for pod in owners.pods.values():
+            if pod.owner is not None and pod.owner.kind != "Node":
+                services[pod.namespace, pod.name] = service_of_controller(pod.owner, owners.parents)
+        return services

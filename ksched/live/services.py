@@ -1,0 +1,43 @@
+"""Name the service of a real pod, which stays the same across rollouts and across the runs of a CronJob."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from ksched.objects import Pod
+from ksched.objects.wellknown import TEMPLATE_HASH_LABEL
+from ksched.traces.prometheus.pod_series import Owner
+
+_SUFFIXES = {"ReplicaSet": re.compile(r"-[bcdf4-9]{5,10}$"), "Job": re.compile(r"-\d{8}$")}
+"""What a Deployment and a CronJob append to their names: an encoded decimal hash, and the minutes since 1970."""
+
+
+def service_of_pod(pod: Pod) -> Owner:
+    """Return a pod's controller under the name of that one's Deployment or CronJob; the pod itself if it has none."""
+    controller = pod.metadata.controller
+    if controller is None or controller.kind == "Node":
+        return Owner("Pod", pod.namespace, pod.name)
+    return service_of_labelled(Owner(controller.kind or "", pod.namespace, controller.name or ""), pod.metadata.labels)
+
+
+def service_of_labelled(controller: Owner, labels: Mapping[str, str]) -> Owner:
+    """Do :func:`service_of_pod`, given the labels of a controller's pods."""
+    if controller.kind != "ReplicaSet":
+        return _without_suffix(controller)
+    for key, value in labels.items():
+        if key.endswith(TEMPLATE_HASH_LABEL):  # Argo Rollouts has a prefix
+            return controller._replace(name=controller.name.removesuffix(f"-{value}"))
+    return controller
+
+
+def service_of_controller(controller: Owner, parents: Mapping[Owner, Owner | None]) -> Owner:
+    """Do :func:`service_of_pod` for a pod that may be gone, given the ``parents`` that kube-state-metrics lists."""
+    if controller.kind != "ReplicaSet" or controller not in parents:
+        return _without_suffix(controller)
+    return controller._replace(name=(parents[controller] or controller).name)
+
+
+def _without_suffix(controller: Owner) -> Owner:
+    suffix = _SUFFIXES.get(controller.kind)
+    return controller if suffix is None else controller._replace(name=suffix.sub("", controller.name))
