@@ -202,7 +202,7 @@ def _apply(objects: Sequence[KubeObject], record: ClusterRecord, where: str) -> 
     from ksched.experiments.inspection.manifests.first_pods import with_first_pods
 
     try:
-        applied = with_first_pods(objects, where)
+        applied = with_first_pods(_with_min_replicas(objects), where)
     except InputError as error:
         if any(isinstance(obj, Pod) for obj in objects):  # these can be compared without the workloads
             record.warn("refused-pods", f"no workload gets pods, since {error.message}")
@@ -216,6 +216,25 @@ def _apply(objects: Sequence[KubeObject], record: ClusterRecord, where: str) -> 
             raise InputError(f"holds no Pods, and {workload} gets none: {reason}", where=where)
         record.warn("refused-pods", f"{workload} lacks pods: {reason}", names=[workload])
     return sorted(applied.objects, key=lambda obj: obj.key)
+
+
+def _with_min_replicas(objects: Sequence[KubeObject]) -> list[KubeObject]:
+    """Scale workloads up to the minimum of their HorizontalPodAutoscalers, which act on it without any metrics."""
+    minimums: dict[tuple[str | None, ...], int] = {}
+    for obj in objects:
+        if isinstance(obj, HorizontalPodAutoscaler):
+            reference = obj.spec.scale_target_ref
+            target = (obj.namespace or DEFAULT_NAMESPACE, reference.kind, reference.name)
+            minimums[target] = max(minimums.get(target, 1), obj.spec.min_replicas or 1)
+    scaled = list(objects)
+    for position, obj in enumerate(objects):
+        if not isinstance(obj, Deployment | ReplicaSet | StatefulSet):
+            continue
+        minimum = minimums.get((obj.namespace or DEFAULT_NAMESPACE, obj.KIND, obj.name), 1)
+        replicas = 1 if obj.spec.replicas is None else obj.spec.replicas
+        if 0 < replicas < minimum:  # zero replicas turn autoscaling off
+            scaled[position] = obj.replaced(spec=obj.spec.replaced(replicas=minimum))
+    return scaled
 
 
 def _on_machines(record: ClusterRecord, nodes: list[Node], pods: list[Pod], where: str) -> tuple[list[Node], list[Pod]]:
