@@ -19,7 +19,7 @@ from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.cli.prices import Prices, parse_prices
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
-from ksched.common.warning_record import warning_line
+from ksched.common.warning_record import CALL_READING, warning_line
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
@@ -144,7 +144,7 @@ Calls = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="For a trace: a table of the calls between its services, with caller, called and rate per second. "
+        help="For a trace: a table of the calls between its services, with caller, called, and rate, count or bytes. "
         "Their traffic becomes the question.",
     ),
 ]
@@ -152,7 +152,7 @@ RoundTrips = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="With --calls: the milliseconds between zones or regions, as from, to and rtt, or as a square. "
+        help="With --calls: the milliseconds between nodes, zones or regions, as from, to and rtt, or as a square. "
         "Latency becomes the question.",
     ),
 ]
@@ -290,6 +290,8 @@ def compare(
             raise InputError("the periods cover the whole trace, so there are none to add", where="--until", hint=hint)
         if not only and (obstacle := why_no_verdict(plan, primary)):
             _warn(obstacle)
+        if dry_run or not verbose:  # a verbose run prints all notes
+            _print_call_reading(plan)
         if dry_run:
             _show_plan(plan, output)
             return
@@ -436,6 +438,14 @@ def _run(
         f"{len(result.failed)} failed; results are in {short_path(sweep.directory)}"
     )
     return sweep
+
+
+def _print_call_reading(plan: Plan) -> None:
+    """Say how the calls were read, before any time is spent on a wrong column."""
+    records = (record for imported in plan.imports.values() for record in imported.records)
+    for record in dict.fromkeys(records):
+        if record.kind == CALL_READING:
+            _inform(record)
 
 
 def _warn(text: str) -> None:

@@ -226,9 +226,13 @@ def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tupl
             names = {column_key(cell) for cell in row}
             if len(row) > 1 and not column_key(row[0]) and all(row[1:]):
                 names.add(ROW_NAMES)
+            known_names = sum(name in known for name in names)
+            # Decimal commas must not make a row of numbers with another separator the longest.
+            if separator == "," and not known_names and any(re.match(r"\d+[^,]*[;\t]", cell) for cell in row[1:]):
+                continue
             # A spreadsheet pads a title to the width of its table.
             is_no_title = not exact and sum(map(bool, row)) > 1
-            score = (sum(name in known for name in names), 0 if exact else len(row), is_no_title)
+            score = (known_names, 0 if exact else len(row), is_no_title)
             if score > found:
                 best, found = (separator, above), score
     return best

@@ -8,7 +8,7 @@ swept weight or the windows of one replay, are one run.
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -349,10 +349,7 @@ class _Resolver:
         lacks_estimates = policy.needs_estimates and not (replay.get("estimates") or trace.has_all_time_limits)
         if (policy.is_oracle or lacks_estimates) and replay["mode"] == "timestamp":
             replay = _with_true_run_times(replay, cell)
-        if trace.records or trace.columns:
-            earlier = self.imports.get(trace.name, ImportNotes({}, ()))
-            records = tuple(dict.fromkeys([*earlier.records, *trace.records]))
-            self.imports[trace.name] = ImportNotes(trace.columns, records, trace.is_dump, trace.origin)
+        self._add_import_notes(trace, trace.records)
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
         key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash])
@@ -394,6 +391,12 @@ class _Resolver:
             experiment_folder=self._experiment.folder,
             ksched=installed_ksched(),
         )
+
+    def _add_import_notes(self, trace: TraceSummary, records: Collection[WarningRecord]) -> None:
+        if records or trace.columns:
+            earlier = self.imports.get(trace.name, ImportNotes({}, ()))
+            merged = tuple(dict.fromkeys([*earlier.records, *records]))
+            self.imports[trace.name] = ImportNotes(trace.columns, merged, trace.is_dump, trace.origin)
 
     def _policy(self, fragment: Fragment, kubernetes: str, traits: ClusterTraits) -> _Policy:
         """Read a policy, and complete it for a workload."""
@@ -466,6 +469,7 @@ class _Resolver:
             references |= feature.references()
             if feature.key in stored:
                 stored[feature.key] = feature.stored_options(stored[feature.key], as_written[feature.key])
+        self._add_import_notes(trace, setup.input_records)
         instances = options.scheduler.instances
         check_scheduler_count(
             policy.configuration.declarations, instances, where=setup.where(("scheduler", "instances"))

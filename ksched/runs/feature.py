@@ -59,6 +59,8 @@ class Setup:
         on_request: Set in a scenario (``ksched play``). Receives each request to a Service: its time in ns, its
             label, and the pod that answered or None.
         copy: The copy of the user's code that ``scheduler`` was loaded from.
+        input_records: Collects the notes and warnings of :meth:`Feature.check` on how its inputs were read. A plan
+            shows them with those of the trace's import.
     """
 
     options: ClusterOptions
@@ -72,6 +74,7 @@ class Setup:
     trace: Callable[[], Trace] = _no_trace
     on_request: Callable[[int, str, str | None], object] | None = None
     copy: PrivateCopy = field(default_factory=PrivateCopy)
+    input_records: list[WarningRecord] = field(default_factory=list)
 
     @property
     def is_timed(self) -> bool:

@@ -7,17 +7,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import product, starmap
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
+from ksched.errors import InputError
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.unknown_names import note
 from ksched.units import MICROSECOND, MILLISECOND, SECOND
 
 if TYPE_CHECKING:
+    from ksched.objects import Node
     from ksched.tables.node_table import NodeTable
     from ksched.tables.pod_view import PodView
 
@@ -26,22 +30,26 @@ JobKey = tuple[str, str]
 
 
 class Site(NamedTuple):
-    """Where a node is; "" if it lacks the label."""
+    """Where a node is; "" if it lacks the label. ``node`` is its name if it has round trips of its own."""
 
     region: str
     zone: str
+    node: str = ""
 
-    @classmethod
-    def of(cls, labels: Mapping[str, str]) -> Site:
-        """Read a node's labels."""
-        return cls(labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, ""))
+    @property
+    def area(self) -> Site:
+        """The whole zone. Routing and cross-zone traffic depend only on this."""
+        return Site(self.region, self.zone)
 
-    def __str__(self) -> str:
-        return self.zone or self.region
+    @property
+    def name(self) -> str:
+        """The most specific of its names."""
+        return self.node or self.zone or self.region
 
 
-class Distances(NamedTuple):
-    """Round trips (ns): within a ``node``, within a ``zone``, and between ``pairs`` of zones or regions.
+@dataclass(frozen=True)
+class Distances:
+    """Round trips (ns): within a ``node``, within a ``zone``, and between ``pairs`` of nodes, zones or regions.
 
     Without ``pairs``, all other sites are equally ``far``.
     """
@@ -49,31 +57,72 @@ class Distances(NamedTuple):
     node: int = 50 * MICROSECOND
     zone: int = 250 * MICROSECOND
     far: int = MILLISECOND
-    pairs: Mapping[tuple[str, str], int] = {}
+    pairs: Mapping[tuple[str, str], int] = field(default_factory=dict)
 
-    def between(self, caller: Site, called: Site) -> int:
-        """Return the round trip between two different nodes. Raise KeyError if the pairs lack it."""
+    @cached_property
+    def names(self) -> frozenset[str]:
+        """The names in the pairs."""
+        return frozenset(name for pair in self.pairs for name in pair)
+
+    def site_of(self, node: Node) -> Site:
+        """Locate a node. If it is named like its zone or region, the pairs mean that."""
+        labels = node.metadata.labels
+        area = Site(labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, ""))
+        if node.name in self.names and node.name not in area:
+            return area._replace(node=node.name)
+        return area
+
+    def on_node(self, site: Site) -> int:
+        """Return the round trip between two pods of one node."""
+        # The diagonal of a square is often just zero.
+        return self.pairs.get((site.node, site.node)) or self.node
+
+    def find(self, caller: Site, called: Site) -> int | None:
+        """Return the round trip between two different nodes, from the most specific pair; None if there is none."""
         if caller == called:
-            # The diagonal of a square is often just zero.
-            return self.pairs.get((str(caller), str(caller))) or self.zone
-        for first in (caller.zone, caller.region):
-            for second in (called.zone, called.region):
-                given = self.pairs.get((first, second), self.pairs.get((second, first)))
-                if given or (given is not None and first != second):
-                    return given
-        is_region_listed = caller.region == called.region and any(caller.region in pair for pair in self.pairs)
+            return self.pairs.get((caller.name, caller.name)) or self.zone
+        is_same_zone = caller.area == called.area
+        candidates = [(caller.node, name) for name in reversed(called)]
+        candidates += [(caller.zone, called.node), (caller.region, called.node)]
+        if not is_same_zone:
+            candidates += product((caller.zone, caller.region), (called.zone, called.region))
+        for first, second in candidates:
+            given = self.pairs.get((first, second), self.pairs.get((second, first)))
+            if given or (given is not None and first != second):
+                return given
+        if is_same_zone and caller.area.name:
+            return self.find(caller.area, called.area)
+        is_region_listed = caller.region == called.region and caller.region in self.names
         if self.pairs and not is_region_listed:
-            raise KeyError((caller, called))
+            return None
         return self.far
 
-    def among(self, sites: Sequence[Site]) -> Int64Array:
-        """Return :meth:`between` for all pairs of some sites."""
-        values = [self.between(caller, called) for caller in sites for called in sites]
-        return np.array(values, np.int64).reshape(len(sites), len(sites))
+    def between(self, caller: Site, called: Site) -> int:
+        """Return the round trip that a request takes between two different nodes. Raise InputError if it is unknown."""
+        time = self.find(caller, called)
+        if time is None:
+            first, second = (site.name or "a node without a zone" for site in (caller, called))
+            hint = "give each node that runs a caller or a callee a zone, and add the round trips of that zone"
+            raise InputError(f"traffic: there is no round trip between {first} and {second}", hint=hint)
+        return time
+
+    def among(self, sites: Sequence[Site], targets: Sequence[Site] | None = None) -> Int64Array:
+        """Return the round trips from some sites to ``targets``, by default to each other.
+
+        Plugins also see the nodes that take no pods, whose round trips may be missing. These get the longest one.
+        """
+        targets = sites if targets is None else targets
+        longest = max(self.pairs.values(), default=self.far)
+        times = starmap(self.find, product(sites, targets))
+        values = [longest if time is None else time for time in times]
+        return np.array(values, np.int64).reshape(len(sites), len(targets))
 
 
 class Link(NamedTuple):
-    """The calls between a service and one peer, which is a service or the outside clients that enter at ``zone``."""
+    """The calls between a service and one peer.
+
+    The peer is a service, the outside clients that enter at the nodes of ``zone``, or at an ``external`` site.
+    """
 
     name: str
     jobs: Sequence[JobKey]
@@ -81,6 +130,7 @@ class Link(NamedTuple):
     outgoing: float
     incoming: float
     zone: str = ""
+    external: Site | None = None
 
 
 class Network:
@@ -114,23 +164,28 @@ class Network:
             if key in table.labels:  # reading a label that no node has would warn the plugin's author
                 domains = table.domains(key)
                 codes = codes * domains.size + domains.ids
+        for name in self.distances.names:
+            if name in table.index:
+                row = table.index[name]
+                codes[row] = -1 - row
         _, examples, numbers = np.unique(codes, return_index=True, return_inverse=True)
-        sites = tuple(Site.of(table.nodes[row].metadata.labels) for row in examples.tolist())
+        sites = tuple(self.distances.site_of(table.nodes[row]) for row in examples.tolist())
         if sites not in self._among:
             self._among[sites] = self.distances.among(sites)
         return sites, numbers, self._among[sites]
 
     def latency(self, table: NodeTable, callers: IntArray, called: IntArray) -> FloatArray:
         """Return the seconds of a round trip between some rows."""
-        _, numbers, of_sites = self.sites(table)
+        sites, numbers, of_sites = self.sites(table)
         between = of_sites[np.ix_(numbers[callers], numbers[called])]
-        return np.where(callers[:, None] == called, self.distances.node, between) / SECOND
+        on_node = np.array([self.distances.on_node(site) for site in sites], np.int64)
+        return np.where(callers[:, None] == called, on_node[numbers[called]], between) / SECOND
 
 
 class Peers:
     """The services that a pod calls or is called by: k peers, seen from the n nodes of a view.
 
-    Outside clients with a zone are a peer without replicas.
+    Clients with a zone, and callees outside the cluster, are peers without replicas.
 
     Examples:
         >>> nodes = ksched.tables.NodeView(ksched.testing.make_table([ksched.testing.make_node("a")]))
@@ -155,7 +210,7 @@ class Peers:
 
     @property
     def traffic(self) -> FloatArray:
-        """Both directions together, float64[k]: bytes per second if all calls have a size, otherwise requests."""
+        """Both directions together, float64[k]: bytes or requests per second, by ``traffic.unit``."""
         return np.array([link.traffic for link in self._links], np.float64)
 
     @property
@@ -165,7 +220,7 @@ class Peers:
 
     @property
     def incoming(self) -> FloatArray:
-        """Those from each peer, float64[k]."""
+        """The requests per second from each peer to the pod's service, float64[k]."""
         return np.array([link.incoming for link in self._links], np.float64)
 
     @cached_property
@@ -210,8 +265,13 @@ class Peers:
         # Sums of integers do not depend on the order of the nodes, so equal nodes tie.
         by_site = counts @ (numbers[:, None] == np.arange(len(sites)))
         own = numbers[self._rows]
-        saved_on_node = between[own, own] - self._network.distances.node
+        distances = self._network.distances
+        on_node = np.array([distances.on_node(site) for site in sites], np.int64)
+        saved_on_node = between[own, own] - on_node[own]
         total = (by_site @ between.T)[:, own] - counts[:, self._rows] * saved_on_node
+        for row, link in enumerate(self._links):
+            if link.external is not None:
+                total[row] = distances.among(sites, [link.external])[own, 0]
         return np.asarray(total / (SECOND * counts.sum(axis=1, keepdims=True).clip(min=1)))
 
 

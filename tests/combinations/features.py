@@ -829,6 +829,19 @@ def round_trips(s, rng):
     s.configure(traffic={"round_trips": trips, "calls": calls})
 
 
+@feature(0.3, needs="traffic")
+def external_sites(s, rng):
+    sites = [*sorted({f"zone-{node.rack}" for node in s.nodes}), "factory", "dc", s.nodes[0].name]
+    pairs = itertools.combinations(sites, 2)
+    trips = [{"source": source, "target": target, "time": rng.choice(["2ms", "80ms"])} for source, target in pairs]
+    calls = [
+        {"caller": "sensors", "called": "web", "rate": 5, "caller_zone": "factory"},
+        {"caller": "web", "called": "db", "rate": 9, "answer": 0},
+        {"caller": "web", "called": "archive", "rate": 2, "answer": 100, "called_zone": "dc"},
+    ]
+    s.configure(traffic={"round_trips": trips, "calls": calls, "unit": rng.choice(["bytes", "requests"])})
+
+
 @feature(0.4, needs="traffic")
 def chosen_endpoints(s, rng):
     s.configure(traffic={"endpoints": rng.choice(["current", "synced"])})

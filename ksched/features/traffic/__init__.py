@@ -1,6 +1,7 @@
 """Requests between workloads, through Services.
 
 ``members.py`` matches the calls to a trace, and plugins read them through ``ksched/tables/network.py``.
+``weights.py`` chooses their unit, and ``topology.py`` locates the ends that are outside the cluster.
 ``matrices.py`` computes the traffic from the pods' ``stays.py``. Under faults or delays, ``flows.py`` follows
 each kube-proxy instead. Both write ``log.py``.
 """
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from ksched.question import Workload
 
-TABLES = ("traffic", "zone_traffic", "locality")
+TABLES = ("traffic", "zone_traffic", "locality", "recorded_traffic", "recorded_locality")
 
 
 def question(workload: Workload) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
@@ -12,9 +12,11 @@ import pyarrow as pa
 
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
 from ksched.cluster.cluster import Cluster
-from ksched.common.warning_record import Rank, WarningRecord, of_kind
+from ksched.common.nouns import count
+from ksched.common.warning_record import CALL_READING, Rank, WarningRecord, of_kind
 from ksched.errors import InputError
-from ksched.features.traffic.options import Call, TrafficOptions
+from ksched.features.traffic import weights
+from ksched.features.traffic.options import Call, TrafficOptions, Unit
 from ksched.objects import Node
 from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.runs.feature import Feature, Setup
@@ -26,6 +28,7 @@ from ksched.tables.unknown_names import UnknownNames
 if TYPE_CHECKING:
     from ksched.cluster.proxy.connections import Connection
     from ksched.features.traffic.members import Members
+    from ksched.features.traffic.topology import Topology
     from ksched.runs.builder import AssembledCluster
 
 
@@ -47,7 +50,20 @@ class TrafficFeature(Feature[TrafficOptions]):
     def _members(self) -> Members:
         from ksched.features.traffic.members import Members
 
-        return Members(self.setup.trace(), self.options.listed)
+        calls: Sequence[Call] = self.options.listed
+        if self._is_snapshot:
+            calls = weights.average_periods(calls)
+        return Members(self.setup.trace(), calls, self.options.unit)
+
+    @cached_property
+    def _topology(self) -> Topology:
+        from ksched.features.traffic.topology import Topology
+
+        return Topology(self.options.distances, self.setup.possible_nodes)
+
+    @property
+    def _unit(self) -> Unit:
+        return self.options.unit or weights.choose_unit(self._members.calls)
 
     def check(self, replay: Mapping[str, Any]) -> None:
         if not self._is_snapshot or self._why_proxies():
@@ -55,24 +71,45 @@ class TrafficFeature(Feature[TrafficOptions]):
         members = self._members  # this refuses calls that match nothing
         if self._why_proxies():
             members.services(self.options.service)
-        self._check_sites(sorted({Site.of(node.metadata.labels) for node in self.setup.possible_nodes()}))
+        if self.options.unit == "bytes" and not weights.has_bytes(members.calls):
+            hint = "give the calls sizes, or leave this key out"
+            raise InputError("no call has any bytes", where=self.setup.where((self.key, "unit")), hint=hint)
+        self._topology.check_clients(members.calls, self.setup.where((self.key, "calls")))
+        if self.options.round_trips:
+            where = self.setup.where((self.key, "round_trips"))
+            self._topology.check_round_trips(members.calls, self.setup.trace(), list(members.pod_jobs()), where)
+        self.setup.input_records.extend(self._describe_calls())
 
-    def _check_sites(self, sites: Sequence[Site]) -> None:
-        known = ", ".join(sorted({name for site in sites for name in site if name})) or "no zones"
-        for call in self.options.listed:
-            if call.zone is not None and not any(call.zone in site for site in sites):
-                problem = f"clients enter in {call.zone!r}, which has no node"
-                raise InputError(problem, where=self.setup.where((self.key, "calls")), hint=f"the nodes have {known}")
-        where = self.setup.where((self.key, "round_trips"))
-        pairs = self.options.distances.pairs
-        if pairs and {name for pair in pairs for name in pair}.isdisjoint(name for site in sites for name in site):
-            raise InputError("no round trip names a node's zone or region", where=where, hint=f"the nodes have {known}")
-        try:
-            self.options.distances.among(sites)
-        except KeyError as error:
-            first, second = (str(site) or "a node without a zone" for site in error.args[0])
-            hint = "add that pair of zones, or of their regions"
-            raise InputError(f"there is no round trip between {first} and {second}", where=where, hint=hint) from None
+    def _describe_calls(self) -> Iterator[WarningRecord]:
+        """Say how the calls were read, and what becomes of them on this trace."""
+        members = self._members
+        yield from self.options.input_records
+        notes = []
+        if self.options.input_records:
+            notes.append(f"calls: traffic means {self._unit}; {members.dropped_share()} are dropped")
+        if self._is_snapshot and weights.has_periods(self.options.listed):
+            notes.append(
+                "calls: this replay has no times, so each call is weighted by the time from its begin to its end"
+            )
+        if any(call.protocol == "UDP" for call in members.calls) and not self._why_proxies():
+            notes.append("calls: UDP requests are spread over the replicas like those of TCP")
+        yield from of_kind(CALL_READING, notes, Rank.NOTE)
+        yield from members.describe_external()
+        yield from self._topology.describe_unused(members.calls)
+        if self.options.unit is None:
+            yield from weights.check_sizes(members.calls)
+
+    def stored_options(self, resolved: Any, written: Any) -> Any:
+        return resolved | {"unit": self._unit}
+
+    @cached_property
+    def _follows_udp_sockets(self) -> bool:
+        """Whether UDP calls can keep to one pod. Otherwise they get the expected value of that choice."""
+        if not self.setup.is_timed or all(call.protocol != "UDP" for call in self.options.listed):
+            return False
+        calls = [call for call in self._members.calls if call.called_zone is None]
+        services = self._members.services(self.options.service, skips_others=True)
+        return any(call.protocol == "UDP" for call in calls) and all(call.called in services for call in calls)
 
     def _why_proxies(self) -> str | None:
         """Say why requests have to follow each kube-proxy's own rules; None if the pods' stays decide them."""
@@ -82,9 +119,7 @@ class TrafficFeature(Feature[TrafficOptions]):
             return "cluster.proxy.enabled is set"
         if self.setup.options.has_faults:
             return "failures leave stale endpoints"
-        if self.options.service.get("sessionAffinity") == "ClientIP" or any(
-            call.protocol == "UDP" for call in self.options.listed
-        ):
+        if self.options.service.get("sessionAffinity") == "ClientIP" or self._follows_udp_sockets:
             return "a caller stays with one pod"
         return next(changed_options(self.setup, COMPONENTS), None)
 
@@ -108,12 +143,12 @@ class TrafficFeature(Feature[TrafficOptions]):
             )
         kernel = self._kernel = cluster.kernel
         members = self._members
-        self._flows = Traffic(cluster, self.options, members) if self._why_proxies() else None
+        self._flows = Traffic(cluster, self.options, members, self._topology) if self._why_proxies() else None
         wanted = members.wanted_replicas()
         self._network = Network(
-            lambda pod: members.links((pod.namespace, pod.job), kernel.now),
+            lambda pod: members.links((pod.namespace, pod.job), kernel.now, self._topology),
             wanted.in_all if self._is_snapshot else lambda jobs: wanted.at(kernel.now, jobs),
-            self.options.distances,
+            self._topology.distances,
         )
         self._sites: dict[str, Site] = {}
         self._lives: dict[str, list[int]] = {}
@@ -121,7 +156,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         cluster.api.observe(Node, self._node_changed)
 
     def _node_changed(self, event: WatchEvent) -> None:
-        self._sites[event.object.name] = Site.of(event.object.metadata.labels)
+        self._sites[event.object.name] = self._topology.distances.site_of(event.object)
         times = self._lives.setdefault(event.object.name, [])
         is_present = len(times) % 2 == 1
         if is_present == (event.type == DELETED):
@@ -147,7 +182,13 @@ class TrafficFeature(Feature[TrafficOptions]):
         return of_kind("unsent-calls", self._requests.warnings())
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
-        return of_kind("unknown-callers", self._members.warnings(), Rank.DECISIVE)
+        records = of_kind("unknown-callers", self._members.warnings(), Rank.DECISIVE)
+        late = sum(call.begin >= end_ns for call in self._members.calls)
+        if late and not self._is_snapshot:
+            text = f"traffic: the replay ends before {count(late, 'call', ',')} can begin"
+            hint = "`begin` is in seconds into the run" if end_ns else "replay a trace without times in mode snapshot"
+            records.append(WarningRecord("unsent-calls", text, hint=hint))
+        return records
 
     @classmethod
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
@@ -170,11 +211,30 @@ class TrafficFeature(Feature[TrafficOptions]):
         for node, times in enumerate(self._lives.values()):
             stays += [(node, begin, begin, end) for begin, end in zip(times[::2], [*times, end_us][1::2], strict=False)]
         nodes = Stays(*np.array(stays, np.int64).reshape(-1, 4).T)
-        placed = PlacedTraffic(self._members, options, pods, self._sites, nodes, end_us)
+        placed = PlacedTraffic(self._members, options, self._topology, pods, self._sites, nodes, end_us)
         tables = {"locality": placed.locality()}
         if self._flows is None:
             tables |= placed.requests().tables()
+        if (recorded := self._recorded_placement()) is not None:
+            placed = PlacedTraffic(self._members, options, self._topology, recorded, self._sites, nodes, end_us)
+            tables["recorded_locality"] = placed.locality()
+            tables["recorded_traffic"] = placed.requests().tables()["traffic"]
         return tables
+
+    def _recorded_placement(self) -> pa.Table | None:
+        """Return the callers and callees on the nodes that a snapshot recorded; None for other traces."""
+        from ksched.features.traffic.matrices import lasting_pods
+        from ksched.traces.kubernetes.recorded import recorded_nodes
+
+        if not self._is_snapshot:
+            return None
+        trace = self.setup.trace()
+        if trace.manifest.replay_mode != "snapshot":  # its pods did not all run at one moment
+            return None
+        jobs = self._members.pod_jobs()
+        node_names = recorded_nodes(trace)
+        nodes = [node_names[row] for row in jobs]
+        return lasting_pods(list(jobs.values()), nodes) if any(nodes) else None
 
 
 FEATURE = TrafficFeature

@@ -14,10 +14,11 @@ from typing import NamedTuple
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.proxy.connections import UDP_TIMEOUT, Caller, Connections, is_listening
-from ksched.cluster.proxy.service_port import Backends, ServicePort
+from ksched.cluster.proxy.service_port import Backend, Backends, ServicePort
 from ksched.features.traffic.log import FAR, NODE, NOWHERE, ZONE, CallResult, TrafficLog
 from ksched.features.traffic.members import Members
 from ksched.features.traffic.options import Call, TrafficOptions
+from ksched.features.traffic.topology import Topology
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import FINISHED
 from ksched.sim.kernel import SECOND
@@ -112,7 +113,8 @@ class _Flow:
 class Traffic:
     """All calls of a run, evaluated lazily up to each change."""
 
-    def __init__(self, cluster: Cluster, options: TrafficOptions, members: Members) -> None:
+    def __init__(self, cluster: Cluster, options: TrafficOptions, members: Members, topology: Topology) -> None:
+        self._topology = topology
         self.members = members
         calls = members.calls
         self.services = members.services(options.service)
@@ -122,7 +124,10 @@ class Traffic:
         self._machines = cluster.kubelets.by_node
         self._options = options
         self._log = TrafficLog(calls, options)
-        self._flows = [_Flow(number, call, self.services[call.called].key) for number, call in enumerate(calls)]
+        self._flows: list[_Flow] = []
+        for number, call in enumerate(calls):
+            service = "" if call.called_zone else self.services[call.called].key
+            self._flows.append(_Flow(number, call, service))
         self._groups = {name: Group() for call in calls for name in (call.caller, call.called)}
         """Groups by name; None holds the nodes that receive external calls."""
         self._of_name: dict[str | None, list[_Flow]] = {name: [] for name in self._groups}
@@ -189,7 +194,7 @@ class Traffic:
 
     def _node_changed(self, event: WatchEvent) -> None:
         node: str = event.object.name
-        zone = None if event.type == DELETED else Site.of(event.object.metadata.labels)
+        zone = None if event.type == DELETED else self._topology.distances.site_of(event.object)
         before = self._zones.get(node)
         if zone == before:
             return
@@ -228,8 +233,12 @@ class Traffic:
 
     def _shares(self, flow: _Flow) -> Shares:
         """Compute a call's current outcome shares; empty if either side has no pods."""
+        if site := self._topology.external_site(flow.call):
+            return self._to_external(flow, site) if flow.call.called_zone else self._from_external(flow, site)
         callers, called = self._groups[flow.call.caller], self._groups[flow.call.called]
-        zones = {zone: nodes for zone, nodes in callers.zones.items() if flow.call.zone in (None, *zone)}
+        zones = callers.zones
+        if flow.call.caller is None:
+            zones = {zone: nodes for zone, nodes in zones.items() if self._topology.is_entry(flow.call, zone)}
         count = sum(callers.counts[zone] for zone in zones)
         shares: Shares = {}
         if not called.existing:
@@ -252,6 +261,29 @@ class Traffic:
                 spread = called.spread(backends, self._zones)
                 _add(shares, self._ends(flow, zone, group, number, spread), number / count)
         return shares
+
+    def _to_external(self, flow: _Flow, site: Site) -> Shares:
+        """Compute the shares of a call to a callee outside the cluster, which never fails."""
+        counts = self._groups[flow.call.caller].counts
+        callee = Spread(1, 1, Counter(), Counter([site]))
+        shares: Shares = {}
+        for zone, number in counts.items():
+            if number:
+                _add(shares, self._ends(flow, zone, {}, number, callee), number / counts.total())
+        return shares
+
+    def _from_external(self, flow: _Flow, site: Site) -> Shares:
+        """Compute the shares of clients at a site without nodes. They reach any backend that some node lists."""
+        called = self._groups[flow.call.called]
+        if not called.existing:
+            return {}
+        backends: dict[str, Backend] = {}
+        for node in self._zones:
+            if node not in self._down and (port := self._port(node, flow)):
+                backends.update(self._proxies.reach(node, port, outside=True).backends.items())
+        if not backends:
+            return {self._log.lost: 1.0}
+        return dict(self._ends(flow, site, {}, 1, called.spread(backends, self._zones)))
 
     def _alike(self, flow: _Flow, nodes: Nodes, quiet: int) -> Iterable[Nodes]:
         """Group a zone's callers by their set of backends."""
@@ -291,7 +323,9 @@ class Traffic:
         both = nodes.keys() & spread.by_node.keys()
         local = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
         counts = {CallResult(NODE, 1, zone, zone): local, CallResult(ZONE, 1, zone, zone): spread.by_zone[zone] - local}
-        counts |= {CallResult(FAR, 1, zone, other): count for other, count in spread.by_zone.items() if other != zone}
+        for other, replicas in spread.by_zone.items():
+            if other != zone:
+                counts[CallResult(ZONE if other.area == zone.area else FAR, 1, zone, other)] = replicas
         failing: float = spread.total - spread.listening
         answering = {}
         for result, count in counts.items():

@@ -43,7 +43,7 @@ class TrafficLog:
 
     def _answer_time(self, call: int, result: CallResult) -> int:
         if result.reached == NODE:
-            return self._distances.node + self._calls[call].work
+            return self._distances.on_node(result.source) + self._calls[call].work
         return self._distances.between(result.source, result.target) + self._calls[call].work
 
     def is_in_time(self, call: int, result: CallResult) -> bool:
@@ -100,12 +100,15 @@ class TrafficLog:
         )
 
     def _by_zones(self) -> pa.Table:
-        keys, codes, times_us, requests = self._sums(lambda _, result: result._replace(tries=0))
+        def route(call: int, result: CallResult) -> CallResult:
+            return CallResult(result.reached, 0, result.source.area, result.target.area)
+
+        keys, codes, times_us, requests = self._sums(route)
         return pa.table(
             {
                 "t_us": times_us,
-                "from_zone": texts([str(result.source) or None for result in keys], codes),
-                "to_zone": texts([str(result.target) or None for result in keys], codes),
+                "from_zone": texts([result.source.name or None for result in keys], codes),
+                "to_zone": texts([result.target.name or None for result in keys], codes),
                 "reached": texts([REACHED[result.reached] for result in keys], codes),
                 "requests": requests,
             }

@@ -15,9 +15,10 @@ import pyarrow as pa
 
 from ksched.features.traffic.log import FAR, NODE, ZONE, CallResult, TrafficLog, texts
 from ksched.features.traffic.members import Members
-from ksched.features.traffic.options import Call, TrafficOptions, traffic_of
+from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.features.traffic.routing import Routing, routing_of
 from ksched.features.traffic.stays import Stays, as_synced
+from ksched.features.traffic.topology import Topology
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched.tables.network import Site
 
@@ -80,14 +81,17 @@ class _Stretches:
         self.site = np.array([self.sites.index(sites[node]) for node in nodes.tolist()], np.int64)
         self.of_site = (self.site[:, None] == np.arange(len(self.sites))).astype(np.float64)
         self.by_site = self.called @ self.of_site
-        self.in_zone = self.by_site[:, self.site]
+        zones = sorted({site.area for site in self.sites})
+        self._zone = np.array([zones.index(site.area) for site in self.sites], np.int64)[self.site]
+        self._of_zone = (self._zone[:, None] == np.arange(len(zones))).astype(np.float64)
+        self.in_zone = self._zone_sums(self.called)
         lacks_zone = np.array([not site.zone for site in self.sites], np.bool_)[self.site]
         self.chances = _chances(routing, self.endpoints, self._zone_sums(self.endpoints), lacks_zone)
         self.sent = _share(self.callers, self.callers.sum(axis=1, keepdims=True))
 
     def _zone_sums(self, values: FloatArray) -> FloatArray:
         """Give each node the sum over its zone."""
-        return np.asarray((values @ self.of_site)[:, self.site])
+        return np.asarray((values @ self._of_zone)[:, self._zone])
 
     def locality(self) -> dict[str, FloatArray]:
         """Return shares of the traffic. That of a replica which waits for a node is never local."""
@@ -144,22 +148,28 @@ class _Stretches:
                 continue
             node, zone, far = (chance[:, own] for chance in self.chances)
             yield CallResult(NODE, 1, source, source), own, node * self.called[:, own]
-            yield CallResult(ZONE, 1, source, source), own, zone * (self.in_zone[:, own] - self.called[:, own])
+            yield CallResult(ZONE, 1, source, source), own, zone * (self.by_site[:, [number]] - self.called[:, own])
             for target, replicas in zip(self.sites, self.by_site.T, strict=True):
-                if target != source and replicas.any():
+                if target == source or not replicas.any():
+                    continue
+                if target.area == source.area:
+                    yield CallResult(ZONE, 1, source, target), own, zone * replicas[:, None]
+                else:
                     yield CallResult(FAR, 1, source, target), own, far * replicas[:, None]
 
 
 def held_placement(pods: pa.Table) -> pa.Table:
     """Let the final placement of a replay without times hold from time 0 on. A pod that lost its node waits."""
-    zeros = np.zeros(pods.num_rows, np.int64)
     has_left = np.asarray(pods["t_end_us"].is_valid()) | (np.array(pods["outcome"].to_pylist()) == "preempted")
-    times = {
-        "t_create_us": zeros,
-        "t_running_us": pa.array(zeros, mask=has_left),
-        "t_end_us": pa.nulls(pods.num_rows, pa.int64()),
-    }
-    return pa.table({"job": pods["job"], "node": pods["node"], **times})
+    nodes = [None if is_gone else node for node, is_gone in zip(pods["node"].to_pylist(), has_left, strict=True)]
+    return lasting_pods(pods["job"].to_pylist(), nodes)
+
+
+def lasting_pods(jobs: Sequence[str], nodes: Sequence[str | None]) -> pa.Table:
+    """Build a table of pods that are on their nodes, or pending, from time 0 on."""
+    zeros = np.zeros(len(jobs), np.int64)
+    times = {"t_create_us": zeros, "t_running_us": zeros, "t_end_us": pa.nulls(len(jobs), pa.int64())}
+    return pa.table({"job": jobs, "node": nodes, **times})
 
 
 class PlacedTraffic:
@@ -169,6 +179,7 @@ class PlacedTraffic:
         self,
         members: Members,
         options: TrafficOptions,
+        topology: Topology,
         pods: pa.Table,
         sites: Mapping[str, Site],
         nodes: Stays,
@@ -176,7 +187,14 @@ class PlacedTraffic:
     ) -> None:
         self._calls = members.calls
         self._options = options
+        self._weights = members.traffic
+        self._topology = topology
         self._sites = list(sites.values())
+        # An external end is like one replica on a node of its own.
+        self._external: dict[Site, Stays] = {}
+        for site in dict.fromkeys(filter(None, map(topology.external_site, self._calls))):
+            self._external[site] = Stays(*np.array([[len(self._sites)], [0], [0], [end_us]], np.int64))
+            self._sites.append(site)
         self._nodes = nodes
         self._end_us = end_us
         self._bins = np.arange(-(-1000 * end_us // options.interval) + 1) * options.interval // 1000
@@ -192,8 +210,8 @@ class PlacedTraffic:
         for name, jobs in members.jobs.items():
             own_rows[name] = np.array([row for _, job in jobs for row in rows[job]], np.int64)
         self._stays = {name: stays.take(own) for name, own in own_rows.items()}
-        called = {call.called: own_rows[call.called] for call in self._calls}
-        if options.waits_for_syncs:
+        called = {call.called: own_rows[call.called] for call in self._calls if call.called_zone is None}
+        if called and options.waits_for_syncs:
             stays = as_synced(stays, np.unique(np.concatenate(list(called.values()))))
         self._endpoints = {name: stays.take(own) for name, own in called.items()}
 
@@ -202,7 +220,7 @@ class PlacedTraffic:
         log = TrafficLog(self._calls, self._options)
         for number, call in enumerate(self._calls):
             requests: defaultdict[CallResult, FloatArray] = defaultdict(lambda: np.zeros(len(self._bins) - 1))
-            for part in self._stretches(call, self._endpoints[call.called]):
+            for part in self._stretches(call, self._endpoints):
                 for result, shares in part.outcomes(log, number, outside=call.caller is None):
                     requests[result] += call.rate * self._seconds(part.edges, shares)
             for result, by_interval in requests.items():
@@ -214,27 +232,26 @@ class PlacedTraffic:
         by_called: defaultdict[str, list[int]] = defaultdict(list)
         for number, call in enumerate(self._calls):
             by_called[call.called].append(number)
-        weights = traffic_of(self._calls)
         sums = np.zeros((len(by_called), len(_SUMS), len(self._bins) - 1))
         for own, numbers in zip(sums, by_called.values(), strict=True):
-            own[:] = self._of_service(numbers, weights)
+            own[:] = self._of_service(numbers)
         interval, service = np.nonzero(sums[:, 0].T)
         columns = {"t_us": self._bins[interval], "called": texts(list(by_called), service)}
         for name, values in zip(_SUMS, sums[service, :, interval].T, strict=True):
             columns[name] = pa.array(values, mask=np.isnan(values))
         return pa.table(columns)
 
-    def _of_service(self, numbers: Sequence[int], weights: Sequence[float]) -> list[FloatArray]:
+    def _of_service(self, numbers: Sequence[int]) -> list[FloatArray]:
         """Sum the calls to one service by interval."""
         sums = {name: np.zeros(len(self._bins) - 1) for name in _SUMS}
-        called = self._stays[self._calls[numbers[0]].called]
+        called = self._callees(self._calls[numbers[0]], self._stays)
         nodes = np.unique(called.node[called.node >= 0])
         received = np.zeros((len(self._bins) - 1, len(nodes)))
         for number in numbers:
             call = self._calls[number]
-            for part in self._stretches(call, called):
+            for part in self._stretches(call, self._stays):
                 for name, shares in part.locality().items():
-                    sums[name] += weights[number] * self._seconds(part.edges, shares)
+                    sums[name] += self._weights[number] * self._seconds(part.edges, shares)
                 if self._routing(call) is not Routing.RANDOM:
                     received += call.rate * self._seconds(
                         part.edges, part.received()[:, part.nodes.searchsorted(nodes)]
@@ -257,15 +274,27 @@ class PlacedTraffic:
         return peaks
 
     def _routing(self, call: Call) -> Routing:
+        if self._topology.external_site(call):  # no node's kube-proxy chooses the replica
+            return Routing.RANDOM
         return routing_of(self._options.service, outside=call.caller is None)
 
-    def _stretches(self, call: Call, endpoints: Stays) -> Iterator[_Stretches]:
-        if call.caller is None:
-            is_entry = np.array([call.zone in (None, *site) for site in self._sites], np.bool_)
-            callers = self._nodes.take(is_entry[self._nodes.node])
-        else:
-            callers = self._stays[call.caller]
-        called = self._stays[call.called]
+    def _callers(self, call: Call) -> Stays:
+        if call.caller is not None:
+            return self._stays[call.caller]
+        if site := self._topology.external_site(call):
+            return self._external[site]
+        is_entry = np.array([self._topology.is_entry(call, site) for site in self._sites], np.bool_)
+        return self._nodes.take(is_entry[self._nodes.node])
+
+    def _callees(self, call: Call, by_name: Mapping[str, Stays]) -> Stays:
+        if call.called_zone and (site := self._topology.external_site(call)):
+            return self._external[site]
+        return by_name[call.called]
+
+    def _stretches(self, call: Call, endpoints_by_name: Mapping[str, Stays]) -> Iterator[_Stretches]:
+        callers = self._callers(call)
+        called = self._callees(call, self._stays)
+        endpoints = self._callees(call, endpoints_by_name)
         answering = called._replace(begin=np.minimum(endpoints.begin, called.end))
         sides = _Sides(callers, answering, endpoints)
         first_us = call.begin // 1000

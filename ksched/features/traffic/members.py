@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, get_args
 
 import numpy as np
 
 from ksched.common.nouns import count, first_of
+from ksched.common.warning_record import CALL_READING, Rank, WarningRecord
 from ksched.errors import InputError, nearest
-from ksched.features.traffic.options import Call, traffic_of
+from ksched.features.traffic.options import Call, Unit
+from ksched.features.traffic.topology import Topology
+from ksched.features.traffic.weights import traffic_of
 from ksched.objects import Pod
 from ksched.objects.core.networking import Service
 from ksched.objects.job_identity import job_name
@@ -38,25 +41,32 @@ class Members:
 
     Attributes:
         jobs: The jobs of each name that the trace has.
-        unknown: The other names.
-        calls: Those between known names.
+        external: The other names that have a site, which are outside the cluster.
+        unknown: The other names in the calls that are left out.
+        calls: The remaining calls. Only outside clients have a ``zone``, and only external callees a ``called_zone``.
+        traffic: The bytes or requests per second of each.
     """
 
-    def __init__(self, trace: Trace, calls: Sequence[Call]) -> None:
+    def __init__(self, trace: Trace, calls: Sequence[Call], unit: Unit | None = None) -> None:
         self._trace = trace
         self._keys, by_app, by_name = _index(trace)
         self._apps = set(by_app)
         self.jobs: dict[str, list[JobKey]] = {}
-        self.unknown: list[str] = []
         for name in dict.fromkeys(name for call in calls for name in (call.caller, call.called) if name is not None):
             if jobs := by_app.get(name) or _only_one(name, by_name.get(name, {}), trace.where):
                 self.jobs[name] = jobs
+        self.calls: list[Call] = []
+        self._dropped: list[Call] = []
+        kept = []
+        for call in calls:
+            if located := self._locate_ends(call):
+                self.calls.append(located)
+                kept.append(call)
             else:
-                self.unknown.append(name)
-        self.calls = [
-            call for call in calls if call.called in self.jobs and (call.caller is None or call.caller in self.jobs)
-        ]
-        self._given_rate = sum(call.rate for call in calls)
+                self._dropped.append(call)
+        self.external = self._other_names(kept)
+        self.unknown = self._other_names(self._dropped)
+        self.traffic = traffic_of(self.calls, unit)
         self._spellings = [*by_app, *by_name]
         if self.unknown and not self.calls:
             guess = nearest(self.unknown[0], self._spellings)
@@ -68,22 +78,72 @@ class Members:
             for _, job in own:
                 self._names[job].append(name)
         self._calls_of: defaultdict[str | None, list[tuple[Call, float]]] = defaultdict(list)
-        for call, traffic in zip(self.calls, traffic_of(self.calls), strict=True):
+        for call, traffic in zip(self.calls, self.traffic, strict=True):
             for side in {call.caller, call.called}:
                 self._calls_of[side].append((call, traffic))
+
+    def _locate_ends(self, call: Call) -> Call | None:
+        """Give a call's site to the end that is outside the cluster; None if the call has to be left out."""
+        has_caller = call.caller in self.jobs
+        has_callee = call.called in self.jobs
+        # A mesh exports the zones of both ends, but that of a pod is for the policy to decide.
+        changes: dict[str, str | None] = dict.fromkeys(("zone", "caller_zone", "called_zone"))
+        if has_caller and has_callee:
+            if call.zone is not None:
+                problem = f"traffic: the call from {call.caller} to {call.called} has a zone, but both are workloads"
+                raise InputError(problem, hint="leave it out: only clients and callees outside the cluster have a zone")
+        elif has_caller and (call.called_zone or call.zone):
+            changes["called_zone"] = call.called_zone or call.zone
+        elif has_callee and (call.caller is None or call.caller_zone or call.zone):
+            changes["caller"] = None
+            changes["zone"] = call.zone or call.caller_zone
+        else:
+            return None
+        return call.model_copy(update=changes)
+
+    def _other_names(self, calls: Iterable[Call]) -> list[str]:
+        names = dict.fromkeys(name for call in calls for name in (call.caller, call.called))
+        return [name for name in names if name is not None and name not in self.jobs]
+
+    def pod_jobs(self) -> dict[int, str]:
+        """Return the job of each row of the trace's ``pods`` that calls or is called."""
+        names = {name for call in self.calls for name in (call.caller, call.called) if name is not None}
+        jobs = {job for name in names for job in self.jobs.get(name, ())}
+        keys = (self._keys[workload] for workload in workload_rows(self._trace).tolist())
+        return {row: key[1] for row, key in enumerate(keys) if key in jobs}
 
     def of(self, pod: Pod) -> list[str]:
         """Return the names that select this pod."""
         return self._names.get(job_name(pod), [])
+
+    def dropped_share(self) -> str:
+        """State the share of the requests that is left out, and that of the bytes if some of those are."""
+        shares = []
+        for unit in get_args(Unit):
+            dropped = sum(traffic_of(self._dropped, unit))
+            if dropped:
+                shares.append(f"{100 * dropped / (dropped + sum(traffic_of(self.calls, unit))):.3g}% of the {unit}")
+        return " and ".join(shares) or "no calls"
+
+    def describe_external(self) -> Iterator[WarningRecord]:
+        """Name the ends outside the cluster, and warn of those that may be misspelt workloads."""
+        if self.external:
+            text = f"calls: outside the cluster: {first_of(self.external, 5)}"
+            yield WarningRecord(CALL_READING, text, rank=Rank.NOTE)
+        uncalled = [name for name in self._spellings if name not in self.jobs]
+        for name in self.external:
+            if guess := nearest(name, uncalled):
+                text = f"calls: {name} is no workload, so it stays at its site; the nearest name is {guess}"
+                yield WarningRecord("external-service", text, name)
+                return
 
     def warnings(self) -> tuple[str, ...]:
         """Warn about ignored calls."""
         if not self.unknown:
             return ()
         names = ", ".join(self.unknown[:3]) + (", ..." if len(self.unknown) > 3 else "")
-        percent = 100 * (1 - sum(call.rate for call in self.calls) / self._given_rate)
         text = (
-            f"traffic: calls of {count(len(self.unknown), 'workload', ',')} ({percent:.3g}% of the requests) "
+            f"traffic: calls of {count(len(self.unknown), 'workload', ',')} ({self.dropped_share()}) "
             f"are left out, the trace has none of that name: {names}"
         )
         if guess := nearest(self.unknown[0], self._spellings):
@@ -92,7 +152,7 @@ class Members:
 
     # -- what plugins read ----------------------------------------------------------------------------------
 
-    def links(self, job: JobKey, now: int) -> tuple[Sequence[JobKey], Sequence[Link]]:
+    def links(self, job: JobKey, now: int, topology: Topology) -> tuple[Sequence[JobKey], Sequence[Link]]:
         """Return the jobs of a job's service, and that service's calls at a time, summed by peer."""
         names = self._names.get(job[1], ())
         links: dict[str, Link] = {}
@@ -104,10 +164,15 @@ class Members:
                 if now < call.begin or is_over or not (peer or call.zone):
                     continue
                 key = peer or f"clients in {call.zone}"
-                link = links.get(key) or Link(key, self.jobs.get(key, ()), 0.0, 0.0, 0.0, call.zone or "")
+                if call.called_zone:
+                    key = f"{peer} in {call.called_zone}"
+                link = links.get(key)
+                if link is None:
+                    site = topology.external_site(call)
+                    link = Link(key, self.jobs.get(key, ()), 0.0, 0.0, 0.0, call.zone or "", site)
                 outgoing = link.outgoing + call.rate * is_outgoing
                 incoming = link.incoming + call.rate * (call.called == name)
-                links[key] = Link(key, link.jobs, link.traffic + traffic, outgoing, incoming, link.zone)
+                links[key] = Link(key, link.jobs, link.traffic + traffic, outgoing, incoming, link.zone, link.external)
         return (self.jobs[names[0]] if names else [job]), list(links.values())
 
     def wanted_replicas(self) -> WantedReplicas:
@@ -145,7 +210,8 @@ class Members:
         """
         ways: dict[str, list[Call]] = {}
         for call in self.calls:
-            ways.setdefault(call.called, []).append(call)
+            if call.called_zone is None:
+                ways.setdefault(call.called, []).append(call)
         by_name: dict[str, Service] = {}
         for number, (name, ways_to) in enumerate(ways.items()):
             namespace, *others = dict.fromkeys(namespace for namespace, _ in self.jobs[name])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -11,6 +10,7 @@ from pydantic import (
     Field,
     NonNegativeInt,
     PositiveFloat,
+    PrivateAttr,
     ValidationError,
     field_validator,
     model_validator,
@@ -18,6 +18,7 @@ from pydantic import (
 
 from ksched.cluster.proxy.service_port import HEADLESS
 from ksched.common.options import Options
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import nearest
 from ksched.objects.core.networking import SERVICE, Service, ServiceSpec
 from ksched.objects.machinery.quantity import Quantity
@@ -33,6 +34,12 @@ def _bytes(value: Any) -> Any:
 
 
 Bytes = Annotated[int, BeforeValidator(_bytes), Field(ge=0)]
+Unit = Literal["bytes", "requests"]
+
+
+def _is_unset(value: object) -> bool:
+    """Omit later additions that are unset, so that they leave stored configurations unchanged."""
+    return value is None
 
 
 class Call(Options):
@@ -51,15 +58,21 @@ class Call(Options):
     end: Duration | None = Field(None, description="virtual time of the last request; default: the end of the run")
 
     zone: str | None = Field(
-        None, description="for clients outside: the zone or region at whose nodes they enter; default: all nodes"
+        None,
+        description="the site of the end that is outside the cluster: a zone, a region or a name in `round_trips`; "
+        "default: clients enter at all nodes",
+    )
+    caller_zone: str | None = Field(
+        None, exclude_if=_is_unset, description="the caller's site; ignored if the caller is a workload of the trace"
+    )
+    called_zone: str | None = Field(
+        None, exclude_if=_is_unset, description="the callee's site; ignored if the callee is a workload of the trace"
     )
 
     @model_validator(mode="after")
     def _lasts(self) -> Call:
         if self.end is not None and self.end <= self.begin:
             raise ValueError("it ends before it begins")
-        if self.zone is not None and self.caller is not None:
-            raise ValueError("only clients outside the cluster have a zone; leave out `caller` or `zone`")
         return self
 
 
@@ -72,9 +85,9 @@ class Latencies(Options):
 
 
 class RoundTrip(Options):
-    """The round trip between two zones or regions. It holds in both directions, unless the other is listed too."""
+    """The round trip between two sites. It holds in both directions, unless the other is listed too."""
 
-    source: str = Field(min_length=1, description="a zone or region")
+    source: str = Field(min_length=1, description="a node, a zone, a region or a site outside the cluster")
     target: str = Field(min_length=1, description="another, or the same")
     time: Duration = Field(description="the round trip")
 
@@ -89,12 +102,18 @@ class TrafficOptions(Options):
     sampled: float = Field(1.0, gt=0, le=1, description="sampling rate of the call graph file")
     request: Bytes = Field(0, description="request size in bytes for calls from a file")
     answer: Bytes = Field(0, description="response size in bytes for calls from a file")
+    unit: Unit | None = Field(
+        None,
+        exclude_if=_is_unset,
+        description="what traffic means in metrics and plugins; default: `bytes` if all calls have a size, even of 0",
+    )
     service: dict[str, Any] = Field(
         {}, description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`"
     )
     latency: Latencies = Field(Latencies(), description="round-trip times between pods")
     round_trips: tuple[RoundTrip, ...] | str = Field(
-        (), description="between zones or regions, instead of `latency.far`: a list, or a table of pairs or a square"
+        (),
+        description="between nodes, zones or regions, instead of `latency.far`: a list, a table of pairs or a square",
     )
     timeout: Duration = Field(1 * SECOND, description="request timeout; a later answer is lost")
     retries: NonNegativeInt = Field(0, description="number of retries before a request is lost")
@@ -106,6 +125,8 @@ class TrafficOptions(Options):
     interval: Annotated[Duration, Field(gt=0)] = Field(
         1 * MINUTE, description="aggregation interval of the table `traffic`"
     )
+
+    _input_records: tuple[WarningRecord, ...] = PrivateAttr(())
 
     @field_validator("service")
     @classmethod
@@ -138,6 +159,11 @@ class TrafficOptions(Options):
         return self.calls
 
     @property
+    def input_records(self) -> tuple[WarningRecord, ...]:
+        """The notes and warnings on how :meth:`located` read the files."""
+        return self._input_records
+
+    @property
     def waits_for_syncs(self) -> bool:
         """Whether endpoints change only when kube-proxy syncs its rules."""
         if self.endpoints is None:
@@ -159,17 +185,15 @@ class TrafficOptions(Options):
         from ksched.traces.network_tables import read_calls, read_round_trips
 
         changed: dict[str, Any] = {}
+        records: list[WarningRecord] = []
         if isinstance(self.calls, str):
-            sizes = {"request": self.request, "answer": self.answer}
-            calls = tuple(Call(**sizes | keys) for keys in read_calls(folder / self.calls, sampled=self.sampled))
+            sizes = self.model_dump(include={"request", "answer"}, exclude_defaults=True)
+            rows = read_calls(folder / self.calls, sampled=self.sampled, notify=records.append)
+            calls = tuple(Call(**sizes | keys) for keys in rows)
             changed = {"calls": calls, "sampled": 1.0, "request": 0, "answer": 0}
         if isinstance(self.round_trips, str):
-            trips = read_round_trips(folder / self.round_trips).items()
+            trips = read_round_trips(folder / self.round_trips, notify=records.append).items()
             changed["round_trips"] = tuple(RoundTrip(source=pair[0], target=pair[1], time=time) for pair, time in trips)
-        return self.model_copy(update=changed)
-
-
-def traffic_of(calls: Sequence[Call]) -> list[float]:
-    """Weigh calls by their bytes per second or, unless all have a size, by their rate."""
-    volumes = [call.rate * (call.request + call.answer) for call in calls]
-    return volumes if all(volumes) else [call.rate for call in calls]
+        located = self.model_copy(update=changed)
+        located._input_records = tuple(records)
+        return located

@@ -18,7 +18,7 @@ from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import category, chart, mapped, mark, number, tooltip
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
-from ksched.report.metrics.registry import Guardrail, metric
+from ksched.report.metrics.registry import Guardrail, Metric, metric
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, over_time, ratio
 
@@ -26,6 +26,18 @@ GIB = 1 << 30
 _NEED = feature_need("traffic", "requests to Services", "set the key `traffic` in an experiment file")
 
 
+class _RecordedTables(RunTables):
+    """Shows a metric the traffic of a snapshot's own placement, in place of the run's."""
+
+    def optional(self, table: str) -> pd.DataFrame | None:
+        return super().optional(f"recorded_{table}")
+
+
+def _with_recorded(declared: Metric) -> Metric:
+    return replace(declared, recorded=lambda run: declared.function(_RecordedTables(run.run)))
+
+
+@_with_recorded
 @metric("lost_requests", title="Lost requests", unit="%", better="lower", term="request loss", needs=(_NEED,))
 def lost_requests(run: RunTables) -> float:
     """Share of the requests between workloads that no pod answered."""
@@ -35,6 +47,7 @@ def lost_requests(run: RunTables) -> float:
     return 100 * float(rows.loc[rows["reached"].isna(), "requests"].sum() / rows["requests"].sum())
 
 
+@_with_recorded
 @metric("request_latency_mean", title="Request latency, mean", unit="s", better="lower", needs=(_NEED,))
 def request_latency_mean(run: RunTables) -> float:
     """Mean time from a request to its answer, over those that were answered."""
@@ -42,6 +55,7 @@ def request_latency_mean(run: RunTables) -> float:
     return math.nan if rows is None else float(np.average(rows["latency_us"], weights=rows["requests"])) / 1e6
 
 
+@_with_recorded
 @metric("request_latency_p99", title="Request latency, p99", unit="s", better="lower", needs=(_NEED,))
 def request_latency_p99(run: RunTables) -> float:
     """99th percentile of the latency of answered requests."""
@@ -52,6 +66,7 @@ def request_latency_p99(run: RunTables) -> float:
     return float(by_latency.index[int(np.searchsorted(by_latency, 0.99 * by_latency.iloc[-1]))]) / 1e6
 
 
+@_with_recorded
 @metric(
     "traffic_between_nodes",
     title="Traffic between nodes",
@@ -66,6 +81,7 @@ def traffic_between_nodes(run: RunTables) -> float:
     return math.nan if rows is None else float(rows.loc[rows["reached"] != "node", "bytes"].sum()) / GIB
 
 
+@_with_recorded
 @metric(
     "traffic_between_zones",
     title="Traffic between zones",
@@ -83,6 +99,7 @@ def traffic_between_zones(run: RunTables) -> float:
 _of_traffic = partial(metric, unit="%", better="lower", topic="traffic", covers="run", needs=(_NEED,))
 
 
+@_with_recorded
 @_of_traffic("call_latency", title="Call latency", unit="s")
 def call_latency(run: RunTables) -> float:
     """Mean time for which a caller waits. A lost request counts with its timeouts, so losing one gains nothing."""
@@ -99,6 +116,7 @@ def _percent(run: RunTables, column: str) -> float:
     return round(100 * float(rows[column].sum() / rows["traffic"].sum()), 9)
 
 
+@_with_recorded
 @_of_traffic("colocated_traffic", title="Co-located traffic", better="higher", beside=("local_traffic",))
 def colocated_traffic(run: RunTables) -> float:
     """Share of the traffic that could stay on a node with evenly loaded replicas: the gained affinity of ByteDance's
@@ -106,12 +124,14 @@ def colocated_traffic(run: RunTables) -> float:
     return _percent(run, "colocated")
 
 
+@_with_recorded
 @_of_traffic("local_traffic", title="Traffic kept on its node", better="higher")
 def local_traffic(run: RunTables) -> float:
     """Share of the traffic that kube-proxy's rule keeps on the caller's node."""
     return _percent(run, "on_node")
 
 
+@_with_recorded
 @_of_traffic("traffic_leaving_node", title="Traffic leaving its node")
 def traffic_leaving_node(run: RunTables) -> float:
     """The rest of the traffic, including that of replicas which wait for a node. Calls count by their bytes if all have
@@ -119,12 +139,14 @@ def traffic_leaving_node(run: RunTables) -> float:
     return 100 - _percent(run, "on_node")
 
 
+@_with_recorded
 @_of_traffic("traffic_leaving_zone", title="Traffic leaving its zone", beside=("traffic_leaving_node",))
 def traffic_leaving_zone(run: RunTables) -> float:
-    """Likewise for the caller's zone."""
+    """Share of the traffic that leaves the caller's zone, including that of replicas which wait for a node."""
     return 100 - _percent(run, "in_zone")
 
 
+@_with_recorded
 @_of_traffic("unplaced_traffic", title="Traffic of pending pods", allowance=lambda run: 1)
 def unplaced_traffic(run: RunTables) -> float:
     """Share of the traffic that belongs to replicas which wait for a node. Its limit keeps a policy from winning in
@@ -132,6 +154,7 @@ def unplaced_traffic(run: RunTables) -> float:
     return 100 - _percent(run, "placed")
 
 
+@_with_recorded
 @_of_traffic("busiest_replica_load", title="Load on the busiest replica", unit="x")
 def busiest_replica_load(run: RunTables) -> float:
     """The requests of a service's busiest replica as a multiple of its mean, averaged over services by their traffic.
@@ -188,11 +211,14 @@ def with_assumptions(comparison: Comparison, assumptions: Assumptions) -> Assump
     if comparison.question.topic is not TRAFFIC:
         return assumptions
     rules = set()
+    units = set()
     for run in comparison.results.finished:
         traffic = (run.config.get("cluster") or {}).get("traffic") or {}
+        if "unit" in traffic:
+            units.add(traffic["unit"])
         for is_outside in {call.get("caller") is None for call in traffic.get("calls", ())}:
             rules.add(routing_of(traffic.get("service", {}), outside=is_outside).value)
-    return replace(assumptions, routing=tuple(sorted(rules)))
+    return replace(assumptions, routing=tuple(sorted(rules)), traffic_units=tuple(sorted(units)))
 
 
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")

@@ -327,6 +327,7 @@ class Assumptions:
         request_factors: The factors of CPU and memory requests, for each edit that scaled them.
         rollout: The rollout of new requests, if all workloads have the same.
         routing: Where kube-proxy sends a request, by each rule of the runs, if the question is traffic.
+        traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -361,6 +362,7 @@ class Assumptions:
     request_factors: tuple[tuple[float, float], ...] = ()
     rollout: Rollout | None = None
     routing: tuple[str, ...] = ()
+    traffic_units: tuple[str, ...] = ()
 
 
 class Obstacle(Enum):

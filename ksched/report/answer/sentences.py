@@ -690,6 +690,8 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         yield Advised(
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
+    if assumptions.traffic_units:
+        yield f"Traffic means {' or '.join(assumptions.traffic_units)}."
     if answer.assumptions.routing:
         yield f"kube-proxy sends requests to {', or to '.join(answer.assumptions.routing)} (`traffic.service`)."
     yield from _traces(answer)

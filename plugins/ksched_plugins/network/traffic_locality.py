@@ -54,10 +54,11 @@ class TrafficLocality:
         largest = cycle.cluster.allocatable(CPU).max(initial=1)
         scores: FloatArray = nodes.free(CPU) * (_FREE_CPU / largest)
         scores -= _CROWDING * np.maximum(replicas - (allowed - 1), 0)
-        if not len(peers):
+        traffic = peers.traffic
+        if not traffic.any():
             return scores
 
-        weights = peers.traffic[:, None] / peers.traffic.sum()
+        weights = traffic[:, None] / traffic.sum()
         shares = peers.shares
         matched = (shares * wanted - replicas).clip(0, 1)
         gathered = shares + replicas / wanted

@@ -89,6 +89,8 @@ def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, 
         return usual
     # No record names the scheduler that a history ran, but only its replay matches the record.
     metric = request.metrics.known.get(asked.question.metric)
+    if metric is not None and metric.topic == "traffic":  # only a snapshot has recorded traffic
+        return usual
     if measures_a_saving(request, asked) and metric is not None and metric.recorded is not None:
         match: RecordMatch | None = facts.get(Fact.RECORD, None)
         if match is not None and is_clearly_nearer(match.recorded, match.packing, match.spreading):

@@ -119,6 +119,7 @@ def test_names_the_trace_does_not_have_are_told(tmp_path):
     some["calls"].append({"caller": "w0", "called": "db", "rate": 1})
     spec = make_plan(load_experiment(experiment_file(tmp_path, traffic=some))).selected[0]
     simulation = Simulation(spec, lambda done, total: None)
+    simulation.run()
     assert "".join(map(str, simulation.warnings())) == Mentions("trace", "none", "db")
     with pytest.raises(InputError, match="no workload or app called 'wo'"):
         run_one(tmp_path, {"mode": "timestamp"}, traffic={"calls": [{"caller": "wo", "called": "v1", "rate": 1}]})

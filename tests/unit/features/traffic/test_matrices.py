@@ -57,6 +57,13 @@ def test_a_pending_replica_saves_no_traffic():
     assert values(result, "colocated_traffic", "traffic_leaving_node", "unplaced_traffic") == pytest.approx([50] * 3)
 
 
+def test_a_dropped_udp_call_needs_no_proxies_and_a_late_call_gets_a_warning():
+    more = [{"caller": "camera", "called": "dns", "rate": 1, "protocol": "UDP"}, CALLS[0] | {"begin": "1h"}]
+    result = replay(cluster(EDGE), {"calls": [*CALLS, *more]})
+    assert values(result, "call_latency") == pytest.approx([(0.25 + 40 + 10 + 60) / 4000])
+    assert "unsent-calls" in {warning.kind for warning in result.answer.warnings}
+
+
 class Near:
     name = "Near"
     normalizer = BestOnlyNormalizer()
@@ -100,8 +107,13 @@ def test_the_modelled_proxies_give_the_same_requests(seed, endpoints, proxy):
         {"caller": caller, "called": called, "rate": 5, "answer": 10} for caller, called in ("ab", "bc", "ca", "aa")
     ]
     calls += [{"called": "b", "rate": 2, "zone": "east", "begin": "30s", "end": "250s"}, {"called": "c", "rate": 3}]
+    calls += [{"called": "a", "rate": 1, "zone": "dc"}, {"caller": "b", "called": "db", "rate": 1, "zone": "dc"}]
+    trips = [("dc", "east", "7ms"), ("dc", "west", "70ms"), ("dc", "cloud", "2ms")]
+    if seed % 5 < 2:
+        trips += [("n0", "n1", "3ms"), ("n0", "cloud", "55ms")]
     traffic = {
         "calls": calls,
+        "round_trips": [*ROUND_TRIPS, *(dict(zip(("source", "target", "time"), trip, strict=True)) for trip in trips)],
         "service": RULES[seed % 4],
         "timeout": ["1s", "50ms", "100us"][seed % 3],
         "retries": seed // 12,

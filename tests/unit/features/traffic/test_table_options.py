@@ -16,7 +16,7 @@ def test_a_table_has_all_keys_of_a_call(tmp_path):
     header = "caller,called,rate,source_zone,protocol,begin,end,payload_kib\n"
     assert located(tmp_path, "calls", header + ",web,1,eu,http,,,2\nweb,dns,2,eu,udp,10,2m,\n").calls == (
         Call(called="web", rate=1, zone="eu", request=2048),
-        Call(caller="web", called="dns", rate=2, protocol="UDP", begin="10s", end="120s"),
+        Call(caller="web", called="dns", rate=2, caller_zone="eu", protocol="UDP", begin="10s", end="120s"),
     )
     with pytest.raises(InputError, match=r"t.csv:2.*ends before"):
         located(tmp_path, "calls", header + "web,dns,2,,,10,5,\n")
