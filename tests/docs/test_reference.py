@@ -132,6 +132,8 @@ def test_every_recorded_table_is_described(results: Path) -> None:
         "recorded_nodes",
         "recorded_groups",
         "recorded_usage",
+        "recorded_traffic",
+        "recorded_locality",
         "plugin_values",
         "node_replicas",
         "service_spread",
