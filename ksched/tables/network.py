@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 JobKey = tuple[str, str]
 """The namespace and the name of a job."""
+Dependency = tuple[Sequence[JobKey], Sequence[JobKey]]
+"""The jobs of a caller, and those of its callee."""
 
 
 class Site(NamedTuple):
@@ -140,6 +142,7 @@ class Network:
         links: Returns the jobs of a pod's service, and its present links.
         wanted: Returns the replicas that some jobs want now.
         distances: The round trips.
+        call_graph: Which services call which, at any time of the run.
     """
 
     def __init__(
@@ -147,11 +150,17 @@ class Network:
         links: Callable[[PodView], tuple[Sequence[JobKey], Sequence[Link]]],
         wanted: Callable[[Sequence[JobKey]], int],
         distances: Distances,
+        call_graph: Sequence[Dependency] = (),
     ) -> None:
+        self._call_graph = call_graph
         self._links = links
         self.wanted = wanted
         self.distances = distances
         self._among: dict[tuple[Site, ...], Int64Array] = {}
+
+    def call_graph(self) -> Sequence[Dependency]:
+        """Return which services call which, at any time of the run."""
+        return self._call_graph
 
     def links(self, table: NodeTable, pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:
         """Return the jobs of a pod's service, and its present links."""

@@ -20,7 +20,7 @@ from ksched.objects import Pod
 from ksched.objects.core.networking import Service
 from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import APP_LABEL, DEFAULT_NAMESPACE
-from ksched.tables.network import JobKey, Link
+from ksched.tables.network import Dependency, JobKey, Link
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.recorded.recorded_sizing import recorded_owners
@@ -174,6 +174,11 @@ class Members:
                 incoming = link.incoming + call.rate * (call.called == name)
                 links[key] = Link(key, link.jobs, link.traffic + traffic, outgoing, incoming, link.zone, link.external)
         return (self.jobs[names[0]] if names else [job]), list(links.values())
+
+    def call_graph(self) -> list[Dependency]:
+        """List the jobs at both ends of each call. An end outside the cluster has none."""
+        calls = (call for call in self.calls if call.rate > 0)
+        return [(self.jobs.get(call.caller or "", []), self.jobs.get(call.called, [])) for call in calls]
 
     def wanted_replicas(self) -> WantedReplicas:
         """Read from the trace how many replicas each job wants."""
