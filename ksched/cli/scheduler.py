@@ -9,13 +9,33 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from ksched.cli.options import ProfileOption
+from ksched.cli import prometheus_options
 from ksched.common.sockets import listen
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
     from ksched.framework import SchedulerConfiguration
 
+PolicyOption = Annotated[
+    str | None,
+    typer.Option(
+        "--policy",
+        "--profile",
+        metavar="POLICY",
+        help="As for compare: names such as MostAllocated or A+B, FILE.py, FILE.py:CLASS or a configuration file.",
+        show_default="default",
+    ),
+]
+PrometheusOption = Annotated[
+    str | None, prometheus_options.prometheus_option("--prometheus", "URL", "Read the usage history from this server.")
+]
+HistoryDaysOption = Annotated[
+    float, prometheus_options.prometheus_option("--history-days", "DAYS", "How much of the usage history to keep.")
+]
+CallsOption = Annotated[Path | None, typer.Option(metavar="FILE", help="A table of the calls between services.")]
+RoundTripsOption = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="A table of the round trips between nodes, zones or regions.")
+]
 KubeconfigOption = Annotated[
     Path | None,
     typer.Option(metavar="FILE", help="The kubeconfig file; optional inside a pod."),
@@ -23,7 +43,7 @@ KubeconfigOption = Annotated[
 
 
 def scheduler(
-    profile: ProfileOption = None,
+    profile: PolicyOption = None,
     kubeconfig: KubeconfigOption = None,
     scheduler_name: Annotated[
         str | None,
@@ -40,6 +60,18 @@ def scheduler(
             show_default="kube-system/ksched-NAME",
         ),
     ] = None,
+    calls: CallsOption = None,
+    round_trips: RoundTripsOption = None,
+    prometheus: PrometheusOption = None,
+    history_days: HistoryDaysOption = 7,
+    select: prometheus_options.Select = None,
+    header: prometheus_options.Header = None,
+    token_file: prometheus_options.TokenFile = None,
+    user: prometheus_options.User = None,
+    password_file: prometheus_options.PasswordFile = None,
+    ca_cert: prometheus_options.CaCert = None,
+    cert: prometheus_options.Cert = None,
+    key: prometheus_options.Key = None,
 ) -> None:
     """Run a policy as a secondary scheduler in a real cluster.
 
@@ -47,21 +79,25 @@ def scheduler(
     as kube-scheduler does.
     """
     from ksched.experiments.inspection.chosen_policy import choose_policy
-    from ksched.live.missing_inputs import failing_on_missing_inputs, refuse_missing_inputs
+    from ksched.live.inputs import Sources, providing
+    from ksched.live.missing_inputs import refuse_missing_inputs
     from ksched.runs.policies import ANY_CLUSTER, complete
+    from ksched.traces.prometheus.client import Access
 
     try:
         from ksched.live.scheduler import Lease, schedule
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched scheduler") from None
 
+    access = Access(header or (), token_file, user, password_file, ca_cert, cert, key)
+    sources = Sources(prometheus, access, select or (), history_days, calls, round_trips)
     policy = choose_policy(profile)
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
         return complete(policy, ANY_CLUSTER, kubernetes).load_scheduler().named(scheduler_name)
 
     names = [one.scheduler_name for one in configure(None).profiles]
-    refuse_missing_inputs(lambda: configure(None), "ksched scheduler")
+    refuse_missing_inputs(lambda: configure(None), "ksched scheduler", sources.options)
     if bind and scheduler_name is None and "default-scheduler" in names:
         raise InputError(
             "the cluster's own scheduler already binds the pods of default-scheduler",
@@ -69,8 +105,8 @@ def scheduler(
             hint="choose another name with --scheduler-name, or pass default-scheduler explicitly",
         )
     place = Lease(*_parts(lease or f"kube-system/ksched-{names[0]}")) if bind else None
-    with failing_on_missing_inputs(), suppress(asyncio.CancelledError):  # by SIGTERM
-        asyncio.run(schedule(kubeconfig, configure, place, typer.echo, warn))
+    with providing(sources, warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
+        asyncio.run(schedule(kubeconfig, configure, place, typer.echo, warn, attach))
 
 
 def _parts(lease: str) -> list[str]:
@@ -93,7 +129,7 @@ def not_installed(error: ModuleNotFoundError, command: str, extra: str = "live")
 
 
 def extender(
-    profile: ProfileOption = None,
+    profile: PolicyOption = None,
     kubeconfig: Annotated[
         Path | None,
         typer.Option(
@@ -111,6 +147,18 @@ def extender(
             show_default="--kubeconfig",
         ),
     ] = None,
+    calls: CallsOption = None,
+    round_trips: RoundTripsOption = None,
+    prometheus: PrometheusOption = None,
+    history_days: HistoryDaysOption = 7,
+    select: prometheus_options.Select = None,
+    header: prometheus_options.Header = None,
+    token_file: prometheus_options.TokenFile = None,
+    user: prometheus_options.User = None,
+    password_file: prometheus_options.PasswordFile = None,
+    ca_cert: prometheus_options.CaCert = None,
+    cert: prometheus_options.Cert = None,
+    key: prometheus_options.Key = None,
 ) -> None:
     """Serve a policy as a kube-scheduler extender (filter and prioritize).
 
@@ -120,22 +168,28 @@ def extender(
     import yaml
 
     from ksched.experiments.inspection.chosen_policy import choose_policy
-    from ksched.live.missing_inputs import failing_on_missing_inputs, refuse_missing_inputs
+    from ksched.live.inputs import Sources, providing
+    from ksched.live.missing_inputs import refuse_missing_inputs
     from ksched.runs.policies import ClusterTraits, complete
+    from ksched.traces.prometheus.client import Access
 
     try:
         from ksched.live.extender import caller, serve
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched extender") from None
 
+    access = Access(header or (), token_file, user, password_file, ca_cert, cert, key)
+    sources = Sources(prometheus, access, select or (), history_days, calls, round_trips)
     policy = choose_policy(profile)
+    if kubeconfig is None and (options := sources.options - {"--round-trips"}):
+        raise InputError("the extender needs to see the pods on the nodes", where=min(options), hint="add --kubeconfig")
     cluster = ClusterTraits(shares_gpus=True)  # gangs are left to the calling scheduler, which owns the queue
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
         return complete(policy, cluster, kubernetes).load_scheduler()
 
     answering = configure(None).profiles[0]
-    refuse_missing_inputs(lambda: configure(None), "ksched extender")
+    refuse_missing_inputs(lambda: configure(None), "ksched extender", sources.options)
     with listen(host, port) as listening:
         url = f"http://{f'[{host}]' if ':' in host else host}:{listening.getsockname()[1]}"
         credentials = scheduler_kubeconfig or kubeconfig
@@ -144,5 +198,5 @@ def extender(
         )
         if credentials is None:
             text += "# For a kube-scheduler inside a pod. For any other, pass --scheduler-kubeconfig FILE.\n"
-        with failing_on_missing_inputs(), suppress(asyncio.CancelledError):  # by SIGTERM
-            asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn))
+        with providing(sources, warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
+            asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn, attach))

@@ -39,6 +39,7 @@ from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.extender_choices import Choices
 from ksched.live.extender_hooks import ALTERNATIVE, check_hooks, gang_problem
+from ksched.live.inputs import Attach
 from ksched.live.parsing import UNUSABLE, Parser
 from ksched.live.scheduler import Configure, LiveScheduler, first_error, free_memory, nearest_version
 from ksched.live.usage import LiveUsage
@@ -413,6 +414,7 @@ async def serve(
     listening: socket.socket,
     ready: Callable[[], object],
     warn: Callable[[str], object],
+    attach: Attach | None = None,
 ) -> None:
     """Serve on ``listening`` until terminated, watching the cluster if there is a ``kubeconfig``.
 
@@ -433,7 +435,9 @@ async def serve(
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))
                 configuration = configure(nearest_version(await connection.version()))
                 profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
-                live = LiveScheduler(connection, replace(configuration, profiles=(profile,)), warn, writes=False)
+                live = LiveScheduler(
+                    connection, replace(configuration, profiles=(profile,)), warn, writes=False, attach=attach
+                )
                 cluster = WatchedCluster(live, warn)
                 extender = Extender(cluster.framework, warn, cluster)
                 background = live.run

@@ -1,62 +1,70 @@
-"""Refuse a policy that reads past usage or the network, which the API of a real cluster does not have."""
+"""Refuse a policy that reads the usage history or the network in a real cluster, unless an option supplies it."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Container
+from contextlib import suppress
 from types import CodeType, FunctionType
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from ksched.errors import InputError, PluginError
 from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.configure.private_copy import own_copy
-from ksched.tables import PodView
+from ksched.tables import NodeTable, PodView
+from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.factories import make_node, make_pod, make_table
-from ksched.tables.network import Network, showing_network
+from ksched.tables.network import Network, showing_network, shown_network
 from ksched.tables.usage_history import showing
 
 _ACCESSORS = frozenset({"usage_history", "usage_by_pod", "peers", "latency"})
 
 
 class _Refusing:
-    """An input that fails the pod for which it is read."""
+    """Stands for a missing input, and fails the pod for which it is read. ``refusal`` is its latest error."""
 
-    problem: str
-    hint: str
+    refusal: PluginError | None = None
 
-    def __init__(self) -> None:
-        self.was_read = False
-
-    def refuse(self, *arguments: object, **keywords: object) -> NoReturn:
-        self.was_read = True
-        raise PluginError(self.problem, hint=self.hint)
+    def _refuse(self, what: str, option: str) -> NoReturn:
+        self.refusal = PluginError(
+            f"the policy reads {what}, which a cluster's API does not have", hint=f"add {option}"
+        )
+        raise self.refusal
 
 
-class _RefusingHistory(_Refusing):
-    problem = "the policy reads past usage, but a cluster's metrics API has only the present"
-    hint = "read nodes.usage instead, or study the policy with `ksched compare`"
-    of_pod = of_nodes = samples = _Refusing.refuse
+class RefusingHistory(_Refusing):
+    """The usage history of a cluster without Prometheus."""
+
+    def of_pod(self, *arguments: Any, **keywords: Any) -> NoReturn:
+        self._refuse("the usage history", "--prometheus URL")
+
+    of_nodes = samples = of_pod
 
 
-class _RefusingNetwork(_Refusing, Network):
-    problem = "the policy reads calls or round trips, but a cluster's API has neither"
-    hint = "study the policy with `ksched compare --calls FILE`"
-    links = latency = _Refusing.refuse
+class RefusingNetwork(_Refusing, Network):
+    """A network without calls. It has the ``round_trips`` of another, if that is given."""
+
+    def __init__(self, round_trips: Network | None) -> None:
+        self._round_trips = round_trips
+
+    def links(self, *arguments: Any, **keywords: Any) -> NoReturn:
+        self._refuse("calls", "--calls FILE")
+
+    call_graph = links
+
+    def latency(self, table: NodeTable, callers: IntArray, called: IntArray) -> FloatArray:
+        if self._round_trips is None:
+            self._refuse("round trips", "--round-trips FILE")
+        return self._round_trips.latency(table, callers, called)
 
 
-@contextmanager
-def failing_on_missing_inputs() -> Iterator[tuple[_Refusing, ...]]:
-    """Fail each pod for which a plugin reads one of these inputs."""
-    history = _RefusingHistory()
-    network = _RefusingNetwork()
-    with showing(history), showing_network(network):
-        yield history, network
-
-
-def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str) -> None:
-    """Raise InputError if a private copy of a policy reads one while it places an ordinary pod."""
-    with own_copy(), failing_on_missing_inputs() as inputs:
+def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str, options: Container[str] = ()) -> None:
+    """Raise InputError if a private copy of a policy reads, for an ordinary pod, what none of the ``options`` gives."""
+    history = None if "--prometheus" in options else RefusingHistory()
+    network = None if "--calls" in options else RefusingNetwork(shown_network() if "--round-trips" in options else None)
+    if history is None and network is None:
+        return
+    with own_copy(), showing(history), showing_network(network):
         for profile in load().profiles:
             if profile.extenders:  # they are real services
                 continue
@@ -69,9 +77,9 @@ def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str
             with suppress(PluginError):  # a plugin may need what only the real cluster has
                 framework = Framework(profile, table)
                 framework.schedule(pod, framework.new_cycle(pod))
-    for missing in inputs:
-        if missing.was_read:
-            raise InputError(missing.problem, where=where, hint=missing.hint)
+    for missing in (history, network):
+        if missing is not None and missing.refusal is not None:
+            raise InputError(missing.refusal.message, where=where, hint=missing.refusal.hint)
 
 
 def _may_read(plugin: type) -> bool:

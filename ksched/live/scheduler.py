@@ -32,6 +32,7 @@ from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
 from ksched.live.expected_pods import expected_pods
+from ksched.live.inputs import Attach
 from ksched.live.leadership import Leadership
 from ksched.live.parsing import Parser
 from ksched.live.permissions import check_move_permissions
@@ -113,6 +114,7 @@ async def schedule(
     lease: Lease | None,
     log: Callable[[str], object],
     warn: Callable[[str], object],
+    attach: Attach | None = None,
 ) -> None:
     """Schedule the pods of a cluster until the process is terminated.
 
@@ -134,7 +136,13 @@ async def schedule(
                     recorders.append(events := Events(connection))
                     tasks.create_task(events.run())
                 await LiveScheduler(
-                    connection, configuration, warn, recorders, writes=lease is not None, allows_moves=allows_moves
+                    connection,
+                    configuration,
+                    warn,
+                    recorders,
+                    writes=lease is not None,
+                    allows_moves=allows_moves,
+                    attach=attach,
                 ).run()
 
 
@@ -174,7 +182,9 @@ class LiveScheduler:
         *,
         writes: bool,
         allows_moves: bool = True,
+        attach: Attach | None = None,
     ) -> None:
+        self._attach = attach
         self._allows_moves = allows_moves
         self._connection = connection
         self._configuration = configuration if writes else _without_pre_bind(configuration)
@@ -214,6 +224,8 @@ class LiveScheduler:
         self._usage.origin = kernel.began
         api = self._api_type(self._connection, kernel, tasks, self._parser, self._warn)
         self._scheduler = scheduler = self._build(kernel, api)
+        if self._attach is not None:
+            self._attach(scheduler, kernel)
         tasks.create_task(free_memory(_frameworks(scheduler)))
         try:
             with warning_after_decisions(scheduler, self._warn):

@@ -22,7 +22,7 @@ from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
-from ksched.tables.network import Network, Site, showing_network
+from ksched.tables.network import Network, showing_network
 from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
@@ -95,6 +95,7 @@ class TrafficFeature(Feature[TrafficOptions]):
             notes.append("calls: UDP requests are spread over the replicas like those of TCP")
         yield from of_kind(CALL_READING, notes, Rank.NOTE)
         yield from members.describe_external()
+        yield from members.describe_services()
         yield from self._topology.describe_unused(members.calls)
         if self.options.unit is None:
             yield from weights.check_sizes(members.calls)
@@ -149,14 +150,15 @@ class TrafficFeature(Feature[TrafficOptions]):
             lambda pod: members.links((pod.namespace, pod.job), kernel.now, self._topology),
             wanted.in_all if self._is_snapshot else lambda jobs: wanted.at(kernel.now, jobs),
             self._topology.distances,
+            members.call_graph(),
         )
-        self._sites: dict[str, Site] = {}
+        self._nodes: dict[str, Node] = {}
         self._lives: dict[str, list[int]] = {}
         """When each node joined, left, joined again and so on (us)."""
         cluster.api.observe(Node, self._node_changed)
 
     def _node_changed(self, event: WatchEvent) -> None:
-        self._sites[event.object.name] = self._topology.distances.site_of(event.object)
+        self._nodes[event.object.name] = event.object
         times = self._lives.setdefault(event.object.name, [])
         is_present = len(times) % 2 == 1
         if is_present == (event.type == DELETED):
@@ -191,8 +193,15 @@ class TrafficFeature(Feature[TrafficOptions]):
         return records
 
     @classmethod
-    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
-        return {"lacked_calls": ("traffic", "calls") in missing}
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
+        facts: dict[str, Any] = {"lacked_calls": ("traffic", "calls") in missing}
+        for feature in cast("AssembledCluster", cluster).features:
+            if isinstance(feature, cls):
+                members = feature._members
+                facts["routing"] = sorted(
+                    {members.routing(call, feature.options.service).value for call in members.calls}
+                )
+        return facts
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         return {} if self._flows is None else self._flows.finish().tables()
@@ -211,12 +220,14 @@ class TrafficFeature(Feature[TrafficOptions]):
         for node, times in enumerate(self._lives.values()):
             stays += [(node, begin, begin, end) for begin, end in zip(times[::2], [*times, end_us][1::2], strict=False)]
         nodes = Stays(*np.array(stays, np.int64).reshape(-1, 4).T)
-        placed = PlacedTraffic(self._members, options, self._topology, pods, self._sites, nodes, end_us)
+        placed = PlacedTraffic(self._members, options, self._topology, pods, list(self._nodes.values()), nodes, end_us)
         tables = {"locality": placed.locality()}
         if self._flows is None:
             tables |= placed.requests().tables()
         if (recorded := self._recorded_placement()) is not None:
-            placed = PlacedTraffic(self._members, options, self._topology, recorded, self._sites, nodes, end_us)
+            placed = PlacedTraffic(
+                self._members, options, self._topology, recorded, list(self._nodes.values()), nodes, end_us
+            )
             tables["recorded_locality"] = placed.locality()
             tables["recorded_traffic"] = placed.requests().tables()["traffic"]
         return tables

@@ -6,19 +6,21 @@ column for each node that either has used. All results are sums over these.
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
 import pyarrow as pa
 
+from ksched.cluster.controllers.services.topology_hints import hint_counts, zone_shares
 from ksched.features.traffic.log import FAR, NODE, ZONE, CallResult, TrafficLog, texts
 from ksched.features.traffic.members import Members
 from ksched.features.traffic.options import Call, TrafficOptions
-from ksched.features.traffic.routing import Routing, routing_of
+from ksched.features.traffic.routing import Routing
 from ksched.features.traffic.stays import Stays, as_synced
 from ksched.features.traffic.topology import Topology
+from ksched.objects import Node
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
 from ksched.tables.network import Site
 
@@ -52,6 +54,18 @@ def _chances(routing: Routing, on_node: FloatArray, in_zone: FloatArray, lacks_z
     return _Chances(zone + _share(by_node, on_node), zone, far)
 
 
+def _hinted_chances(zones: Sequence[str], endpoints: FloatArray, shares: Mapping[str, float]) -> FloatArray:
+    """Return the chance of each single replica under topology-aware hints, float64[caller's zone, replica's zone]."""
+    by_name: Counter[str] = Counter()
+    for zone, replicas in zip(zones, endpoints.tolist(), strict=True):
+        by_name[zone] += round(replicas)
+    hints = hint_counts(shares, by_name)
+    used = np.array([[hints[caller, zone] / max(by_name[zone], 1) for zone in zones] for caller in zones])
+    used = used.reshape(len(zones), len(zones))
+    used[~used.any(axis=1)] = 1  # without a hint for its zone, kube-proxy uses all endpoints
+    return _share(used, (used @ endpoints)[:, None])
+
+
 class _Sides(NamedTuple):
     """The pods of a call. Requests go to the ``endpoints``, of which the ``called`` ones answer."""
 
@@ -70,7 +84,13 @@ class _Stretches:
     """
 
     def __init__(
-        self, sides: _Sides, edges: Int64Array, nodes: Int64Array, sites: Sequence[Site], routing: Routing
+        self,
+        sides: _Sides,
+        edges: Int64Array,
+        nodes: Int64Array,
+        sites: Sequence[Site],
+        routing: Routing,
+        shares_at: Callable[[int], Mapping[str, float]],
     ) -> None:
         self.edges = edges
         self.nodes = nodes
@@ -82,12 +102,34 @@ class _Stretches:
         self.of_site = (self.site[:, None] == np.arange(len(self.sites))).astype(np.float64)
         self.by_site = self.called @ self.of_site
         zones = sorted({site.area for site in self.sites})
-        self._zone = np.array([zones.index(site.area) for site in self.sites], np.int64)[self.site]
+        self._zone_of_site = np.array([zones.index(site.area) for site in self.sites], np.int64)
+        self._zone = self._zone_of_site[self.site]
         self._of_zone = (self._zone[:, None] == np.arange(len(zones))).astype(np.float64)
         self.in_zone = self._zone_sums(self.called)
         lacks_zone = np.array([not site.zone for site in self.sites], np.bool_)[self.site]
         self.chances = _chances(routing, self.endpoints, self._zone_sums(self.endpoints), lacks_zone)
+        self._reach = 1 - np.eye(len(zones))[None]
+        """By stretch, a factor on ``chances.far`` from each zone to each other."""
+        if routing is Routing.HINTED:
+            self._follow_hints([zone.zone for zone in zones], shares_at)
         self.sent = _share(self.callers, self.callers.sum(axis=1, keepdims=True))
+
+    def _follow_hints(self, zones: Sequence[str], shares_at: Callable[[int], Mapping[str, float]]) -> None:
+        stretches = zip(self.endpoints @ self._of_zone, self.edges[:-1].tolist(), strict=True)
+        chances = np.array([_hinted_chances(zones, endpoints, shares_at(time)) for endpoints, time in stretches])
+        at_home = chances[:, self._zone, self._zone]
+        self.chances = _Chances(at_home, at_home, np.ones_like(at_home))
+        self._reach = self._reach * chances
+
+    def _far_sums(self, values: FloatArray, reach: FloatArray) -> FloatArray:
+        """Give each node the sum over the other zones, weighted by ``reach`` from its own."""
+        return np.asarray((reach @ (values @ self._of_zone)[:, :, None])[:, self._zone, 0])
+
+    def _chance_of(self, replicas: FloatArray) -> FloatArray:
+        """Return the chance that a request from each node goes to one of some replicas."""
+        node, zone, far = self.chances
+        near = node * replicas + zone * (self._zone_sums(replicas) - replicas)
+        return np.asarray(near + far * self._far_sums(replicas, self._reach))
 
     def _zone_sums(self, values: FloatArray) -> FloatArray:
         """Give each node the sum over its zone."""
@@ -111,8 +153,8 @@ class _Stretches:
     def received(self) -> FloatArray:
         """Return the share of the requests that goes to each node."""
         node, zone, far = (self.sent * chance for chance in self.chances)
-        from_zone = self._zone_sums(zone - far)
-        return np.asarray(self.called * (node - zone + from_zone + far.sum(axis=1, keepdims=True)))
+        from_afar = self._far_sums(far, self._reach.transpose(0, 2, 1))
+        return np.asarray(self.called * (node - zone + self._zone_sums(zone) + from_afar))
 
     def outcomes(self, log: TrafficLog, number: int, *, outside: bool) -> Iterator[tuple[CallResult, FloatArray]]:
         """Yield the share of each outcome. A request whose answer is late is tried again."""
@@ -134,12 +176,8 @@ class _Stretches:
 
     def _unanswered(self) -> FloatArray:
         """Return the chance that a request from each node finds no endpoint, or one whose pod is gone."""
-        node, zone, far = self.chances
-        gone = self.endpoints - self.called
-        in_zone = self._zone_sums(gone)
-        chance = node * gone + zone * (in_zone - gone) + far * (gone.sum(axis=1, keepdims=True) - in_zone)
-        has_endpoint = (node > 0) & self.endpoints.any(axis=1, keepdims=True)
-        return np.where(has_endpoint, chance, 1.0)
+        has_endpoint = self._chance_of(self.endpoints) > 0
+        return np.where(has_endpoint, self._chance_of(self.endpoints - self.called), 1.0)
 
     def _first_tries(self) -> Iterator[tuple[CallResult, BoolArray, FloatArray]]:
         for number, source in enumerate(self.sites):
@@ -149,13 +187,14 @@ class _Stretches:
             node, zone, far = (chance[:, own] for chance in self.chances)
             yield CallResult(NODE, 1, source, source), own, node * self.called[:, own]
             yield CallResult(ZONE, 1, source, source), own, zone * (self.by_site[:, [number]] - self.called[:, own])
-            for target, replicas in zip(self.sites, self.by_site.T, strict=True):
+            reach = self._reach[:, self._zone_of_site[number], self._zone_of_site]
+            for target, replicas, factor in zip(self.sites, self.by_site.T, reach.T, strict=True):
                 if target == source or not replicas.any():
                     continue
                 if target.area == source.area:
                     yield CallResult(ZONE, 1, source, target), own, zone * replicas[:, None]
                 else:
-                    yield CallResult(FAR, 1, source, target), own, far * replicas[:, None]
+                    yield CallResult(FAR, 1, source, target), own, far * (factor * replicas)[:, None]
 
 
 def held_placement(pods: pa.Table) -> pa.Table:
@@ -173,7 +212,7 @@ def lasting_pods(jobs: Sequence[str], nodes: Sequence[str | None]) -> pa.Table:
 
 
 class PlacedTraffic:
-    """The calls of a finished run, given its table ``pods``, and the ``sites`` and stays of its ``nodes``."""
+    """The calls of a finished run, given its table ``pods``, and the ``objects`` and stays of its ``nodes``."""
 
     def __init__(
         self,
@@ -181,7 +220,7 @@ class PlacedTraffic:
         options: TrafficOptions,
         topology: Topology,
         pods: pa.Table,
-        sites: Mapping[str, Site],
+        objects: Sequence[Node],
         nodes: Stays,
         end_us: int,
     ) -> None:
@@ -189,7 +228,11 @@ class PlacedTraffic:
         self._options = options
         self._weights = members.traffic
         self._topology = topology
-        self._sites = list(sites.values())
+        self._members = members
+        self._objects = objects
+        self._shares: dict[int, dict[str, float]] = {}
+        self._node_changes = np.union1d(nodes.begin, nodes.end)
+        self._sites = list(map(topology.distances.site_of, objects))
         # An external end is like one replica on a node of its own.
         self._external: dict[Site, Stays] = {}
         for site in dict.fromkeys(filter(None, map(topology.external_site, self._calls))):
@@ -200,7 +243,7 @@ class PlacedTraffic:
         self._bins = np.arange(-(-1000 * end_us // options.interval) + 1) * options.interval // 1000
         times = (pods[name].fill_null(end_us).to_numpy() for name in ("t_create_us", "t_running_us", "t_end_us"))
         created, begin, end = times
-        numbers = {name: number for number, name in enumerate(sites)}
+        numbers = {node.name: number for number, node in enumerate(objects)}
         node = np.array([numbers.get(name, -1) for name in pods["node"].to_pylist()], np.int64)
         stays = Stays(np.where(begin < end, node, -1), created, np.minimum(begin, end), end)
         rows: defaultdict[str, list[int]] = defaultdict(list)
@@ -276,7 +319,15 @@ class PlacedTraffic:
     def _routing(self, call: Call) -> Routing:
         if self._topology.external_site(call):  # no node's kube-proxy chooses the replica
             return Routing.RANDOM
-        return routing_of(self._options.service, outside=call.caller is None)
+        return self._members.routing(call, self._options.service)
+
+    def _shares_at(self, time_us: int) -> dict[str, float]:
+        """Return each zone's share of the CPU at a time."""
+        changes = int(self._node_changes.searchsorted(time_us, "right"))
+        if changes not in self._shares:
+            present = self._nodes.node[(self._nodes.begin <= time_us) & (time_us < self._nodes.end)]
+            self._shares[changes] = zone_shares(self._objects[node] for node in present.tolist())
+        return self._shares[changes]
 
     def _callers(self, call: Call) -> Stays:
         if call.caller is not None:
@@ -300,10 +351,13 @@ class PlacedTraffic:
         first_us = call.begin // 1000
         last_us = self._end_us if call.end is None else min(call.end // 1000, self._end_us)
         times = np.concatenate([[first_us, last_us], *(values for side in sides for values in side[1:])])
+        routing = self._routing(call)
+        if routing is Routing.HINTED:
+            times = np.concatenate([times, self._node_changes])
         edges = np.unique(times[(times >= first_us) & (times <= last_us)])
         nodes = np.unique(np.concatenate([side.node[side.node >= 0] for side in sides]))
         for part in _parts(edges, len(nodes)):
-            yield _Stretches(sides, part, nodes, self._sites, self._routing(call))
+            yield _Stretches(sides, part, nodes, self._sites, routing, self._shares_at)
 
     def _seconds(self, edges: Int64Array, values: FloatArray) -> FloatArray:
         """Integrate values, which hold between ``edges``, over each interval."""

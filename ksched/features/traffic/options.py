@@ -46,9 +46,9 @@ class Call(Options):
     """One workload that calls another."""
 
     caller: str | None = Field(
-        None, description="the caller: the name or the `app` of workloads; default: clients outside the cluster"
+        None, description="the caller: a workload, a Service or an `app`; default: clients outside the cluster"
     )
-    called: str = Field(description="the callee, reached through a Service: the name or the `app` of workloads")
+    called: str = Field(description="the callee: a Service by its name or DNS name, a workload or an `app`")
     rate: PositiveFloat = Field(description="requests per second, summed over the caller's pods")
     request: Bytes = Field(0, description="request size in bytes (`2Ki`)")
     answer: Bytes = Field(0, description="response size in bytes")
@@ -108,7 +108,9 @@ class TrafficOptions(Options):
         description="what traffic means in metrics and plugins; default: `bytes` if all calls have a size, even of 0",
     )
     service: dict[str, Any] = Field(
-        {}, description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`"
+        {},
+        description="fields of the `spec` of all Services, such as `{trafficDistribution: PreferClose}`; "
+        "a routing field here replaces all routing rules of the cluster's own Services",
     )
     latency: Latencies = Field(Latencies(), description="round-trip times between pods")
     round_trips: tuple[RoundTrip, ...] | str = Field(

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 import numpy as np
 import pandas as pd
 
-from ksched.features.traffic.routing import routing_of
+from ksched.features.traffic.routing import ServiceRules
 from ksched.question import TRAFFIC
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import Assumptions
@@ -216,9 +218,14 @@ def with_assumptions(comparison: Comparison, assumptions: Assumptions) -> Assump
         traffic = (run.config.get("cluster") or {}).get("traffic") or {}
         if "unit" in traffic:
             units.add(traffic["unit"])
-        for is_outside in {call.get("caller") is None for call in traffic.get("calls", ())}:
-            rules.add(routing_of(traffic.get("service", {}), outside=is_outside).value)
+        rules.update(run.facts.get("routing") or _routing_of_all(traffic))
     return replace(assumptions, routing=tuple(sorted(rules)), traffic_units=tuple(sorted(units)))
+
+
+def _routing_of_all(traffic: Mapping[str, Any]) -> set[str]:
+    """Name the routing of a run of an earlier release, in which all Services had the same."""
+    rules = ServiceRules.of_spec(traffic.get("service", {})) or ServiceRules()
+    return {rules.routing(outside=call.get("caller") is None).value for call in traffic.get("calls", ())}
 
 
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")

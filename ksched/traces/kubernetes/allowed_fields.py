@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, TypeAlias
 
+from ksched.objects.wellknown import ROUTING_FIELDS, TOPOLOGY_ANNOTATIONS
 from ksched.traces.kubernetes.chosen_annotations import chosen_annotations
 
 Rule: TypeAlias = "dict[str, Rule] | str | Callable[[Any], Any] | None"
@@ -76,6 +77,7 @@ ANNOTATIONS = (
     REQUEST_USES,
     ARGO_CD_TRACKING,
     HELM_RELEASE,
+    *TOPOLOGY_ANNOTATIONS,
     *(f"alibabacloud.com/gpu-{name}" for name in ("card-model", "count", "index", "milli")),
     "batch.kubernetes.io/job-completion-index",
     "cluster-autoscaler.kubernetes.io/pod-scale-up-delay",
@@ -102,6 +104,17 @@ ANNOTATIONS = (
     "volume.kubernetes.io/storage-provisioner",
 )
 _ANNOTATIONS: Rule = dict.fromkeys(ANNOTATIONS)
+
+
+def _service_spec(spec: Mapping[str, Any]) -> Any:
+    kept = _kept(spec, _fields("ipFamilies", ports=_fields("name port protocol targetPort"), selector=_MAP))
+    if spec.get("clusterIP") == "None":  # its clients choose a pod themselves
+        return kept
+    routing = _kept(spec, _fields(" ".join(ROUTING_FIELDS)))
+    kept |= {name: value for name, value in routing.items() if value != "Cluster"}
+    if "externalTrafficPolicy" in kept:  # it is valid only on an exposed Service
+        kept |= _kept(spec, _fields("type"))
+    return kept
 
 
 def _annotations(annotations: Mapping[str, Any]) -> Any:
@@ -424,7 +437,7 @@ _BODIES = {
     "Topology": _fields(spec=_fields(levels=_fields("nodeLabel"))),
     "WorkloadPriorityClass": _fields("value"),
     "NodePool": _fields(spec=_NODE_POOL),
-    "Service": _fields(spec=_fields("ipFamilies", ports=_fields("name port protocol targetPort"), selector=_MAP)),
+    "Service": _fields(spec=_service_spec),
     "LimitRange": _fields(
         spec=_fields(limits=_fields("type") | _each("default defaultRequest max maxLimitRequestRatio min", _MAP))
     ),

@@ -8,7 +8,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cache
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 import pyarrow as pa
@@ -26,6 +26,7 @@ from ksched.objects import (
     pod_requests,
 )
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.core.networking import Service
 from ksched.objects.core.pod import PodStatus
 from ksched.objects.daemons import DaemonNodes, daemon_tolerations
 from ksched.objects.kueue_labels import absences_of
@@ -36,6 +37,7 @@ from ksched.objects.wellknown import (
     DEFAULT_NAMESPACE,
     JOB_ANNOTATION,
     MIRROR_POD,
+    ROUTING_FIELDS,
     RUNNING,
     WORKLOAD_ANNOTATION,
 )
@@ -175,7 +177,7 @@ def _budget_at(states: _BudgetStates, time_us: float) -> PodDisruptionBudget | N
 def _parsed_objects(trace: Trace) -> tuple[KubeObject, ...]:
     """Parse the table ``objects``, without custom resources and without autoscalers, which must not act in a replay."""
     return tuple(
-        parse(manifest, where=where, lenient=True)
+        parse(_without_routing(manifest), where=where, lenient=True)
         for manifest, where in _manifests(trace)
         if manifest.get("kind") != HorizontalPodAutoscaler.KIND and GroupKind.of(manifest) not in CONFIGURATION
     )
@@ -208,6 +210,20 @@ def recorded_node_pools(trace: Trace) -> list[dict[str, Any]]:
 def recorded_pod_autoscalers(trace: Trace) -> list[dict[str, Any]]:
     """List the manifests of the HorizontalPodAutoscalers in a dump, or in the snapshot of a history."""
     return [manifest for manifest, _ in _manifests(trace) if manifest.get("kind") == HorizontalPodAutoscaler.KIND]
+
+
+def recorded_services(trace: Trace) -> list[Service]:
+    """Return the Services of a trace, with their routing rules."""
+    services = (pair for pair in _manifests(trace) if pair[0].get("kind") == Service.KIND)
+    return [cast(Service, parse(manifest, where=where, lenient=True)) for manifest, where in services]
+
+
+def _without_routing(manifest: dict[str, Any]) -> dict[str, Any]:
+    """Drop a Service's routing: in a replay it is headless, and serves only to spread its pods."""
+    if manifest.get("kind") != Service.KIND:
+        return manifest
+    spec = {name: value for name, value in (manifest.get("spec") or {}).items() if name not in ROUTING_FIELDS}
+    return manifest | {"spec": spec}
 
 
 def _manifests(trace: Trace) -> Iterator[tuple[dict[str, Any], str]]:

@@ -12,7 +12,13 @@ from typing import Any
 from ksched.objects.core.volume_claims import BIND_COMPLETED
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.kueue_labels import POD_GROUP_NAME
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER, MIRROR_POD
+from ksched.objects.wellknown import (
+    DEFAULT_NAMESPACE,
+    DEFAULT_SCHEDULER,
+    MIRROR_POD,
+    ROUTING_FIELDS,
+    TOPOLOGY_ANNOTATIONS,
+)
 from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS, allowed
 from ksched.traces.kubernetes.chosen_annotations import chosen_annotations
 from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
@@ -34,7 +40,7 @@ _VOLUME_SOURCES = (
 _OBJECT_FIELDS: dict[str, tuple[str, ...]] = {
     "Namespace": (),
     "PriorityClass": ("value", "globalDefault", "preemptionPolicy"),
-    "Service": ("spec.selector",),
+    "Service": ("spec.selector", *(f"spec.{name}" for name in ROUTING_FIELDS)),
     "ReplicaSet": ("spec.selector",),
     "StatefulSet": ("spec.selector",),
     "ReplicationController": ("spec.selector",),
@@ -62,7 +68,11 @@ KINDS = frozenset(_OBJECT_FIELDS)
 """The kinds beside nodes and pods that every import reads."""
 _OBJECT_FIELDS["HorizontalPodAutoscaler"] = ("spec",)  # only of a dump: a history has the pods that it added
 _OBJECT_FIELDS |= {kind: ("spec", "value", "status.fairSharing") for _, kind in CONFIGURATION}
-_OBJECT_ANNOTATIONS = ("storageclass.kubernetes.io/is-default-class", "volume.beta.kubernetes.io/storage-class")
+_OBJECT_ANNOTATIONS = (
+    "storageclass.kubernetes.io/is-default-class",
+    "volume.beta.kubernetes.io/storage-class",
+    *TOPOLOGY_ANNOTATIONS,
+)
 
 
 def canonical(value: Any) -> str:

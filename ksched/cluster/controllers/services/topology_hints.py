@@ -16,10 +16,8 @@ from ksched.cluster.controllers.services.service_pods import Key
 from ksched.objects import CPU
 from ksched.objects.core.networking import Endpoint, EndpointHints, EndpointSlice, ForZone, Service
 from ksched.objects.core.node import Node
-from ksched.objects.wellknown import ZONE_LABEL
+from ksched.objects.wellknown import TOPOLOGY_ANNOTATIONS, ZONE_LABEL
 
-ANNOTATIONS = ("service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode")
-"""The older one decides where both are there."""
 MOST_OVERLOAD = 0.2
 """Maximum relative overload of an endpoint."""
 _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
@@ -35,7 +33,7 @@ class Allocation(NamedTuple):
 def is_auto(service: Service) -> bool:
     """Return whether endpoints are divided by zone."""
     annotations = service.metadata.annotations
-    chosen = next((annotations[name] for name in ANNOTATIONS if name in annotations), "")
+    chosen = next((annotations[name] for name in TOPOLOGY_ANNOTATIONS if name in annotations), "")
     return chosen in ("Auto", "auto")
 
 
@@ -65,13 +63,12 @@ class TopologyHints:
     def shares(self) -> dict[str, float]:
         """Return each zone's share of CPU; {} if it is unknown for a node or there is only one zone."""
         if self._shares is None:
-            self._shares = _shares(filter(self._counts, self._nodes.list()))
+            self._shares = zone_shares(filter(self._is_ready, self._nodes.list()))
         return self._shares
 
-    def _counts(self, node: Node) -> bool:
+    def _is_ready(self, node: Node) -> bool:
         ready = ready_status(node)
-        is_ready = ready == "True" or (ready is None and not self._context.is_full_control_plane)
-        return is_ready and not any(label in node.metadata.labels for label in _CONTROL_PLANE)
+        return ready == "True" or (ready is None and not self._context.is_full_control_plane)
 
     def divide(
         self, key: Key, family: str, changing: Sequence[EndpointSlice], unchanged: Sequence[EndpointSlice]
@@ -110,9 +107,24 @@ def allocate(shares: Mapping[str, float], endpoints: int) -> dict[str, Allocatio
     return {zone: Allocation(max(shares[zone] * endpoints, count), count + spare) for zone, count in least.items()}
 
 
-def _shares(nodes: Iterable[Node]) -> dict[str, float]:
+def hint_counts(shares: Mapping[str, float], endpoints: Counter[str]) -> Counter[tuple[str, str]]:
+    """Count new endpoints by the zone of their hint and their own zone. The result is empty if they get no hints."""
+    allocations = allocate(shares, endpoints.total())
+    if allocations is None or endpoints[""]:
+        return Counter()
+    counts = Counter({(zone, zone): count for zone, count in endpoints.items()})
+    for giver, takers in _moves(allocations, endpoints).items():
+        counts[giver, giver] -= len(takers)
+        counts.update((taker, giver) for taker in takers)
+    return +counts
+
+
+def zone_shares(nodes: Iterable[Node]) -> dict[str, float]:
+    """Return each zone's share of the CPU of some ready nodes, without those of the control plane."""
     processors: Counter[str] = Counter()
     for node in nodes:
+        if any(label in node.metadata.labels for label in _CONTROL_PLANE):
+            continue
         zone, cpu = node.metadata.labels.get(ZONE_LABEL), node.status.allocatable.get(CPU)
         if not zone or not cpu:
             return {}
