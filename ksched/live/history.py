@@ -78,7 +78,9 @@ class LiveHistory:
         self._combined: dict[tuple[Owner, str, str, int], AnyArray] = {}
         self._sums: WeakKeyDictionary[NodeTable, dict[Query, _NodeSums]] = WeakKeyDictionary()
 
-    def __len__(self) -> int:
+    @property
+    def services(self) -> int:
+        """The number of services that have samples."""
         return len(self._services)
 
     def now(self) -> int:

@@ -66,13 +66,13 @@ class _Reader:
         require_one_cluster(queries, Span(now - 2 * WINDOW_S, now))
         self._warn(f"reading the usage history from {queries.address}")
         self.refresh()
-        if not len(self._history):
+        if not self._history.services:
             self._warn(f"Prometheus has no samples of {WORKING_SET}, so all usage is unknown; let it scrape cAdvisor")
         elif not self._has_owners:
             hint = "let it scrape kube-state-metrics, which tells whose replica a pod is"
             raise InputError("has no samples of kube_pod_info", where=queries.address, hint=hint)
         else:
-            self._warn(f"read the usage history of {count(len(self._history), 'workload', ',')}")
+            self._warn(f"read the usage history of {count(self._history.services, 'workload', ',')}")
 
     def follow(self, stop: threading.Event) -> None:
         """Refresh until ``stop`` is set."""

@@ -176,9 +176,10 @@ def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
 
 def reduced_object(manifest: Mapping[str, Any]) -> Json:
     """Reduce an object of one of :data:`KINDS` or ``CONFIGURATION``, or a HorizontalPodAutoscaler."""
+    is_headless = at(manifest, "spec.clusterIP") == "None"  # then kube-proxy reads no hints
     manifest = allowed(manifest)
     meta, kind = manifest.get("metadata") or {}, manifest["kind"]
-    more = {"annotations": picked(meta.get("annotations"), _OBJECT_ANNOTATIONS)}
+    more = {"annotations": picked(meta.get("annotations"), () if is_headless else _OBJECT_ANNOTATIONS)}
     kept = {**picked(manifest, ("apiVersion", "kind")), "metadata": picked(meta, ("name", "namespace", "labels"))}
     if owner := controller_of(manifest):
         kept["metadata"]["ownerReferences"] = [{**owner, "controller": True}]
