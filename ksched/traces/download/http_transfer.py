@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 import requests
@@ -17,18 +18,29 @@ if TYPE_CHECKING:
 _TIMEOUT_S = 20
 """How long a server may be silent."""
 _CHUNK_BYTES = 1 << 16
+_RATE_LIMIT_PAUSE_S = 60
+"""GitHub asks for at least a minute if its response names no time."""
 
 
 class _AnnouncedRetry(Retry):
-    """Reports a pause that the server asks for, since it may be long."""
+    """Waits for a rate limit to pass, and reports the pause, since it may be long."""
+
+    # GitHub also reports a rate limit as 403. Without Retry-After, that status is final.
+    RETRY_AFTER_STATUS_CODES = Retry.RETRY_AFTER_STATUS_CODES | {HTTPStatus.FORBIDDEN}
+
+    def get_retry_after(self, response: BaseHTTPResponse) -> float | None:
+        try:
+            pause_s = super().get_retry_after(response)
+        except InvalidHeader:
+            pause_s = None
+        if pause_s is None and response.status in (HTTPStatus.FORBIDDEN, HTTPStatus.TOO_MANY_REQUESTS):
+            return _RATE_LIMIT_PAUSE_S
+        return pause_s
 
     def sleep_for_retry(self, response: BaseHTTPResponse) -> bool:
-        try:
-            pause_s = self.get_retry_after(response)
-        except InvalidHeader:
-            return False  # the usual back-off applies
-        if pause_s:
-            sys.stderr.write(f"HTTP {response.status}: waiting for {pause_s:.0f} s, as the server asks\n")
+        if pause_s := self.get_retry_after(response):
+            status = f"HTTP {response.status} {response.reason}"
+            sys.stderr.write(f"{status}: waiting for {pause_s:.0f} s before trying again\n")
         return super().sleep_for_retry(response)
 
 

@@ -90,18 +90,22 @@ def test_a_broken_connection_leaves_nothing(mirror, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("fault", [(429, ""), (429, "soon"), (500, ""), (503, ""), "hang up", "cut off"], ids=str)
+@pytest.mark.parametrize("fault", [(429, "0"), (503, "soon"), (500, ""), (503, ""), "hang up", "cut off"], ids=str)
 def test_a_passing_fault_is_retried_with_growing_pauses(mirror, fault):
     mirror.faults = [fault] * 3
     assert (fetch() / "philly_jobs_pollux.csv").read_bytes() == PHILLY_JOBS
     assert mirror.pauses == [1, 2]
 
 
-def test_a_download_waits_as_long_as_the_server_asks(mirror, capsys):
-    mirror.faults = [(429, "90"), (503, "7")]
+@pytest.mark.parametrize(
+    ("status", "retry_after", "pause_s"),
+    [(429, "90", 90), (503, "7", 7), (403, "30", 30), (429, "", 60), (429, "soon", 60), (403, "soon", 60)],
+)
+def test_a_download_waits_for_a_rate_limit_and_reports_it(mirror, capsys, status, retry_after, pause_s):
+    mirror.faults = [(status, retry_after)] * 2
     fetch()
-    assert mirror.pauses == [90, 7]
-    assert "90 s" in capsys.readouterr().err
+    assert mirror.pauses == [pause_s] * 2
+    assert capsys.readouterr().err.count(f"waiting for {pause_s} s") == 2
 
 
 @pytest.mark.parametrize(("status", "requests"), [(429, 6), (502, 6), (403, 1), (404, 1)])
