@@ -16,9 +16,10 @@ import pandas as pd
 from scipy import stats
 
 import ksched
+from ksched.features.autoscaling.karpenter.termination import DISRUPTED
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.recorded import recorded_groups, recorded_scaler
-from ksched.objects import PodDisruptionBudget
+from ksched.objects import Node, PodDisruptionBudget
 from ksched.runs.drivers import Timestamp
 from ksched.traces.formats.recording import recorded_lines
 
@@ -33,9 +34,12 @@ RECORDINGS["karpenter-most-2"] = EXAMPLE / "after.jsonl.gz"
 RUNS = sorted(RECORDINGS)
 SWITCHED = [run for run in RUNS if run.startswith(("karpenter-default", "karpenter-most"))]
 """The runs of Karpenter that differ only in their profile."""
-SEEDS = range(2)
+PAIRED_SEEDS = range(2)
+"""Those with which a recording is also replayed under other settings than its own."""
 SECONDS = 900
 START_UP_S = 32
+REGISTRATION_S = 20
+"""Karpenter's fake machines took this long to register, so no replacement began its drain sooner."""
 
 
 class Budgets(NamedTuple):
@@ -64,11 +68,31 @@ class Budgets(NamedTuple):
         return (self.expected == other.expected).mean(axis=None)
 
 
+class Evictions(NamedTuple):
+    """Karpenter's evictions, by the kind of command that drained the node."""
+
+    replacements: int
+    deletions: int
+
+    @classmethod
+    def of(cls, tainted, evicted):
+        """Classify (node, seconds) pairs by the time from a node's taint to its first eviction.
+
+        A recording has no commands. A deletion drains at once, and a replacement first waits for its machine.
+        """
+        drained = {}
+        for node, seconds in sorted(evicted):
+            drained.setdefault(node, seconds)
+        replacements = sum(drained[node] - tainted.get(node, np.inf) >= REGISTRATION_S for node, _ in evicted)
+        return cls(replacements, len(evicted) - replacements)
+
+
 class Replayed(NamedTuple):
     price: float
     recorded_price: float
     launches: int
     evictions: int
+    by_command: Evictions
     node_costs: pd.DataFrame
     budgets: Budgets
 
@@ -87,6 +111,27 @@ def real_budgets(run):
             change = (line["time"] - header["time"], status["expectedPods"], status["disruptionsAllowed"])
             changes[line["object"]["metadata"]["name"]].append(change)
     return Budgets.of(changes)
+
+
+def real_evictions(run):
+    header, *lines = (line for _, line in recorded_lines(RECORDINGS[run]))
+    tainted = {}
+    daemons = set()
+    evicted = {}
+    for line in lines:
+        seconds = line["time"] - header["time"]
+        if "object" not in line or seconds > SECONDS:
+            continue
+        metadata = line["object"]["metadata"]
+        spec = line["object"].get("spec", {})
+        conditions = line["object"].get("status", {}).get("conditions", ())
+        if any(taint["key"] == DISRUPTED.key for taint in spec.get("taints", ())):
+            tainted.setdefault(metadata["name"], seconds)
+        if any(owner["kind"] == "DaemonSet" for owner in metadata.get("ownerReferences", ())):
+            daemons.add(metadata["uid"])
+        if any(condition.get("reason") == "EvictionByEvictionAPI" for condition in conditions):
+            evicted.setdefault(metadata["uid"], (spec["nodeName"], seconds))
+    return Evictions.of(tainted, [eviction for uid, eviction in evicted.items() if uid not in daemons])
 
 
 def derived_groups(run):
@@ -123,6 +168,7 @@ def real_policy(run):
 def replayed(run, policy, seed, stored=None, delay=None):
     """Replay a run's recording, or a `stored` trace of it. `delay` is another consolidateAfter."""
     changes = defaultdict(list)
+    tainted = {}
     begin = Timestamp.begin
 
     def begin_watching(driver):
@@ -132,7 +178,13 @@ def replayed(run, policy, seed, stored=None, delay=None):
                 (driver.kernel.now / 1e9, status.expected_pods, status.disruptions_allowed)
             )
 
+        def node_changed(event):
+            if any(taint.key == DISRUPTED.key for taint in event.object.spec.taints):
+                tainted.setdefault(event.object.name, driver.kernel.now / 1e9)
+
         changes.clear()
+        tainted.clear()
+        driver.cluster.api.observe(Node, node_changed)
         driver.cluster.api.observe(PodDisruptionBudget, changed)
         begin(driver)
 
@@ -149,24 +201,34 @@ def replayed(run, policy, seed, stored=None, delay=None):
             progress=False,
         )
     costs = result.table("node_costs")
-    evicted = result.table("pods").query("outcome == 'evicted' and not is_daemon")
+    evicted = result.table("pods").query(f"outcome == 'evicted' and not is_daemon and t_end_us <= {SECONDS * 1e6}")
     tables = result.comparison.tables(result.results.finished[0])
     return Replayed(
         price=result.summary(["cost_provisioned"])["cost_provisioned"].item(),
         recorded_price=result.comparison.metrics["cost_provisioned"].recorded(tables),
         launches=costs["t_from_us"].between(1, SECONDS * 1e6).sum(),
-        evictions=(evicted["t_end_us"] <= SECONDS * 1e6).sum(),
+        evictions=len(evicted),
+        by_command=Evictions.of(tainted, list(zip(evicted["node"], evicted["t_end_us"] / 1e6, strict=True))),
         node_costs=costs,
         budgets=Budgets.of(changes),
     )
 
 
-def over_seeds(run, field, policy=None):
-    return np.array([attrgetter(field)(replayed(run, policy or real_policy(run), seed)) for seed in SEEDS])
+def seeds(run):
+    """Karpenter's replays vary more, since it also draws zones and the order of nodes."""
+    return range(6 if run.startswith("karpenter") else 2)
+
+
+def over_seeds(run, field):
+    return np.array([attrgetter(field)(replayed(run, real_policy(run), seed)) for seed in seeds(run)])
+
+
+def paired_prices(run, policy, **settings):
+    return np.array([replayed(run, policy, seed, **settings).price for seed in PAIRED_SEEDS])
 
 
 def predicted_savings(run):
-    return 1 - over_seeds(run, "price", "MostAllocated") / over_seeds(run, "price", "default")
+    return 1 - paired_prices(run, "MostAllocated") / paired_prices(run, "default")
 
 
 def derived_start_ups_s(run):
@@ -178,11 +240,13 @@ def print_figures(run):
     budgets = real_budgets(run)
     prices = over_seeds(run, "price")
     errors = 100 * (prices / real.price_from_order - 1)
-    agreement = min(budgets.agreement(replayed(run, real_policy(run), seed).budgets) for seed in SEEDS)
+    agreement = min(budgets.agreement(replayed(run, real_policy(run), seed).budgets) for seed in seeds(run))
     print(f"{run}, real / replay")
     print(f"  price {real.price_from_order:.2f} / {prices.mean():.2f}, error {errors.mean():+.1f}% {errors.round(1)}")
     print(f"  launches {real.launched:.0f} / {over_seeds(run, 'launches').mean():.0f}")
     print(f"  evictions {real.evictions:.0f} / {over_seeds(run, 'evictions').mean():.0f}")
+    if run.startswith("karpenter"):
+        print(f"  {real_evictions(run)} / {over_seeds(run, 'by_command').mean(axis=0).round()}")
     print(f"  blocked {budgets.blocked_share:.1%} / {over_seeds(run, 'budgets.blocked_share').mean():.1%}")
     print(f"  equal expectedPods {agreement:.1%}, derived start-up {derived_start_ups_s(run)} s")
     print(f"  price of the record {over_seeds(run, 'recorded_price')[0] / real.price_from_order - 1:+.2%}")
@@ -210,7 +274,7 @@ def print_savings():
     replays = {run: over_seeds(run, "price") for run in RUNS if run.startswith("karpenter")}
     repeats = [real.filter(like=f"karpenter-{setting}") for setting in ("default", "most")]
     defaults = [run for run in replays if run.startswith("karpenter-default")]
-    delayed = [[replayed(run, "default", seed, delay="2m").price for seed in SEEDS] / replays[run] for run in defaults]
+    delayed = [paired_prices(run, "default", delay="2m") / paired_prices(run, "default") for run in defaults]
     paired = {"most": [1 - predicted_savings(run) for run in SWITCHED], "2m": delayed}
     for setting, ratios in paired.items():
         changed = [run for run in replays if run.startswith(f"karpenter-{setting}")]

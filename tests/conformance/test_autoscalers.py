@@ -15,22 +15,44 @@ from tests.conformance.autoscalers import (
     over_seeds,
     predicted_savings,
     real_budgets,
+    real_evictions,
     real_policy,
     replayed,
 )
 
 pytestmark = pytest.mark.slow
+KARPENTER_RUNS = [run for run in RUNS if run.startswith("karpenter")]
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("run", RUNS)
+@pytest.mark.parametrize("run", [run for run in RUNS if run not in KARPENTER_RUNS])
 def test_a_replay_has_the_real_price(run):
     real = TRUTH.loc[run]
     assert over_seeds(run, "price").mean() == pytest.approx(real.price_from_order, rel=0.05)
     assert over_seeds(run, "launches").mean() == pytest.approx(real.launched, rel=0.5)
-    # docs/conformance.md states this gap: under MostAllocated, the modelled Karpenter evicts about 50% more.
-    tolerance = 0.6 if run.startswith("karpenter-most") else 0.25
-    assert over_seeds(run, "evictions").mean() == pytest.approx(real.evictions, rel=tolerance)
+    assert over_seeds(run, "evictions").mean() == pytest.approx(real.evictions, rel=0.25)
+
+
+@pytest.mark.release(sampled_by="test_one_replay_of_karpenter_has_the_real_price")
+@pytest.mark.parametrize("run", KARPENTER_RUNS)
+def test_karpenter_has_the_real_price_and_evictions_over_six_seeds(run):
+    real = TRUTH.loc[run]
+    assert over_seeds(run, "price").mean() == pytest.approx(real.price_from_order, rel=0.05)
+    # These bounds keep the gaps that docs/conformance.md states from growing.
+    assert over_seeds(run, "launches").mean() == pytest.approx(real.launched, rel=0.4)
+    assert over_seeds(run, "evictions").mean() == pytest.approx(real.evictions, rel=0.3)
+    replacements, deletions = real_evictions(run)
+    assert over_seeds(run, "by_command.deletions").mean() == pytest.approx(deletions, rel=0.3)
+    # Some real runs replaced only three nodes, which is too few for a relative bound.
+    assert over_seeds(run, "by_command.replacements").mean() == pytest.approx(replacements, abs=0.4 * real.evictions)
+
+
+def test_one_replay_of_karpenter_has_the_real_price():
+    run = "karpenter-most-2"
+    replay = replayed(run, real_policy(run), 0)
+    assert replay.price == pytest.approx(TRUTH.price_from_order[run], rel=0.05)
+    assert min(replay.by_command) > 0
+    assert sum(real_evictions(run)) == TRUTH.evictions[run]
 
 
 @pytest.mark.sample(1)

@@ -19,6 +19,7 @@ class Rounds:
         self._kernel = kernel
         self._interval = interval
         self._look = look
+        self._origin = 0
         self._timer: Timer | None = None
 
     @property
@@ -30,8 +31,16 @@ class Rounds:
         """Handle a change in the cluster."""
         self._wake(self._kernel.now + 1, self._kernel.call_at)
 
+    def restart(self) -> None:
+        """Count the intervals from now, and scan after the first."""
+        self._origin = self._kernel.now
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        self.changed()
+
     def _wake(self, earliest: int, call: Callable[..., Timer]) -> None:
-        due = -(-earliest // self._interval) * self._interval
+        due = earliest + (self._origin - earliest) % self._interval
         if self._timer is not None:
             if self._timer.time <= due:
                 return

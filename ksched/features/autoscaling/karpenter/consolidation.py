@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from functools import partial
 from itertools import chain, zip_longest
 from math import inf
-
-import numpy as np
 
 from ksched.cluster.clock import Clock
 from ksched.features.autoscaling.cloud import Cloud
@@ -21,6 +19,7 @@ from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
 from ksched.features.autoscaling.karpenter.replacement import cheaper_offerings, launchable_offerings
 from ksched.features.autoscaling.karpenter.termination import may_be_evicted
+from ksched.features.autoscaling.karpenter.ties import TrialKey
 from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.protection import DO_NOT_DISRUPT
@@ -87,6 +86,8 @@ class Consolidation:
         """The next time at which a node loses the protection of its pods."""
         self.in_flight: Sequence[PodView] = ()
         """Pods of earlier disruptions that are expected back, and that every trial has to place as well."""
+        self.pending: Sequence[PodView] = ()
+        """Unschedulable pods. Every trial packs them too, and counts their machines, but they may stay pending."""
         self.settling: Collection[str] = ()
         """Nodes within their ``consolidate_after``. They take pending pods, but none from a consolidation."""
         self.kept = KeptNodes(clock.kernel)
@@ -99,6 +100,7 @@ class Consolidation:
         self._offerings = offerings
         self._plugins = plugins
         self._going = going
+        self._validations = 0
         self._node_pods = NodePodsCache(clock, snapshot, cloud)
 
     def candidate(self, name: str, *, has_deadline: bool = False) -> DisruptionCandidate | None:
@@ -184,6 +186,7 @@ class Consolidation:
         places: Collection[str],
     ) -> Command | None:
         """Revalidate a command; keep all of it, only its still empty nodes, or nothing."""
+        self._validations += 1
         allowed = allowance("Empty" if command.method is Method.EMPTY else "Underutilized")
         current = _within([one for one in candidates if one.name in command.nodes], allowed)
         if command.method is Method.EMPTY:
@@ -192,7 +195,9 @@ class Consolidation:
         if len(current) < len(command.nodes) or not all(map(self._may_move, current)):
             return None
         found = self._without(current, places, self._free_capacity(places), command)
-        return command if isinstance(found, Command) and found.replacements == command.replacements else None
+        if isinstance(found, Kept) or len(found.replacements) != len(command.replacements):
+            return None
+        return command
 
     def _replace_drifted(
         self, drifted: Sequence[DisruptionCandidate], allowed: Allowance, places: Collection[str]
@@ -239,7 +244,7 @@ class Consolidation:
     ) -> Command | Kept:
         """Plan the removal of these nodes, with at most one cheaper machine in their place, or say why they stay.
 
-        The replacement of a ``proposed`` command is kept as long as the pods fit on it.
+        The replacement of a ``proposed`` command is kept as long as the pods fit on its type, in whichever zone.
         """
         offerings = self._offerings
         replaced = [offerings.rows[one.group] for one in candidates]
@@ -250,11 +255,11 @@ class Consolidation:
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
         replacement = None
-        packed = [*moving, *self.in_flight]
+        packed = [*moving, *self.in_flight, *self.pending]
         claim_nodes = self._stand_ins if all(map(self._stand_ins.suffice_for, packed)) else self._own_nodes
         claim_nodes.prepare(packed)  # outside the trial, so that the next one finds the table as it is
         with self._snapshot.trying():
-            packing = self._repack(candidates, places, self.settling, sufficient, claim_nodes)
+            packing = self._repack(candidates, places, self.settling, sufficient, claim_nodes, proposed)
             if isinstance(packing, Kept):
                 return packing
             for claim in packing.claims:
@@ -262,7 +267,7 @@ class Consolidation:
                     fits = partial(packing.could_be, claim)
                     allowed = launchable_offerings(offerings, replaced, claim.possible, fits)
                 else:
-                    allowed = self._rows_of(proposed.replacements)
+                    allowed = offerings.in_any_zone(proposed.replacements)
                 if not packing.narrow(claim, allowed):
                     return Kept.NO_SAVING
                 replacement = offerings.rows[packing.choose(claim, self._plugins)]
@@ -280,6 +285,7 @@ class Consolidation:
         closed: Collection[str],
         replacements: BoolArray | None,
         claim_nodes: ClaimNodes,
+        proposed: Command | None = None,
     ) -> Packing | Kept:
         """Move the candidates' pods to the ``places`` that are not ``closed``, or to claims."""
         moving = [pod for one in candidates for pod in one.pods]
@@ -287,28 +293,30 @@ class Consolidation:
             self._snapshot.take_off(pod)
         leaving = {*self._going, *(one.name for one in candidates)}
         remaining = set(places) - leaving
-        packing = Packing(self._snapshot, claim_nodes, self._options, self._offerings, leaving, replacements)
-        # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
-        nodes_of = {pod.uid: remaining for pod in self.in_flight}
+        trial = self._trial_key(candidates, is_validation=proposed is not None)
+        packing = Packing(self._snapshot, claim_nodes, self._options, self._offerings, leaving, replacements, trial)
+        # A candidate's pod may come first, and take the machine that is starting for one of the others.
+        others = [*self.in_flight, *self.pending]
+        nodes_of = {pod.uid: remaining for pod in others}
         starting = {machine.name for machine in self._cloud.upcoming()}
 
         def would_wait(pod: PodView) -> bool:
             return pod.uid not in nodes_of and self._snapshot.table.node_of(pod.uid) in starting
 
-        packing.place([*moving, *self.in_flight], remaining.difference(closed), nodes_of, would_wait)
+        packing.place([*moving, *others], remaining.difference(closed), nodes_of, would_wait)
         if any(map(would_wait, moving)):
             return Kept.STARTING_NODE
-        if packing.left:
+        if packing.is_abandoned or set(packing.left).difference(self.pending):
             return Kept.NO_PACKING
         # At the launch, the candidates still count.
         if any(self._offerings.exceeds_limits(claim.row, self._going) for claim in packing.claims):
             return Kept.LIMITS
         return packing
 
-    def _rows_of(self, groups: Iterable[str]) -> BoolArray:
-        mask = np.zeros(len(self._offerings.groups), dtype=np.bool_)
-        mask[[self._offerings.rows[group] for group in groups]] = True
-        return mask
+    def _trial_key(self, candidates: Sequence[DisruptionCandidate], *, is_validation: bool) -> TrialKey:
+        """Identify a trial without counting trials or reading the clock, so that skipping one changes no other."""
+        last_change = max(self._snapshot.last_pod_event.values())
+        return last_change, self._validations, int(is_validation), *(candidate.name for candidate in candidates)
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,6 +36,7 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.framework.plugin_record import PluginRecord
 from ksched.runs.scaler_options.karpenter import KarpenterOptions, NodePool, Reason
 from ksched.sim.kernel import SECOND, Timer
+from ksched.tables import PodView
 
 POLLING = 10 * SECOND
 VALIDATION = 15 * SECOND
@@ -119,7 +120,9 @@ class Karpenter:
         if self._batch is not None:
             self._batch[0].cancel()
             self._batch = None
-        with self._expected_state() as (packing, _):
+        unreplaced = self._termination.unreplaced()
+        with self._expected_state() as (places, leaving):
+            packing = self._nominate(places, leaving, unreplaced)
             groups = [packing.choose(claim, self.plugins) for claim in packing.claims]
         if groups:
             self.cycles.buying()
@@ -127,41 +130,54 @@ class Karpenter:
             self._cloud.order(group)
 
     @contextmanager
-    def _expected_state(self) -> Iterator[tuple[Packing, list[str]]]:
-        """Tentatively add starting machines and missing DaemonSet pods, and place the pods that need a node.
+    def _expected_state(self) -> Iterator[tuple[list[str], list[PodView]]]:
+        """Tentatively add starting machines and missing DaemonSet pods, and empty the nodes that are going.
 
-        Yields that placement and the nodes that accept pods. Nodes that get a pod are nominated. The pods of earlier
-        disruptions are then taken off again, since consolidation packs them together with those of its candidates.
+        Yields the nodes that accept pods, and the pods that were taken off.
         """
         snapshot = self._snapshot
-        self._consolidation.settling = list(filter(self._is_settling, self._nodes()))
         with snapshot.trying():
             snapshot.add_missing_daemons()
             for machine in self._cloud.upcoming():
                 snapshot.add_new_node(self._cloud.node(machine.group, machine.name))
             places = [name for name in snapshot.table.index if name not in self._going]
-            unreplaced = self._termination.unreplaced()
             leaving = [pod for name in sorted(self._going) for pod in snapshot.workload_on(name)]
             leaving = [pod for pod in leaving if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
             for pod in leaving:
                 snapshot.take_off(pod)
-            claim_nodes = ClaimNodes(snapshot, self._cloud, self._offerings)
-            packing = Packing(snapshot, claim_nodes, self._options, self._offerings, self._going)
-            accepting = set(places)
-            packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
-            reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
-            # A terminating pod's successor may not exist yet. It justifies keeping a node, but not buying one.
-            with snapshot.trying():
-                kept = [snapshot.place(pod, accepting) for pod in leaving if not needs_a_node(pod)]
-            until = self._kernel.now + self._nomination
-            self._nominated.update((name, until) for name in (*packing.used, *reserved, *kept) if name is not None)
-            returning = [*unreplaced, *filter(needs_a_node, leaving)]
-            self._consolidation.in_flight = [pod for pod in returning if snapshot.table.node_of(pod.uid) in accepting]
-            for pod in self._consolidation.in_flight:
-                snapshot.take_off(pod)
-            yield packing, places
+            yield places, leaving
+
+    def _nominate(self, places: Sequence[str], leaving: Sequence[PodView], unreplaced: Sequence[PodView]) -> Packing:
+        """Tentatively place the pods that need a node, and nominate the nodes that get one."""
+        snapshot = self._snapshot
+        claim_nodes = ClaimNodes(snapshot, self._cloud, self._offerings)
+        packing = Packing(snapshot, claim_nodes, self._options, self._offerings, self._going)
+        accepting = set(places)
+        packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
+        reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
+        # A terminating pod's successor may not exist yet. It justifies keeping a node, but not buying one.
+        with snapshot.trying():
+            kept = [snapshot.place(pod, accepting) for pod in leaving if not needs_a_node(pod)]
+        until = self._kernel.now + self._nomination
+        self._nominated.update((name, until) for name in (*packing.used, *reserved, *kept) if name is not None)
+        return packing
 
     # -- disruption -------------------------------------------------------------------------------------------
+
+    @contextmanager
+    def _disruption_state(self) -> Iterator[list[str]]:
+        """Prepare the state from which each trial starts, and yield the nodes that accept pods."""
+        snapshot = self._snapshot
+        self._consolidation.settling = list(filter(self._is_settling, self._nodes()))
+        self._consolidation.pending = snapshot.waiting()
+        unreplaced = self._termination.unreplaced()
+        with self._expected_state() as (places, leaving):
+            # This placement is undone, since a trial packs these pods together with those of its candidates.
+            with snapshot.trying():
+                self._nominate(places, leaving, unreplaced)
+                returning = [*unreplaced, *filter(needs_a_node, leaving)]
+                self._consolidation.in_flight = [pod for pod in returning if snapshot.table.node_of(pod.uid)]
+            yield places
 
     def _look(self) -> int | None:
         now = self._kernel.now
@@ -195,7 +211,7 @@ class Karpenter:
         drifted = [name for name in nodes if self._cloud.group_of(name) in self._offerings.drifted]
         if not (self._going or drifted or any(map(self._is_quiet, nodes))):
             return None
-        with self._expected_state() as (_, places):
+        with self._disruption_state() as places:
             unexpecting = [name for name in drifted if self._nominated.get(name, 0) <= self._kernel.now]
             outdated = list(filter(None, map(self._drift_candidate, unexpecting)))
             allowance = partial(self._allowed, nodes)
@@ -247,7 +263,7 @@ class Karpenter:
         proposed, self._proposed = self._proposed, None
         assert proposed is not None
         nodes = self._nodes()
-        with self._expected_state() as (_, places):
+        with self._disruption_state() as places:
             candidates = self._candidates([name for name in nodes if name in proposed.nodes])
             command = self._consolidation.still_holds(proposed, candidates, partial(self._allowed, nodes), places)
         if command is not None:
@@ -256,7 +272,10 @@ class Karpenter:
             self._propose(Method.EMPTY)
         elif proposed.method is not Method.SINGLE:
             self._propose(Method(proposed.method + 1))
-        self._rounds.changed()
+        if self._proposed is None:
+            self._rounds.restart()  # the polling period begins when a search ends
+        else:
+            self._rounds.changed()
 
     def _execute(self, command: Command) -> None:
         for name in command.nodes:

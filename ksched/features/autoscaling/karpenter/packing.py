@@ -13,6 +13,7 @@ import numpy as np
 
 from ksched.features.autoscaling.karpenter.claim_nodes import Claim, ClaimNodes
 from ksched.features.autoscaling.karpenter.pool_offerings import PoolOfferings
+from ksched.features.autoscaling.karpenter.ties import TrialKey
 from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS
 from ksched.features.autoscaling.plugins import ScalingPlugins, best_of
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
@@ -33,7 +34,7 @@ class Packing:
     pod, and ``left`` the unplaced pods. The nodes that are ``leaving`` do not count towards the pools' limits.
 
     A consolidation can use at most one claim, of its ``replacements``. These do not affect any choice, but once that
-    outcome is impossible, packing stops and all pods count as ``left``.
+    outcome is impossible, the packing ``is_abandoned``.
     """
 
     def __init__(
@@ -44,10 +45,13 @@ class Packing:
         offerings: PoolOfferings,
         leaving: Collection[str],
         replacements: BoolArray | None = None,
+        trial: TrialKey = (),
     ) -> None:
         self.claims: list[Claim] = []
         self.used: set[str] = set()
         self.left: list[PodView] = []
+        self.is_abandoned = False
+        self._trial = trial
         self._respects_preferences = options.preference_policy == "Respect"
         self._fixed: dict[str, int] = {}
         """For each topology key, the number of claims whose domain can no longer change."""
@@ -81,7 +85,7 @@ class Packing:
                     without.add(kind_of(pod))
                     left.append(pod)
                 elif self._has_failed() or is_misplaced(pod):
-                    self.left += queue
+                    self.is_abandoned = True
                     return
             if len(left) == len(queue):
                 self.left += left
@@ -223,7 +227,7 @@ class Packing:
             possible &= offerings.counted(name) <= left
         if not possible.any():
             return None
-        order = offerings.launch_order(pod)
+        order = offerings.launch_order(pod, self._trial)
         claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", order, possible, _first(order, possible))
         with self._snapshot.trying() as keep:
             self._claim_nodes.add(claim)

@@ -14,7 +14,7 @@ from ksched.common import randomness
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.fleet import Fleet
 from ksched.features.autoscaling.karpenter.instance_labels import describes_type
-from ksched.features.autoscaling.karpenter.ties import Ties
+from ksched.features.autoscaling.karpenter.ties import Ties, TrialKey
 from ksched.features.autoscaling.offerings import Offerings, selected_keys
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects import allocatable_amounts
@@ -61,6 +61,7 @@ class PoolOfferings(Offerings):
     ) -> None:
         super().__init__(snapshot, cloud, lambda group: _preference(cloud, group))
         self._tiers = numbered(_tier(cloud, group) for group in self.groups)
+        self._priced_types = numbered(_priced_type(cloud, group) for group in self.groups)
         self._zones = np.array([randomness.text_key(zone or "") for zone in self.label(ZONE_LABEL)], dtype=np.uint64)
         self._added = {self.rows[group]: added.offering for group, added in fleet.added.items()}
         self._reservations = [([self.rows[group] for group in one.groups], one.size) for one in fleet.reservations]
@@ -115,10 +116,15 @@ class PoolOfferings(Offerings):
                 passing[[row for row, one in self._added.items() if not values[row] and key not in one.absent]] = False
         return passing
 
-    def launch_order(self, pod: PodView) -> Int64Array:
+    def launch_order(self, pod: PodView, trial: TrialKey) -> Int64Array:
         """List the rows by preference. Among equals, the order of the zones is drawn for a machine's first pod."""
-        draws = self.ties.of_zones(self._zones, pod)
+        draws = self.ties.of_zones(self._zones, pod, trial)
         return np.lexsort((draws, self._tiers)).astype(np.int64)
+
+    def in_any_zone(self, groups: Collection[str]) -> BoolArray:
+        """Mark some offerings, and those that a launch could have drawn in their place."""
+        rows = [self.rows[group] for group in groups]
+        return np.isin(self._priced_types, self._priced_types[rows])
 
     def counted(self, limit: str) -> Int64Array:
         """Return what a machine of each offering counts towards a limit."""
@@ -167,3 +173,12 @@ def _tier(cloud: Cloud, group: str) -> Hashable:
         return preference
     # Without prices, the order of the sizes stands for that of their prices.
     return preference, frozenset(allocatable_amounts(cloud.node(group, group).status).items())
+
+
+def _priced_type(cloud: Cloud, group: str) -> Hashable:
+    """Return what the offerings of one instance type share in all zones that have the same price."""
+    node = cloud.node(group, group)
+    instance_type = node.metadata.labels.get(INSTANCE_TYPE_LABEL)
+    if instance_type == group:  # the default of this label, which differs between the groups of one type
+        instance_type = None
+    return instance_type, _preference(cloud, group), frozenset(allocatable_amounts(node.status).items())

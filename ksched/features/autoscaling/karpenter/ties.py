@@ -12,6 +12,9 @@ from ksched.common.randomness import Draws, draw, key
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.tables import PodView
 
+TrialKey = tuple[int | str, ...]
+"""Identifies one simulation of a disruption. It is empty for provisioning."""
+
 
 class Ties:
     """Sort keys for nodes and zones. Without a ``seed`` all are equal, so that the given order stays."""
@@ -38,8 +41,8 @@ class Ties:
         machine = self._cloud.present.get(name)
         return machine is not None and machine.joining is not None
 
-    def of_zones(self, zones: Draws, pod: PodView) -> Draws:
-        """Return the keys of some hashed zones. They follow a machine's first pod, so a validation sees the same."""
+    def of_zones(self, zones: Draws, pod: PodView, trial: TrialKey) -> Draws:
+        """Return the keys of some hashed zones for a machine's first pod. Each ``trial`` draws them anew."""
         if self._seed is None:
             return np.zeros_like(zones)
-        return draw(key(self._seed, "zone", pod.key), zones)
+        return draw(key(self._seed, "zone", pod.key, *trial), zones)

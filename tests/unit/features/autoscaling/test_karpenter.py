@@ -140,7 +140,7 @@ def test_a_machine_is_bought_for_a_pod_of_a_leaving_node_that_has_lost_its_place
     scaled.run(26)
     scaled.add("new", cpu=1, node_name="small-0")
     scaled.run(50)
-    assert orders(scaled) == [("small", 25), ("small", 30)]
+    assert orders(scaled) == [("small", 25), ("small", 25 + 10)]
     assert not scaled.evicted
 
 

@@ -6,9 +6,11 @@ import pytest
 
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import SCALE_UP_DELAY
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import CANDIDATE, SAFE_TO_EVICT
+from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.karpenter.termination import DO_NOT_DISRUPT
 from ksched.objects import ManifestWarning, Node
 from ksched.objects.manifests import parse
+from ksched.objects.wellknown import ZONE_LABEL
 from ksched.sim import SECOND
 from ksched.testing import make_node
 from tests.unit.features.autoscaling.scaled import Scaled
@@ -158,6 +160,48 @@ def test_no_machine_is_bought_for_a_protected_pod_of_an_expired_node():
     cluster.add("kept", cpu=1, annotations={DO_NOT_DISRUPT: "true"})
     cluster.run(30 * MINUTE)
     assert len(cluster.cloud.machines) == 1
+
+
+@pytest.mark.parametrize(("cpu", "evicted"), [(4, []), (100, ["p"])])
+def test_a_pending_pod_fails_a_validation_only_if_it_needs_a_machine(cpu, evicted):
+    cluster = karpenter(nodes=[make_node("other", cpu=2)])
+    cluster.add("p", cpu=1, node_name="a-0")
+    cluster.run(24.5)  # its batch is still open at the validation, after 10 + 15 s
+    cluster.add("pending", cpu=cpu)
+    cluster.run(30)
+    assert cluster.evicted == evicted
+
+
+def test_a_whole_polling_period_follows_a_failed_validation():
+    cluster = karpenter()
+    cluster.add("p", cpu=1, node_name="a-0")
+    cluster.run(20)
+    cluster.add("protected", cpu=1, node_name="a-0", annotations={DO_NOT_DISRUPT: "true"})
+    cluster.run(26)
+    cluster.delete("protected")
+    cluster.run(25 + 10 + 15 - 1)
+    assert cluster.evicted == []
+    cluster.run(25 + 10 + 15 + 1)
+    assert cluster.evicted == ["p"]
+
+
+def test_a_validation_draws_its_own_zone_and_launches_the_proposed_one(monkeypatch):
+    chosen = []
+    choose = Packing.choose
+
+    def record_choice(*arguments):
+        chosen.append(choose(*arguments))
+        return chosen[-1]
+
+    monkeypatch.setattr(Packing, "choose", record_choice)
+    groups = {zone: group(4, 1, zone=zone) for zone in "abcdefgh"}
+    cluster = karpenter(groups | {"old": group(8, 2, zone="a", start=1)}, nodes=())
+    spread = {"maxSkew": 1, "topologyKey": ZONE_LABEL, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
+    cluster.add("p", cpu=1, node_name="old-0", topologySpreadConstraints=[spread])
+    cluster.run(26)
+    proposed, validated = chosen
+    assert proposed != validated
+    assert [machine.group for machine in cluster.cloud.upcoming()] == [proposed]
 
 
 def test_critical_pods_are_evicted_last():
