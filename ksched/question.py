@@ -68,7 +68,7 @@ COST = Topic(("node_count", "nodes"), rival="MostAllocated", is_about_times=Fals
 SNAPSHOT = Topic(is_about_times=False)
 OVERLOAD = Topic(("cpu_by_node", "memory_by_node"), rival="LoadVariationRiskBalancing", is_about_times=False)
 OUTAGES = Topic(("outages", "nodes"), rival="PodTopologySpread", is_about_times=False)
-TRAFFIC = Topic(("traffic_flows",), rival="NetworkOverhead", is_about_times=False)
+TRAFFIC = Topic(("traffic_flows",), rival="Diktyo", is_about_times=False)
 OTHER = Topic()
 TOPICS: Mapping[TopicName, Topic] = {
     "waits": WAITS,

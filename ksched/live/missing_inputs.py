@@ -17,7 +17,7 @@ from ksched.tables.factories import make_node, make_pod, make_table
 from ksched.tables.network import Network, showing_network, shown_network
 from ksched.tables.usage_history import showing
 
-_ACCESSORS = frozenset({"usage_history", "usage_by_pod", "peers", "latency"})
+_ACCESSORS = frozenset({"usage_history", "usage_by_pod", "peers", "latency", "call_graph"})
 
 
 class _Refusing:
@@ -76,6 +76,7 @@ def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str
             pod = PodView(make_pod("new", cpu="100m", memory="100Mi"))
             with suppress(PluginError):  # a plugin may need what only the real cluster has
                 framework = Framework(profile, table)
+                framework.queue_sort_key(pod, 0)
                 framework.schedule(pod, framework.new_cycle(pod))
     for missing in (history, network):
         if missing is not None and missing.refusal is not None:

@@ -38,7 +38,7 @@ def test_compare_and_explain_with_two_tables(cli, tmp_path):
     tables = [f"--calls={tmp_path}/calls.csv", f"--round-trips={tmp_path}/trips.csv"]
     done = cli("compare", f"{tmp_path}/trace", *tables, "--policy=TrafficLocality", "--draws=0", "-j1", "-o", out)
     text = " ".join(done.out.split())
-    assert "lower call latency" in text and "a random replica" in text and "NetworkOverhead" in text, done
+    assert "lower call latency" in text and "a random replica" in text and "Diktyo" in text, done
     assert len(text.split()) <= 130 and "no node has" not in text
     assert yaml.safe_load(Path(out, "experiment.yaml").read_text())["traffic"]["interval"] == "1h"
     done = cli("explain", out, "--pod", "default/model", "--only", "policy=TrafficLocality")
@@ -112,7 +112,7 @@ def test_the_check_invents_peers():
         ksched.check_plugin(Transposed)
 
 
-@pytest.mark.parametrize("policy", ["TrafficLocality", "NetworkOverhead"])
+@pytest.mark.parametrize("policy", ["TrafficLocality", "NetworkOverhead", "TopologicalSort"])
 def test_the_real_scheduler_refuses_at_its_start(cli, policy):
     done = cli("scheduler", "--kubeconfig", "absent", "--profile", policy)
     assert done.code == 2 and "reads calls" in done.err, done

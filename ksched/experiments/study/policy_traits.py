@@ -220,7 +220,7 @@ def preference_scores(trace: Trace) -> frozenset[str]:
 def with_preferences(fragment: dict[str, Any], scores: Collection[str]) -> dict[str, Any]:
     """Add default ``scores`` to a fragment that has replaced them, weighted as in the default profile."""
     own = fragment.get("score")
-    if not (own and scores):
+    if not own or own.keys() >= set(scores):
         return fragment
     defaults = default_configuration().profiles[0].listed["score"]
     added = {entry.plugin.name: entry.weight * max(own.values()) for entry in defaults if entry.plugin.name in scores}

@@ -29,7 +29,7 @@ _SCHEDULER_PLUGINS = {
     "CapacityScheduling": _QUOTAS,
     "Peaks": "remove it, or pack nodes by their load with TargetLoadPacking",
     **dict.fromkeys(("CrossNodePreemption", "PreemptionToleration"), "remove it, and keep DefaultPreemption"),
-    **dict.fromkeys(("QOSSort", "TopologicalSort"), "remove it, and keep PrioritySort"),
+    "QOSSort": "remove it, and keep PrioritySort",
     **dict.fromkeys(("NodeMetadata", "NodeResourcesAllocatable", "NodeResourceTopologyMatch"), _OWN_PLUGIN),
     **dict.fromkeys(("PodState", "SySched"), _OWN_PLUGIN),
 }

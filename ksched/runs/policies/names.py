@@ -20,6 +20,19 @@ WITH_PREFERENCES = "+prefs"
 """Ends the name of a rival that also gets the default scores for its workload's preferences."""
 DECIDING_WEIGHT = MAX_NODE_SCORE + 1
 """One point at this weight outweighs any score at weight 1, which thus only breaks ties."""
+DIKTYO = "Diktyo"
+"""The profile in pkg/networkaware of kubernetes-sigs/scheduler-plugins."""
+_DIKTYO_PLUGINS = ("TopologicalSort", "NetworkOverhead")
+_DIKTYO_WEIGHTS = {
+    "NetworkOverhead": 5,
+    "NodeResourcesBalancedAllocation": 1,
+    # Of the default scores of its time, that profile disables only NodeResourcesFit.
+    "TaintToleration": 3,
+    "NodeAffinity": 2,
+    "PodTopologySpread": 2,
+    "InterPodAffinity": 2,
+    "ImageLocality": 1,
+}
 
 
 class Addition(NamedTuple):
@@ -68,11 +81,18 @@ def plugins_of(name: str, base: Path | None = None, where: str | None = None) ->
     """Return the plugins that a name stands for. A plugin may be spelled as in reports: ``best-fit`` is BestFit."""
     if name in QUEUE_POLICIES:
         return list(QUEUE_POLICIES[name].plugins)
+    if _is_diktyo(name):
+        return list(_DIKTYO_PLUGINS)
     if name.endswith(".py"):
         return [registry.sole_plugin(name, base, where)]
     known = (*SCORING_STRATEGIES, *registry.registered()) if name.islower() else ()
     spelled = [one for one in known if one.lower() == name.replace("-", "")]
     return spelled if len(spelled) == 1 and name not in known else [name]
+
+
+def _is_diktyo(name: str) -> bool:
+    """Return whether a name means Diktyo's profile. An installed plugin of that name takes precedence."""
+    return name in (DIKTYO, DIKTYO.lower()) and {name, DIKTYO}.isdisjoint(registry.registered())
 
 
 def implied_estimates(policies: Iterable[str], where: str) -> str | None:
@@ -152,13 +172,17 @@ def _expand_names(names: Sequence[str], base: Path | None, where: str | None) ->
     args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
     plugins = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name, base, where)]
     records = {
-        name: registry.find(name, base=base, where=where, other_names=(DEFAULT, *QUEUE_POLICIES)).record
+        name: registry.find(name, base=base, where=where, other_names=(DEFAULT, DIKTYO, *QUEUE_POLICIES)).record
         for name in plugins
         if name not in SCORING_STRATEGIES
     }
     score = {}
     if DEFAULT not in names:
         score = {name: 1 for name, record in records.items() if record.implements("score")}
+    if any(map(_is_diktyo, names)):
+        score |= _DIKTYO_WEIGHTS
+        if DEFAULT in names:
+            score[FIT] = 1
 
     additions = []
     has_strategy = any(name in SCORING_STRATEGIES for name in plugins)

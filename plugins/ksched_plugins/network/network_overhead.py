@@ -3,6 +3,8 @@
 After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/networkaware/networkoverhead). The calls stand
 for its AppGroup, and the round trips in whole milliseconds for the costs of its NetworkTopology. Unlike upstream, it
 also counts pods that are still being bound, and has one limit for all dependencies.
+
+It sees only callees that are already placed. The policy ``Diktyo`` adds upstream's queue order and weights.
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ class NetworkOverhead:
     """Prefers the node with the lowest network cost to the replicas that a pod calls, whatever their traffic.
 
     Source: Diktyo, kubernetes-sigs/scheduler-plugins
-    Claimed: 22% more database throughput, and 45% shorter response times
+    Claimed: with TopologicalSort, 22% more database throughput and 45% shorter response times
     """
 
     name = "NetworkOverhead"

@@ -25,7 +25,7 @@ from ksched.experiments.study.request import Request
 from ksched.framework.protocols import REQUESTS
 from ksched.question import PLACEMENT, Question
 from ksched.report.analysis.recorded import is_clearly_nearer
-from ksched.runs.policies.names import DEFAULT, SURVEYED_QUEUE_POLICIES, WITH_PREFERENCES, fragment_of_names
+from ksched.runs.policies.names import DEFAULT, DIKTYO, SURVEYED_QUEUE_POLICIES, WITH_PREFERENCES, fragment_of_names
 from ksched.traces.usage_windows import has_pod_usage
 
 PACKING = PLACEMENT.baseline
@@ -183,8 +183,14 @@ def _rival_names(
         reason = "each is a strong published policy of the same kind"
     if any(instances != 1 for instances in request.cluster_values("scheduler.instances")):
         # A shipped order of jobs needs to see all of them, so the run would be refused.
-        names = [name for name in names if not any(orders_jobs(part, "rivals") for part in name.split("+"))]
+        names = [name for name in names if not _needs_all_jobs(name)]
     return [name for name in dict.fromkeys(names) if not is_taken(name)], reason
+
+
+def _needs_all_jobs(rival: str) -> bool:
+    if rival == DIKTYO:  # each scheduler can sort its own queue
+        return False
+    return any(orders_jobs(part, "rivals") for part in rival.split("+"))
 
 
 def _shipped_policies(request: Request, question: Question) -> list[str]:
