@@ -30,12 +30,15 @@ class TopologicalSort:
     name = "TopologicalSort"
 
     def __init__(self) -> None:
+        self._graph: Sequence[Dependency] = ()
         self._ranks: dict[JobKey, int] = {}
 
     def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, int, int]:
         """Return the sort key, smallest first; ``queued_at`` is in nanoseconds."""
-        if not self._ranks:
-            self._ranks = _rank_jobs(shown_network().call_graph())
+        graph = shown_network().call_graph()
+        if graph is not self._graph:  # in a real cluster, it changes with each rollout
+            self._graph = graph
+            self._ranks = _rank_jobs(graph)
         return -pod.priority, self._ranks.get((pod.namespace, pod.job), 0), queued_at
 
 
