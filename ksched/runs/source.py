@@ -177,7 +177,7 @@ def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
 def shapes(trace: Trace) -> dict[Shape, int]:
     """Return the same request shapes in the form that :class:`StateSampler` takes."""
     distinct = shapes_of(trace)
-    devices = []
+    devices: list[tuple[int, int, tuple[str, ...]]] = []
     for spec in distinct.templates():
         gpu = gpu_request(spec)
         models = tuple(sorted(set(allowed_models(spec))))
@@ -185,5 +185,6 @@ def shapes(trace: Trace) -> dict[Shape, int]:
     columns = (*map(distinct.requests, (CPU, MEMORY, EPHEMERAL_STORAGE)), distinct.template, distinct.count)
     counts: Counter[Shape] = Counter()
     for cpu, memory, disk, template, count in zip(*(values.tolist() for values in columns), strict=True):
-        counts[Shape(cpu, memory, *devices[template], disk)] += count
+        gpus, milli, models = devices[template]
+        counts[Shape(cpu, memory, gpus, milli, models, disk)] += count
     return dict(counts)

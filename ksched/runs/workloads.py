@@ -45,7 +45,7 @@ class WorkloadClient(PersistentClient):
         """Create an object, within the rate limit of its controller if it has one."""
         owner = obj.metadata.controller if self._creators else None
         if owner is not None and isinstance(obj, Pod) and owner.kind in self._creators:
-            self._creators[owner.kind].create(obj, then)
+            self._creators[owner.kind or ""].create(obj, then)
         else:
             self.create(obj, then)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields, replace
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ksched._compat.main_container import MAIN, RequestsWithMain, is_from_table, means_whole_pod
 from ksched.objects import (
@@ -606,7 +606,7 @@ def _compile_amounts(spec: PodSpec, template: SpecInfo) -> SpecInfo:
     quantities = spec.containers[0].resources.requests
     requests = {name: amount_of(name, quantities[name]) for name in template.requests}
     nonzero = {name: requests.get(name, default) for name, default in template.nonzero_requests.items()}
-    rest = (*_after_amounts(template), template)
+    rest: tuple[Any, ...] = (*_after_amounts(template), template)
     return SpecInfo(spec, template.priority, requests, nonzero, nonzero, nonzero, *rest)
 
 

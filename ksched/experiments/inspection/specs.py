@@ -19,11 +19,10 @@ from typing import Any, cast
 from ksched._version import __version__
 from ksched.common.documents import Document, merge
 from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places, read_json
-from ksched.common.result_directory.named_code import may_run, simulation_code
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand
 from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, read_experiment_file
-from ksched.experiments.inspection.reopen import RecordedRun, find_run
+from ksched.experiments.inspection.reopen import RecordedRun
 from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated
 from ksched.framework.configure.private_copy import own_copy
@@ -99,16 +98,6 @@ def check_experiment_exists(experiment: Path | str | None) -> None:
         raise InputError(
             "there is no such file or folder", where=str(experiment), hint="give the experiment file or its folder"
         )
-
-
-def spec_of_folder(folder: Path, run_code: bool | None) -> RunSpec:
-    """Do :func:`spec_of` for the folder of a run, if the code that its directory names may be run."""
-    run = find_run(folder)
-    root = run.directory.root
-    code = simulation_code(root, [file.parent for file in experiment_files(root)])
-    if not may_run(root, code, run_code):
-        raise InputError("the code that the directory names may not be run", where=str(root))
-    return spec_of(run)
 
 
 def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Path | str | None = None) -> RunSpec:

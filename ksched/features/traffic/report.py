@@ -212,7 +212,7 @@ def with_assumptions(comparison: Comparison, assumptions: Assumptions) -> Assump
     """Add kube-proxy's rules to an answer about traffic, since they decide the winner."""
     if comparison.question.topic is not TRAFFIC:
         return assumptions
-    rules = set()
+    rules: set[str] = set()
     units = set()
     for run in comparison.results.finished:
         traffic = (run.config.get("cluster") or {}).get("traffic") or {}

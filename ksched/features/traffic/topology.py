@@ -6,6 +6,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import product
 
+import numpy as np
+
 from ksched.common.nouns import did_you_mean, first_of
 from ksched.common.warning_record import CALL_READING, Rank, WarningRecord
 from ksched.errors import InputError
@@ -92,7 +94,7 @@ class Topology:
         nodes = self._nodes()
         empty = EmptyCluster(trace, nodes)
         shapes = sorted(set(empty.shapes.code[list(pod_rows)].tolist()))
-        takes_pods = empty.takes[shapes].any(axis=0)[empty.kind]
+        takes_pods = np.asarray(empty.takes[shapes].any(axis=0))[empty.kind]
         node_names = recorded_nodes(trace)
         recorded = {node_names[row] for row in pod_rows}
         hosts: dict[Site, str] = {}

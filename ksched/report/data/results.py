@@ -135,7 +135,7 @@ class Run:
         return self.facts.get("deferred_tables") or ()
 
     def _complete(self, table: str, columns: Sequence[str] | None) -> pa.Table:
-        from ksched.report.data.deferred_tables import completed
+        from ksched.experiments.inspection.deferred_tables import completed
 
         stored = self._read(table, columns)
         if not any(column.null_count for column in stored.columns):
@@ -145,7 +145,7 @@ class Run:
         return self._completed[table].select(stored.column_names)
 
     def _spec_for(self, table: str) -> RunSpec:
-        from ksched.report.data.deferred_tables import stored_spec
+        from ksched.experiments.inspection.deferred_tables import stored_spec
 
         return stored_spec(self.path, table, self._run_code)
 

@@ -5,7 +5,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.report.data import deferred_tables
+from ksched.experiments.inspection import deferred_tables
 from ksched.runs.cluster_options import ClusterOptions
 
 NODES = pd.DataFrame({"name": ["n"], "count": 4, "cpu": 64, "mem_gb": 256})
