@@ -8,6 +8,7 @@ from typing import Any
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.errors import InputError
+from ksched.report.analysis.axes import axis_effect, varied_axes
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
 from ksched.report.data.windows import ALL_WINDOWS, PERIOD, pool_windows
 
@@ -156,31 +157,26 @@ class Grid:
 
 def _variant_axes(results: Results, reference: Mapping[str, str]) -> dict[str, set[str]]:
     """Find the axes that change nothing but policies, each with the compared policies that it changes."""
-    varied = [name for name, values in results.axes.items() if len(values) > 1 and name != SEED_AXIS]
-    users = {name: _policies_changed_by(results, name, list(reference)) for name in varied if name != POLICY_AXIS}
+    varied = varied_axes(results)
+    users = {name: _policies_changed_by(results, name, reference) for name in varied if name != POLICY_AXIS}
     if not all(name == POLICY_AXIS or users.get(name) for name in reference):
         return {}  # clusters or workloads are compared, under each policy
     return {name: changed for name, changed in users.items() if changed and name not in reference}
 
 
-def _policies_changed_by(results: Results, axis: str, compared: Sequence[str]) -> set[str]:
-    """Return the policies whose runs differ along an axis; none if anything else about a run differs."""
-    first: dict[tuple[tuple[str, str], ...], Run] = {}
-    changed = set()
-    for run in results.finished:
-        other = first.setdefault(tuple(sorted(item for item in run.axes.items() if item[0] != axis)), run)
-        (policy, rest), (other_policy, other_rest) = _inputs(run), _inputs(other)
-        if rest != other_rest:
-            return set()
-        if policy != other_policy:
-            changed.add(joined(run.axes, compared))
-    return changed
-
-
-def _inputs(run: Run) -> tuple[object, object]:
-    """Split what a stored run was made from into its policy and everything else."""
-    config = run.facts.get("config", run.config)
-    return (config.get("policy"), run.facts.get("plugins")), (run.trace, {**config, "policy": None})
+def _policies_changed_by(results: Results, axis: str, reference: Mapping[str, str]) -> set[str]:
+    """Return the policies whose runs differ along an axis; none if it changes the trace or the cluster."""
+    effect = axis_effect(results, axis)
+    if effect is None:
+        return set()
+    slowed = {run.axes.get(POLICY_AXIS) for run in effect.decision_time}
+    # A decision time that all policies share is the cluster's, so they are compared at each of its values.
+    if slowed and slowed.issuperset(results.axes.get(POLICY_AXIS, ())):
+        return set()
+    # That holds too if only a rival has a time of its own.
+    if reference.get(POLICY_AXIS) in slowed and len(slowed) > 1:
+        return set()
+    return {joined(run.axes, list(reference)) for run in (*effect.policy, *effect.decision_time)}
 
 
 def joined(axes: Mapping[str, str], names: Sequence[str]) -> str:

@@ -19,6 +19,7 @@ from ksched.report.answer.columns import (
     cells_of,
     columns_of,
 )
+from ksched.report.answer.crossings import curves_of
 from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
 from ksched.report.answer.guardrails import regressions, summary_rows, trade_off_metrics
 from ksched.report.answer.leaders import (
@@ -66,6 +67,7 @@ def build_answer(comparison: Comparison) -> Answer:
                     finding = _finding(comparison, result, tuple(costs), is_study)
                     findings.append(replace(finding, chosen_from=chosen_from))
 
+    subjects = [finding.result.policy for finding in findings]
     rows = tuple(summary_rows(comparison, column))
     return Answer(
         column,
@@ -84,6 +86,7 @@ def build_answer(comparison: Comparison) -> Answer:
         columns=rows,
         key_columns=rows,
         service_columns=rows if _is_about_services(comparison, findings) else (),
+        curves=curves_of(comparison, column, subjects) if subjects else (),
     )
 
 

@@ -252,6 +252,60 @@ class Finding:
         return list(largest.values())[:MAX_NAMED_REGRESSIONS]
 
 
+class SweepPoint(NamedTuple):
+    """A policy's difference from the baseline at one value of a swept axis."""
+
+    value: str
+    difference: Difference
+
+    @property
+    def is_above(self) -> bool:
+        """Whether the metric is higher than under the baseline."""
+        return self.difference.value > self.difference.other_value
+
+    @property
+    def is_significant(self) -> bool:
+        """Whether the difference has a verdict."""
+        return self.difference.evidence.significance is Significance.SHOWN
+
+
+class Crossing(NamedTuple):
+    """Two points of a sweep on opposite sides of the baseline."""
+
+    before: SweepPoint
+    after: SweepPoint
+
+    @property
+    def is_significant(self) -> bool:
+        """Whether both points differ significantly from the baseline."""
+        return self.before.is_significant and self.after.is_significant
+
+
+class Curve(NamedTuple):
+    """The primary metric of a policy along a swept axis.
+
+    Attributes:
+        name: The policy, with the values of the other axes.
+        axis: The name of the swept axis.
+        points: The differences from the baseline, by ascending value.
+        crossings: Where the difference changes its sign.
+        is_decision_time: Whether the axis changes only decision times.
+        moves_baseline: Whether the axis changes the baseline too. Each point is then paired at its own value.
+    """
+
+    name: str
+    axis: str
+    points: tuple[SweepPoint, ...]
+    crossings: tuple[Crossing, ...]
+    is_decision_time: bool
+    moves_baseline: bool
+
+    @property
+    def policies(self) -> set[str]:
+        """The policies or variants of its points."""
+        return {point.difference.policy for point in self.points}
+
+
 class Bar(NamedTuple):
     """Why a policy cannot win against another, on the first of some workloads."""
 
@@ -397,6 +451,7 @@ class Answer:
         columns: The metrics of the summary table, one for each row. ``key_columns`` is the same.
         service_columns: The same metrics if services bear the risks, and otherwise none.
         warnings: What may make the result wrong, the most important first. Each has a ``kind`` and a ``text``.
+        curves: The sweeps of a decision time, and the other sweeps that cross the baseline.
 
     Examples:
         >>> results = ksched.open_results("results/example")
@@ -423,6 +478,7 @@ class Answer:
     key_columns: tuple[MetricColumn, ...] = ()
     service_columns: tuple[MetricColumn, ...] = ()
     warnings: tuple[WarningRecord, ...] = ()
+    curves: tuple[Curve, ...] = ()
 
     @property
     def policies(self) -> list[str]:

@@ -24,11 +24,13 @@ from ksched.report.answer.record import (
     MAX_NAMED_REGRESSIONS,
     Answer,
     Bar,
+    Curve,
     Difference,
     Finding,
     Obstacle,
     Rollout,
     Significance,
+    SweepPoint,
 )
 from ksched.report.answer.service_sentences import monthly, no_loss, saving_of_patches, victims
 from ksched.report.metrics.registry import COUNTED
@@ -127,6 +129,7 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
 
     for policy in answer.policies:
         others += _beside_others(answer, _findings_of(answer, policy))
+    others += _curves([curve for curve in answer.curves if not curve.is_decision_time])
     if len(answer.leading) == 1:
         others.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
@@ -150,6 +153,7 @@ def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
         if any(isinstance(bar.gap, Risk) for bar in answer.bars):
             condition = " within the limits on risks"
         lead.append(f"No policy does better than {answer.baseline}{condition}.")
+    lead += _curves([curve for curve in answer.curves if curve.is_decision_time])
 
     for policy in answer.policies:
         findings = _findings_of(answer, policy)
@@ -487,14 +491,85 @@ def _rival(rival: Difference, is_only: bool) -> str:
     return f"{opening}, {subject} differs by {change}: {caveat(rival) or 'no verdict'}"
 
 
+# --- sweeps ---------------------------------------------------------------------------------------------------------
+
+
+def _curves(curves: Sequence[Curve]) -> Iterator[str]:
+    for curve in curves[:_MOST_NAMED]:
+        yield f"{_curve(curve)}."
+    if omitted := curves[_MOST_NAMED:]:
+        yield f"The report has the values of {count(len(omitted), 'more curve')}."
+
+
+def _has_whole_curve(answer: Answer, policy: str) -> bool:
+    """Return whether the lead states a curve that covers a policy on all workloads."""
+    stated = [curve for curve in answer.curves if curve.is_decision_time][:_MOST_NAMED]
+    return any(curve.policies == {policy} and len(curve.points) == len(answer.workloads) for curve in stated)
+
+
+def _curve(curve: Curve) -> str:
+    """State where a policy crosses the baseline, and which values give no evidence."""
+    first = curve.points[0]
+    last = curve.points[-1]
+    baseline = first.difference.other
+    subject = curve.name
+    if curve.moves_baseline:
+        subject = f"With the same {curve.axis} for both, {curve.name}"
+    label = "" if curve.moves_baseline else f"{curve.axis} "
+    span = f"from {label}{_point(first)} to {_short_point(last)}"
+    differences = [point.difference for point in curve.points]
+    if not any(difference.is_comparable for difference in differences):
+        return f"{subject} is incomparable with {baseline} {span}"
+    if all(difference.evidence.significance is Significance.OPEN for difference in differences):
+        return f"{subject} does not differ significantly from {baseline} {span}"
+    if not curve.crossings:
+        return "; ".join([f"{subject} shows no crossing with {baseline} {span}", *_point_caveats(curve)])
+
+    crossing, *further = curve.crossings
+    verb = "crosses" if crossing.is_significant else "appears to cross"
+    text = f"{subject} {verb} {baseline} between {label}{_point(crossing.before)} and {_short_point(crossing.after)}"
+    for before, after in further:
+        text += f", and again between {before.value} and {_short_point(after)}"
+    return "; ".join([text, *_point_caveats(curve)])
+
+
+def _point(point: SweepPoint) -> str:
+    return f"{point.value} ({clause(point.difference)})"
+
+
+def _short_point(point: SweepPoint) -> str:
+    """State a point without the metric, which the sentence has named."""
+    noun = point.difference.metric.noun(point.difference.part)
+    return f"{point.value} ({clause(point.difference).removesuffix(noun).strip()})"
+
+
+def _point_caveats(curve: Curve) -> Iterator[str]:
+    values_by_reason: dict[str, list[str]] = {}
+    for value, difference in curve.points:
+        reason = caveat(difference)
+        if not difference.is_comparable:
+            reason = INCOMPARABLE
+        elif difference.evidence.significance is Significance.LIKELY and _failed_test(difference):
+            reason = "not significant"  # without its own p-value
+        if reason:
+            values_by_reason.setdefault(reason, []).append(value)
+    for reason, values in values_by_reason.items():
+        if len(values) < len(curve.points):
+            yield f"at {listed(values)}: {reason}"
+        elif curve.moves_baseline:  # otherwise the sentence on the best variant gives this reason
+            yield reason
+
+
 # --- several workloads --------------------------------------------------------------------------------------------
 
 
 def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
     first = findings[0].result
     results = [replace(one.result, verdict=_DISAGREE) if one.opposite else one.result for one in findings]
-    outcomes = _outcomes(answer, results)
-    yield f"{first.policy} against {first.other} in {first.metric.noun(first.part)}: {outcomes}."
+    # A curve through all workloads says more than their count and median.
+    if not _has_whole_curve(answer, first.policy) or any(finding.opposite for finding in findings):
+        outcomes = _outcomes(answer, results)
+        yield f"{first.policy} against {first.other} in {first.metric.noun(first.part)}: {outcomes}."
     if costs := [cost for finding in findings for cost in finding.costs if cost.is_notable]:
         opening = "Trade-off" if len(answer.policies) == 1 else f"Trade-off of {first.policy}"
         yield f"{opening}: {_counted_costs(answer, costs)}."

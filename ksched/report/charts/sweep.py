@@ -1,4 +1,4 @@
-"""Sweep plots: the headline metrics against an axis of numbers, with the intervals of the paired differences."""
+"""Sweep plots: the headline metrics against an axis of numbers or durations, with the intervals of the differences."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.report.analysis.axes import axis_scales, varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import HEADLINES, columns_of, heading, rows_of
@@ -23,7 +24,6 @@ from ksched.report.charts.spec import (
     tooltip,
     with_unit,
 )
-from ksched.report.data.results import SEED_AXIS, is_number
 from ksched.report.page.numbers import has_typical, rounds_away, scale
 
 COLUMNS = [
@@ -43,14 +43,6 @@ COLUMNS = [
 ]
 
 
-def swept_axes(comparison: Comparison) -> list[str]:
-    """Return the axes other than the seed that have several values, all of them numbers."""
-    axes = comparison.results.axes
-    return [
-        name for name, values in axes.items() if name != SEED_AXIS and len(values) > 1 and all(map(is_number, values))
-    ]
-
-
 def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) -> pd.DataFrame:
     """Return one row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the
     value of ``axis``, ``y`` the baseline's mean plus the typical change, ``lo`` and ``hi`` its interval (equal
@@ -60,7 +52,8 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
 
     The interval is that of the change in the tables, so read it against the baseline it was paired with.
     """
-    others = [a for a, values in comparison.results.axes.items() if len(values) > 1 and a not in (axis, SEED_AXIS)]
+    others = [name for name in varied_axes(comparison.results) if name != axis]
+    positions = axis_scales(comparison.results)[axis].positions
     rows = []
     for (policy, workload), cell in comparison.cells.items():
         if axis not in cell and axis not in comparison.variants:
@@ -74,7 +67,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
             point = _point(comparison, policy, workload, column)
             if point is not None:
                 rest = (column.metric, column.part, *point, less_work, int(axis in cell))
-                rows += [(line, float(value), *rest) for value in values]
+                rows += [(line, positions[value], *rest) for value in values]
     frame = pd.DataFrame(rows, columns=COLUMNS)
     lines = list(dict.fromkeys(frame["line"]))
     order = frame["line"].map(lines.index) if len(frame) else frame["line"]
@@ -129,13 +122,16 @@ WIDE_RATIO = 20
 
 
 def sweeps(comparison: Comparison) -> list[Figure]:
-    """Draw a figure for each axis with several values that are all numeric."""
+    """Draw a figure for each axis with several values that lie on a scale."""
     if not len(comparison.frame):
         return []
-    return [figure for axis in swept_axes(comparison) for figure in _figure(comparison, axis)]
+    figures = []
+    for axis, axis_scale in axis_scales(comparison.results).items():
+        figures += _figure(comparison, axis, axis_scale.unit)
+    return figures
 
 
-def _figure(comparison: Comparison, axis: str) -> list[Figure]:
+def _figure(comparison: Comparison, axis: str, axis_unit: str) -> list[Figure]:
     shown, frame = _panels(comparison, axis)
     lines = list(dict.fromkeys(frame["line"]))
     if not shown or len(lines) > MOST_LINES:
@@ -153,15 +149,18 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
             .assign(panel=with_unit(title, suffix))
         )
     data = pd.concat(panels)
+    x_scale = scale(axis_unit, data["x"][data["x"] > 0].min())
+    data["x"] /= x_scale.factor
+    x_title = with_unit(axis, x_scale.suffix.strip())
     points = sorted(set(data["x"]))
     ticks = {"values": points, "grid": False, "labelExpr": "format(datum.value, ',')", "labelOverlap": True}
-    x = number("x", axis, scale=_scale(points), axis=ticks)
+    x = number("x", x_title, scale=_scale(points), axis=ticks)
     y = number("y", scale={"zero": False, "padding": 8}, axis={"tickCount": 5})
     styles = line_styles("line", lines, comparison.baseline, lines)
     if len(lines) == 1:
         styles = {"color": styles["color"] | {"legend": None}}
     colour = styles["color"]
-    details = tooltip("line", x=axis, y="baseline + change", lo="95% CI, lower", hi="95% CI, upper", own="mean")
+    details = tooltip("line", x=x_title, y="baseline + change", lo="95% CI, lower", hi="95% CI, upper", own="mean")
     diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
     layers = [
         mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour),

@@ -12,8 +12,9 @@ import pandas as pd
 import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
+from ksched.report.analysis.axes import axis_scales
 from ksched.report.answer.record import MetricColumn
-from ksched.report.charts.sweep import sweep, sweeps, swept_axes
+from ksched.report.charts.sweep import sweep, sweeps
 
 from .fabricated import Effect, Plan, fabricate
 from .invented import invented
@@ -112,4 +113,4 @@ def test_policies_are_lines_where_the_baseline_is_a_policy(tmp_path: Path) -> No
 
 
 def test_names_and_seeds_are_no_sweep(found: Comparison, swept: Comparison) -> None:
-    assert swept_axes(found) == [] and swept_axes(swept) == ["weight"]
+    assert axis_scales(found.results) == {} and list(axis_scales(swept.results)) == ["weight"]
