@@ -13,7 +13,7 @@ COMPARE_SECTIONS = {
     "Policies": ("policy", "arg", "baseline", "rival"),
     "Workload and cluster": ("load", "quota", "autoscale", "price", "calls", "round_trips", "data"),
     "Reading a job table": tuple(field.name for field in fields(TableOptions)),
-    "Metrics and evidence": ("metric", "draws", "until"),
+    "Metrics and evidence": ("metric", "energy", "draws", "until"),
     "Running": ("only", "dry_run", "jobs", "executor", "yes"),
     "Output": ("output", "figures", "verbose", "profile_plugins"),
 }

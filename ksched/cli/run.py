@@ -91,7 +91,7 @@ Arguments = Annotated[
     typer.Option(
         metavar="NAME=VALUES",
         help="With --policy: set an argument of its plugin, as in memory=0.3, or sweep it: memory=0,0.3,3. "
-        "May be repeated.",
+        "Also takes a score's weight=1,5 and decision_time=5ms,1s. May be repeated.",
     ),
 ]
 Rivals = Annotated[
@@ -154,6 +154,13 @@ RoundTrips = Annotated[
         metavar="FILE",
         help="With --calls: the milliseconds between nodes, zones or regions, as from, to and rtt, or as a square. "
         "Latency becomes the question.",
+    ),
+]
+Energy = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="KEY=VALUE",
+        help="For a trace: set an option of the power model, such as carbon=300 (g/kWh) or price=0.2. May be repeated.",
     ),
 ]
 Until = Annotated[
@@ -227,6 +234,7 @@ def compare(
     arg: Arguments = None,
     calls: Calls = None,
     round_trips: RoundTrips = None,
+    energy: Energy = None,
     nodes: table_options.NodeFile = None,
     usage: table_options.UsageFiles = None,
     column: table_options.ColumnNames = None,
@@ -265,6 +273,7 @@ def compare(
         arguments=tuple(arg or ()),
         calls=calls,
         round_trips=round_trips,
+        energy=tuple(energy or ()),
     )
     reading = table_options.TableOptions(
         nodes=nodes,

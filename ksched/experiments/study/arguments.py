@@ -1,8 +1,9 @@
-"""``--arg NAME=VALUES``: set an argument of the plugins under study or a setting of their autoscaler, or sweep it."""
+"""``--arg NAME=VALUES``: set or sweep a plugin's argument or weight, a decision time, or an autoscaler's setting."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import warnings
+from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from pydantic import create_model
@@ -12,15 +13,20 @@ from ksched.common.documents import Document, load_documents, validated
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.errors import InputError
+from ksched.experiments.study.score_weights import scores_of
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
 from ksched.runs.policies import read_policy
 from ksched.runs.policies.completion import as_written
+from ksched.runs.policies.fragment import PolicyFragment
 from ksched.runs.policies.recorded_queues import names_under
 from ksched.runs.scaler_options.karpenter import NodePool
 from ksched.runs.scaler_options.settings import MODELS
 
 OPTION = "--arg"
+_DECISION_TIME = "decision_time"
+_WEIGHTS = ("weight", "score_weight")
+"""The second name reaches the weight in the profile if a plugin has an argument with the first."""
 _NO_SETTINGS = ("kind", "pools", "groups", "is_manifest", "unmodelled")
 _EXAMPLE = "write one value or several, as in memory=0.3 or memory=0,0.3,3"
 
@@ -37,27 +43,42 @@ class Argument(NamedTuple):
         """The name as the user wrote it."""
         return f"{self.plugin}.{self.name}".removeprefix(".")
 
+    @property
+    def key(self) -> str:
+        """The name in snake case."""
+        return to_snake(self.name).replace("-", "_")
+
 
 class Target(NamedTuple):
-    """A plugin or NodePool of a policy, and the path in the policy's keys at which it takes an argument."""
+    """A plugin or NodePool of a policy, and the path in the policy's keys at which it takes an argument.
+
+    ``weights`` is the key ``score`` that the policy needs to keep its other scores, if the argument is a weight.
+    """
 
     policy: str
     plugin: str
     path: tuple[str, ...]
+    weights: Mapping[str, int] | None = None
+
+
+def parse_values(text: str, option: str, hint: str) -> tuple[str, list[Any]]:
+    """Read ``NAME=VALUES``. The values are YAML, so ``0.3`` is a number and ``'0.3'`` a string."""
+    label, _, written = (part.strip() for part in text.partition("="))
+    try:
+        (document,) = load_documents(f"values: [{written}]")
+    except InputError:
+        raise InputError(f"cannot read the values of {text!r}", where=option, hint=hint) from None
+    values = document.data["values"]
+    if not (label and values):
+        raise InputError(f"{text!r} is not NAME=VALUE", where=option, hint=hint)
+    return label, values
 
 
 def parse_arguments(texts: Iterable[str]) -> list[Argument]:
-    """Read each ``NAME=VALUES``. The values are YAML, so ``0.3`` is a number and ``'0.3'`` a text."""
+    """Read each ``--arg``, and drop repeated values."""
     arguments: dict[str, Argument] = {}
     for text in texts:
-        label, _, written = (part.strip() for part in text.partition("="))
-        try:
-            (document,) = load_documents(f"values: [{written}]")
-        except InputError:
-            raise InputError(f"cannot read the values of {text!r}", where=OPTION, hint=_EXAMPLE) from None
-        values = document.data["values"]
-        if not (label and values):
-            raise InputError(f"{text!r} is not NAME=VALUE", where=OPTION, hint=_EXAMPLE)
+        label, values = parse_values(text, OPTION, _EXAMPLE)
         if label in arguments:
             raise InputError(f"{label} is set twice", where=OPTION, hint=_EXAMPLE)
         plugin, _, name = label.rpartition(".")
@@ -67,8 +88,11 @@ def parse_arguments(texts: Iterable[str]) -> list[Argument]:
 
 
 @own_copy(is_one_policy=False)
-def targets_of(argument: Argument, policies: Sequence[str]) -> list[Target]:
-    """Find the plugins that take an argument, among ``policies``. Raise InputError if there are none."""
+def targets_of(argument: Argument, policies: Mapping[str, str]) -> list[Target]:
+    """Find the plugins that take an argument, or else the policies that do. Raise InputError if there are none.
+
+    ``policies`` maps each policy, as the user wrote it, to its key ``profile``.
+    """
     targets = []
     known: dict[str, None] = {}
     for text in policies:
@@ -85,17 +109,59 @@ def targets_of(argument: Argument, policies: Sequence[str]) -> list[Target]:
         targets += matches
         for owner, path, model in _autoscaler_parts(text):
             known |= dict.fromkeys(key for key in model.model_fields if key not in _NO_SETTINGS)
-            key = to_snake(argument.name).replace("-", "_")
+            key = argument.key
             if key in model.model_fields and key not in _NO_SETTINGS and argument.plugin in ("", owner):
                 for value in argument.values:
                     validated(model, Document({key: value}, OPTION))
                 targets.append(Target(text, owner, (*path, key)))
     if targets:
         return targets
+    for text, profile in policies.items():
+        if argument.key == _DECISION_TIME:
+            targets += _decision_time_targets(argument, text)
+        elif argument.key in _WEIGHTS:
+            targets += _weight_targets(argument, text, profile)
+    if targets:
+        return targets
     hint = f"the arguments are {', '.join(known)}" if known else "it takes none: give its class an __init__ with some"
+    hint += f"; any policy takes {_DECISION_TIME}, and any score a weight"
     if guess := did_you_mean(argument.label, known):
         hint = f"{hint}; {guess}"
     raise InputError(f"{' or '.join(policies)} has no argument {argument.label!r}", where=OPTION, hint=hint)
+
+
+def _decision_time_targets(argument: Argument, text: str) -> list[Target]:
+    """Target a policy's decision time. ``Plugin.decision_time`` selects the policies with that plugin."""
+    if argument.plugin not in ("", text, *(plugin.name for plugin in _own_plugins(text))):
+        return []
+    for value in argument.values:
+        # As strings, numbers without a unit are refused instead of being read as nanoseconds.
+        validated(PolicyFragment, Document({_DECISION_TIME: str(value)}, OPTION))
+    return [Target(text, argument.plugin, (_DECISION_TIME,))]
+
+
+def _weight_targets(argument: Argument, text: str, profile: str) -> list[Target]:
+    """Target the weight of a score in a policy's profile."""
+    policy = read_policy(profile, where="--policy")
+    if policy.is_explicit:
+        hint = "name its plugins instead, as in --policy default+PLUGIN"
+        raise InputError(f"cannot change a weight in the scheduler configuration {text}", where=OPTION, hint=hint)
+    scores = scores_of(policy)
+    names = [argument.plugin] if argument.plugin else scores.named
+    if len(names) > 1:
+        choices = " or ".join(f"{name}.{argument.name}" for name in names)
+        raise InputError(f"{text} has several scores", where=OPTION, hint=f"write {choices}")
+    if not names or names[0] not in scores.references:
+        return []
+    name = names[0]
+    for value in argument.values:
+        if type(value) is not int or value < 0:
+            problem = f"the weight of the score {name} must be an integer of at least 0, not {value!r}"
+            raise InputError(problem, where=OPTION, hint=f"write, for example, {argument.label}=0,1,5")
+    if len(scores.references) == 1:
+        problem = f"{name} is the only score of {text}, so all weights above 0 give the same result"
+        warnings.warn(f"{OPTION}: {problem}: add others, as in --policy default+PLUGIN", stacklevel=2)
+    return [Target(text, name, ("score", scores.references[name]), scores.weights)]
 
 
 def _check_values(cls: type, key: str, values: Iterable[Any]) -> None:

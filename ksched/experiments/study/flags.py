@@ -13,7 +13,7 @@ from ksched.common.documents import Document, KeyPath
 from ksched.common.result_directory.layout import RUN_COLUMNS
 from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
-from ksched.experiments.study.arguments import parse_arguments, targets_of
+from ksched.experiments.study.arguments import parse_arguments, parse_values, targets_of
 from ksched.framework.configure import registry
 from ksched.runs.policies import names_of
 from ksched.runs.policies.names import WITH_PREFERENCES, absolute_reference, fragment_of_names, implied_estimates
@@ -46,6 +46,7 @@ class TraceStudy:
         arguments: Arguments of the policies under study, as for ``--arg``.
         calls: The table of calls between services.
         round_trips: The table of round trips between zones or regions.
+        energy: Options of the power model, as for ``--energy``.
     """
 
     policies: tuple[str, ...] = ()
@@ -61,6 +62,7 @@ class TraceStudy:
     arguments: tuple[str, ...] = ()
     calls: Path | None = None
     round_trips: Path | None = None
+    energy: tuple[str, ...] = ()
 
     def as_keys(self) -> dict[str, str]:
         """Return the options that are set, and how an experiment file says the same."""
@@ -84,11 +86,13 @@ class TraceStudy:
         if self.autoscales:
             hints["--autoscale"] = "write 'autoscaling: {recorded: true}'"
         if self.arguments:
-            hints["--arg"] = "write 'args: {PLUGIN: {NAME: VALUE}}' in the policy"
+            hints["--arg"] = "write 'args: {PLUGIN: {NAME: VALUE}}' in the policy, or 'score' or 'decision_time'"
         if self.calls:
             hints["--calls"] = "write 'traffic: {calls: FILE}'"
         if self.round_trips:
             hints["--round-trips"] = "write 'traffic: {round_trips: FILE}'"
+        if self.energy:
+            hints["--energy"] = "write 'energy: {KEY: VALUE}'"
         return hints
 
 
@@ -152,6 +156,7 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
     keys = _Options({"name": experiment_name(name), "defaults": "auto", "axes": {}, "trace": fragment}, str(path))
     _set_policies(keys, study)
     _set_traffic(keys, study)
+    _set_energy(keys, study)
     if study.metrics:
         keys.set("--metric", ("primary",), list(study.metrics))
     if study.draws is not None:
@@ -173,6 +178,21 @@ def _set_traffic(keys: _Options, study: TraceStudy) -> None:
         if not study.calls:
             raise InputError("round trips matter only to calls", where="--round-trips", hint="add --calls FILE")
         keys.set("--round-trips", ("traffic", "round_trips"), str(study.round_trips.resolve()))
+
+
+def _set_energy(keys: _Options, study: TraceStudy) -> None:
+    """Set the options of the power model. A metric that needs the model turns it on."""
+    options: dict[str, Any] = {}
+    for text in study.energy:
+        key, values = parse_values(text, "--energy", "write, for example, carbon=300")
+        options[key] = values[0] if len(values) == 1 else values
+    if options:
+        keys.set("--energy", ("energy",), options)
+    elif study.metrics:
+        from ksched.report.metrics.energy import ENERGY
+
+        if any(metric.name in study.metrics for metric in ENERGY):
+            keys.set("--metric", ("energy",), True)
 
 
 def _set_policies(keys: _Options, study: TraceStudy) -> None:
@@ -224,14 +244,17 @@ def _set_arguments(keys: _Options, texts: Sequence[str], fragments: dict[str, di
     """Put arguments into the fragments of the policies under study. One with several values becomes an axis."""
     if texts and not fragments:
         raise InputError("an argument needs a policy under study", where="--arg", hint="add --policy NAME")
+    profiles = {text: fragment["profile"] for text, fragment in fragments.items()}
     for argument in parse_arguments(texts):
-        targets = targets_of(argument, list(fragments))
+        targets = targets_of(argument, profiles)
         value = argument.values[0]
         if len(argument.values) > 1:
             axis = f"{targets[0].plugin}.{argument.name}" if argument.label in _RESERVED_AXES else argument.label
             keys.set("--arg", ("axes", axis), list(argument.values))
             value = f"${{{axis}}}"
         for target in targets:
+            if target.weights is not None:
+                fragments[target.policy].setdefault("score", dict(target.weights))
             _set_key(fragments[target.policy], target.path, value)
 
 

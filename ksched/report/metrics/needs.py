@@ -71,7 +71,8 @@ def energy_need(option: str, example: str) -> Need:
         written = setting.experiment.get("energy")
         return isinstance(written, Mapping) and written.get(option) is not None
 
-    return Need(f"the option `{option}` of the key `energy`", f"write `energy: {{{option}: {example}}}`", is_met)
+    remedy = f"use --energy {option}={example}, or write `energy: {{{option}: {example}}}`"
+    return Need(f"the option `{option}` of the key `energy`", remedy, is_met)
 
 
 TIMED = Need("a replay with times", "set `replay: {mode: timestamp}`", lambda setting: setting.mode == "timestamp")
