@@ -28,7 +28,7 @@ class Mine:
     def __init__(self, weight: float = 1.0):
         self.factor = weight
 
-    def score(self, pod, nodes):
+    def score(self, cycle, pod, nodes):
         return nodes.rows * self.factor
 """
 
@@ -46,11 +46,12 @@ def inputs(tmp_path, monkeypatch):
 def test_the_summary_and_the_chart_show_the_crossing(cli):
     done = cli(*COMPARE.split(), "--arg", "decision_time=20s,0,10s")
     assert "between decision_time 10s (42% lower mean job wait) and 20s (19% higher)" in " ".join(done.out.split())
-    (figure,) = sweeps(ksched.compare(ksched.open_results("out")))
+    figure, _ = sweeps(ksched.compare(ksched.open_results("out")))
     data = pd.read_csv(io.StringIO(figure.spec["data"]["values"]))
-    waits = data[data["panel"] == "Mean job wait (s)"].pivot(index="x", columns="line", values="y")
+    waits = data.pivot(index="x", columns="line", values="y")
     assert waits["BestFit"].to_dict() == {0: 0, 10: 19, 20: 39}
     assert waits["default"].tolist() == pytest.approx([98 / 3] * 3, rel=1e-3)
+    assert data[["x", "until"]].dropna().to_numpy().tolist() == [[10, 20]]
 
 
 def test_the_clusters_decision_time_is_paired_at_each_value():

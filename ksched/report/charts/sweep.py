@@ -8,7 +8,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.report.analysis.axes import axis_scales, varied_axes
+from ksched.report.analysis.axes import AxisScale, axis_scales, varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import HEADLINES, columns_of, heading, rows_of
@@ -127,8 +127,54 @@ def sweeps(comparison: Comparison) -> list[Figure]:
         return []
     figures = []
     for axis, axis_scale in axis_scales(comparison.results).items():
+        figures += _crossing_figure(comparison, axis, axis_scale)
         figures += _figure(comparison, axis, axis_scale.unit)
     return figures
+
+
+def _x_encoding(axis: str, unit: str, positions: Sequence[float]) -> tuple[Spec, float]:
+    """Return the encoding of a swept axis, and the size of the unit in which it shows the positions."""
+    shown = scale(unit, min(filter(None, positions), default=0.0))
+    points = sorted({position / shown.factor for position in positions})
+    ticks = {"values": points, "grid": False, "labelExpr": "format(datum.value, ',')", "labelOverlap": True}
+    return number("x", with_unit(axis, shown.suffix.strip()), scale=_scale(points), axis=ticks), shown.factor
+
+
+def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -> list[Figure]:
+    """Draw the primary metric against a decision time.
+
+    Waits grow by orders of magnitude once the scheduler is saturated, which hides the crossing in the linear panels.
+    """
+    curves = [curve for curve in comparison.answer.curves if curve.axis == axis and curve.is_decision_time]
+    if not curves:
+        return []
+    column = comparison.answer.column
+    frame = sweep(comparison, axis, [column])
+    lines = list(dict.fromkeys(frame["line"]))
+    if len(lines) > MOST_LINES:
+        return []
+    unit = comparison.metrics[column.metric].unit_of(column.part)
+    shown = scale(unit, *frame["own"][frame["baseline"] == 1])
+    x, x_factor = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
+    data = frame[["line", "swept"]].assign(x=frame["x"] / x_factor, y=frame["own"] / shown.factor)
+    title = with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
+    y = number("y", title, scale=_scale(data["y"].tolist()), axis={"tickCount": 5, "grid": False})
+    styles = line_styles("line", lines, comparison.baseline, lines)
+    details = tooltip("line", x=x["title"], y=title)
+    dot = {"size": 55, "opacity": 1}
+    layers = [
+        mark("line", {"strokeWidth": 1.6}, x=x, y=y, **styles),
+        mark("circle", dot, where="datum.swept", x=x, y=y, color=styles["color"], tooltip=details),
+    ]
+    caption = f"Means; the sweep of {axis} has the intervals."
+    positions = axis_scale.positions
+    ends = {positions[before.value]: positions[after.value] for before, after in curves[0].crossings}
+    if ends:
+        data["until"] = frame["x"].drop_duplicates().map(ends) / x_factor
+        shade = {"color": "gray", "opacity": 0.15}
+        layers.insert(0, mark("rect", shade, where="datum.until > 0", x=x, x2={"field": "until"}))
+        caption += f" In the shaded range, the mean of {curves[0].name} crosses that of {comparison.baseline}."
+    return [Figure(f"crossing-{axis}", "Effect of the decision time", caption, chart(data, layers, 240))]
 
 
 def _figure(comparison: Comparison, axis: str, axis_unit: str) -> list[Figure]:
@@ -149,18 +195,14 @@ def _figure(comparison: Comparison, axis: str, axis_unit: str) -> list[Figure]:
             .assign(panel=with_unit(title, suffix))
         )
     data = pd.concat(panels)
-    x_scale = scale(axis_unit, data["x"][data["x"] > 0].min())
-    data["x"] /= x_scale.factor
-    x_title = with_unit(axis, x_scale.suffix.strip())
-    points = sorted(set(data["x"]))
-    ticks = {"values": points, "grid": False, "labelExpr": "format(datum.value, ',')", "labelOverlap": True}
-    x = number("x", x_title, scale=_scale(points), axis=ticks)
+    x, x_factor = _x_encoding(axis, axis_unit, data["x"].tolist())
+    data["x"] /= x_factor
     y = number("y", scale={"zero": False, "padding": 8}, axis={"tickCount": 5})
     styles = line_styles("line", lines, comparison.baseline, lines)
     if len(lines) == 1:
         styles = {"color": styles["color"] | {"legend": None}}
     colour = styles["color"]
-    details = tooltip("line", x=x_title, y="baseline + change", lo="95% CI, lower", hi="95% CI, upper", own="mean")
+    details = tooltip("line", x=x["title"], y="baseline + change", lo="95% CI, lower", hi="95% CI, upper", own="mean")
     diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
     layers = [
         mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour),
