@@ -21,12 +21,20 @@ US_PER_S: Final = 1e6
 
 def ints(column: Any, null: int = NEVER) -> Ints:
     """Convert a column to int64, with ``null`` for missing values."""
-    return np.asarray(pc.fill_null(column.cast(pa.int64()), null), dtype=np.int64)
+    return np.asarray(_filled(column, pa.int64(), null), dtype=np.int64)
 
 
 def floats(column: Any) -> Floats:
     """Convert a column to float64, with NaN for missing values."""
-    return np.asarray(pc.fill_null(column.cast(pa.float64()), np.nan), dtype=np.float64)
+    return np.asarray(_filled(column, pa.float64(), np.nan), dtype=np.float64)
+
+
+def _filled(column: Any, kind: pa.DataType, null: float) -> Any:
+    if column.type != kind:
+        column = column.cast(kind)
+    if column.null_count:
+        column = pc.fill_null(column, null)
+    return column
 
 
 def is_in(column: Any, values: Sequence[str]) -> Bools:

@@ -29,6 +29,7 @@ from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.analysis.work import Work, WorkMeter
+from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.job_classes import Rows
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
@@ -209,18 +210,22 @@ def sum_by_period(jobs: pd.DataFrame) -> Floats:
 
 
 def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]) -> dict[str, dict[str, float]]:
-    found = {}
-    for name, metric in known.items():
-        if name in collected.failures:
-            continue
-        try:
-            if name in collected.shipped:
-                found[name] = kept(tables.run, ("metric", name), partial(metric, tables))
-            else:
-                found[name] = metric(tables)
-        except PluginError as error:
-            collected.failures[name] = error
-    return found
+    def measure(names: Sequence[str]) -> dict[str, dict[str, float]]:
+        values = {}
+        for name in names:
+            if name in collected.failures:
+                continue
+            try:
+                values[name] = known[name](tables)
+            except PluginError as error:
+                collected.failures[name] = error
+        return values
+
+    shipped = [name for name in known if name in collected.shipped]
+    values = kept(tables.run, ("metrics", *shipped), partial(measure, shipped))
+    # The rest are the user's metrics, and those that failed in the report that stored these values.
+    values |= measure([name for name in known if name not in values])
+    return {name: values[name] for name in known if name not in collected.failures}
 
 
 def _over_all_jobs(
@@ -242,22 +247,22 @@ def _over_all_jobs(
 
 
 def _censoring(policy: str, workload: str, pair: str, tables: RunTables) -> dict[str, Any]:
-    replicas = tables.replicas
+    replicas = columns_of(tables, "replicas")
     never = ~was_placed(tables)
     row = {
         "policy": policy,
         "workload": workload,
         "seed": pair,
-        "created": len(replicas),
+        "created": len(never),
         "never_scheduled": int(never.sum()),
-        "unfinished": int(replicas["t_end_us"].isna().sum()) if tables.run.pending_time_meaningful else 0,
+        "unfinished": int((~replicas.is_known("t_end_us")).sum()) if tables.run.pending_time_meaningful else 0,
         "horizon_s": tables.run.t_end_us / 1e6,
     }
     for resource, column in REQUEST.items():
         # Demand of the missing pods: a policy may omit few pods, but the largest ones.
         demand = replicas[column].sum()
         row[f"never_scheduled_{resource}"] = float(replicas[column][never].sum() / demand) if demand else np.nan
-    running = int((replicas["state"] == states.STILL_RUNNING).sum())
+    running = int(replicas.is_in("state", [states.STILL_RUNNING]).sum())
     return row | {"still_running": running if tables.run.pending_time_meaningful else 0}
 
 
@@ -295,22 +300,28 @@ def _overlap(key: Cell, tables: RunTables, reference: RunTables) -> dict[str, An
     """Count how the outcomes of the same replicas differ between two runs."""
     workload, pair, policy = key
     mine, theirs = _aligned(tables.replicas, reference.replicas)
-    here, there = (
-        side.replicas.assign(scheduled=was_placed(side), finished=side.replicas["state"] == states.COMPLETED)
-        for side in (tables, reference)
-    )
+    here = _replica_outcomes(tables)
+    there = _replica_outcomes(reference)
     own, base = last_nodes(tables)[mine], last_nodes(reference)[theirs]
     placed = pd.notna(own) & pd.notna(base)
     common, moved = int(placed.sum()), int((own[placed] != base[placed]).sum())
     row: dict[str, Any] = {"policy": policy, "workload": workload, "seed": pair, "common": common, "moved": moved}
     for word in ("scheduled", "finished"):
-        both = (here[word].to_numpy()[mine] & there[word].to_numpy()[theirs]).sum()
+        both = (here[word][mine] & there[word][theirs]).sum()
         row[f"{word}_here_only"] = int(here[word].sum() - both)
         row[f"{word}_there_only"] = int(there[word].sum() - both)
-    times = [side[["t_start_us", "t_end_us", "wait_s"]].fillna(-1).to_numpy(dtype="float64") for side in (here, there)]
-    unchanged = int((times[0][mine] == times[1][theirs]).all(axis=1).sum())
-    row["retimed"] = len(here) + len(there) - len(mine) - unchanged
+    unchanged = int((here["times"][mine] == there["times"][theirs]).all(axis=1).sum())
+    row["retimed"] = len(tables.replicas) + len(reference.replicas) - len(mine) - unchanged
     return row
+
+
+def _replica_outcomes(tables: RunTables) -> Arrays:
+    replicas = columns_of(tables, "replicas")
+    return {
+        "scheduled": was_placed(tables),
+        "finished": replicas.is_in("state", [states.COMPLETED]),
+        "times": np.column_stack([replicas.floats(name, -1) for name in ("t_start_us", "t_end_us", "wait_s")]),
+    }
 
 
 def _aligned(replicas: pd.DataFrame, reference: pd.DataFrame) -> tuple[Rows, Rows]:
@@ -326,7 +337,9 @@ def _on_common(
     if whole_jobs:
         jobs = _jobs_with(tables, column)
         shared = jobs[is_among(jobs, _jobs_with(reference, column))]
-        here, there = (side.limited_to(is_among(side.pods["job"], shared)) for side in (tables, reference))
+        here, there = (
+            side.limited_to(is_among(columns_of(side, "pods")["job"], shared)) for side in (tables, reference)
+        )
         return here, there
     happened = _replicas_with(tables, column)[mine] & _replicas_with(reference, column)[theirs]
     here, there = (
@@ -337,7 +350,7 @@ def _on_common(
 
 
 def _pods_with(tables: RunTables, column: str) -> Bools:
-    return tables.held_node if column == "t_scheduled_us" else tables.pods[column].notna().to_numpy()
+    return tables.held_node if column == "t_scheduled_us" else columns_of(tables, "pods").is_known(column)
 
 
 def _replicas_with(tables: RunTables, column: str) -> Bools:
@@ -345,9 +358,10 @@ def _replicas_with(tables: RunTables, column: str) -> Bools:
     return replicas_of(tables, _pods_with(tables, column))
 
 
-def _jobs_with(tables: RunTables, column: str) -> pd.Series[Any]:
+def _jobs_with(tables: RunTables, column: str) -> Any:
     """Return the names of the jobs that have a time in ``column``, or whose every replica has."""
-    names = tables.job_records["job"]
+    jobs = columns_of(tables, "job_records")
+    names = jobs["job"]
     if column not in tables.pods:
-        return names[tables.job_records[column].notna()]
-    return names[~is_among(names, tables.replicas["job"][~_replicas_with(tables, column)])]
+        return names[jobs.is_known(column)]
+    return names[~is_among(names, columns_of(tables, "replicas")["job"][~_replicas_with(tables, column)])]

@@ -20,9 +20,10 @@ from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.question import PROVISIONED
 from ksched.report.analysis.work import PACE, Shortfall
 from ksched.report.data.batches import batch_end_us
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.measurements import kept
-from ksched.report.data.nodes_in_use import arrival_periods, averaging_periods, time_within, workload_stays
-from ksched.report.data.occupancy import REQUEST, is_daemon
+from ksched.report.data.nodes_in_use import arrival_periods, averaging_periods, stay_times, time_within
+from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Covers, Metric
@@ -53,22 +54,26 @@ class _Load(NamedTuple):
 @once_a_run
 def _work_rates(replay: RunTables) -> Floats:
     """Return the submitted requests of each stay times its mean speed, float64[stays, measures]."""
-    stays = workload_stays(replay)
-    amounts = stays[list(_MEASURES)].to_numpy(dtype=np.float64, copy=True)
-    rows = replay.replica_rows[replay.held_node & ~is_daemon(replay)]
-    replicas = replay.replicas.iloc[rows[rows >= 0]]
-    amounts[rows >= 0, :-1] = replicas[list(REQUEST.values())].to_numpy(dtype=np.float64)
+    stays, begin, end = stay_times(replay)
+    pods = columns_of(replay, "pods")
+    replicas = columns_of(replay, "replicas")
+    rows = replay.replica_rows[stays]
+    own_rows = rows[rows >= 0]
+    amounts = np.ones((len(stays), len(_MEASURES)), order="F")
+    for measure, column in enumerate(REQUEST.values()):
+        amounts[:, measure] = pods.floats(column)[stays]
+        amounts[rows >= 0, measure] = replicas.floats(column)[own_rows]
 
-    work_s = (stays["useful_s"] + stays["wasted_s"]).to_numpy(dtype=np.float64, na_value=0)
-    held_s = (stays["end"] - stays["begin"]).to_numpy() / 1e6
+    work_s = (pods.floats("useful_s") + pods.floats("wasted_s"))[stays]
+    held_s = (end - begin) / 1e6
     has_speed = (rows >= 0) & (work_s > 0) & (held_s > 0)
-    has_speed[rows >= 0] &= replicas["nominal_s"].notna().to_numpy()  # a service's work is its time
+    has_speed[rows >= 0] &= replicas.is_known("nominal_s")[own_rows]  # a service's work is its time
     amounts[has_speed] *= (work_s[has_speed] / held_s[has_speed])[:, None]
     return amounts
 
 
 def _load(run: RunTables, covers: Covers) -> _Load:
-    stays = workload_stays(run.replay)
+    stays, begins, ends = stay_times(run.replay)
     periods = run.periods_us
     # A policy that holds pods back catches up later, so only the time of the arrivals shows that.
     if covers == "run":
@@ -76,9 +81,9 @@ def _load(run: RunTables, covers: Covers) -> _Load:
     elif covers == "arrivals":
         periods = averaging_periods(run) or periods
     covered = run.periods_us if covers == "run" else periods
-    times = time_within(periods, stays["begin"].to_numpy(), stays["end"].to_numpy())
+    times = time_within(periods, begins, ends)
     amounts = _work_rates(run.replay)
-    is_useful = ~stays["outcome"].isin(INTERRUPTED).to_numpy()
+    is_useful = ~columns_of(run.replay, "pods").is_in("outcome", INTERRUPTED)[stays]
     return _Load(times @ amounts, (times * is_useful) @ amounts, sum(end - begin for begin, end in covered))
 
 

@@ -7,9 +7,11 @@ from dataclasses import replace
 from typing import Any
 
 import pandas as pd
+import pyarrow as pa
 
 from ksched.common.accounting.effect_names import EFFECTS, REQUEST_EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
+from ksched.common.result_directory.frames import to_pandas
 from ksched.common.warning_record import WarningRecord
 from ksched.report.data.results import Results, Run
 
@@ -56,7 +58,8 @@ def effect_shares(runs_by_policy: Mapping[str, Iterable[Run]]) -> pd.DataFrame:
     for policy, runs in runs_by_policy.items():
         counted = {run.run_id: run for run in runs if run.counts.get(TABLE)}
         if counted:
-            counts = pd.concat([run.table(TABLE) for run in counted.values()])
+            tables = [run.arrow(TABLE) for run in counted.values()]
+            counts = to_pandas(pa.concat_tables(tables, promote_options="permissive"))
             frames.append(shares_of(counts).assign(policy=policy))
     columns = ["policy", "plugin", "point", "decisions", *_EFFECTS]
     return pd.concat(frames, ignore_index=True)[columns] if frames else pd.DataFrame(columns=columns)

@@ -15,6 +15,7 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.rule_names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
 from ksched.units import SECOND
@@ -203,9 +204,10 @@ def _covers_all_jobs(checkpoints: Mapping[str, Any]) -> bool:
 
 
 def _victims(run: RunTables, *, has_overheads: bool) -> frozenset[str]:
-    pods = run.pods[run.pods["outcome"] == "preempted"] if run.run.pending_time_meaningful else run.pods[:0]
-    if not len(pods):
+    is_preempted = columns_of(run, "pods").is_in("outcome", ["preempted"])
+    if not run.run.pending_time_meaningful or not is_preempted.any():
         return frozenset()
+    pods = run.pods[is_preempted]
     # A service has no work to lose.
     pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
     useful, wasted = (pods[name].to_numpy(dtype=np.float64, na_value=0) > 0 for name in ("useful_s", "wasted_s"))
@@ -223,9 +225,10 @@ def _moves(run: RunTables) -> Moves:
     overheads = cluster.get("job_overheads") or {}
     checkpoints = (cluster.get("faults") or {}).get("checkpoints") or ()
     settings = json.dumps([rule, overheads, checkpoints], sort_keys=True)
-    pods = run.pods[run.pods["outcome"].isin(["preempted", "evicted"])]
-    if not len(pods):
+    is_stopped = columns_of(run, "pods").is_in("outcome", ["preempted", "evicted"])
+    if not is_stopped.any():
         return Moves(settings)
+    pods = run.pods[is_stopped]
     # A service has no work to lose.
     pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
     overhead_s = max([0, *overheads.values(), *(entry.get("restart", 0) for entry in checkpoints)]) / SECOND
@@ -263,7 +266,9 @@ def _splits_gpu_shares(run: RunTables) -> bool | None:
     config = run.run.config
     if GPU_DEVICES in studied_rules(run.run):
         return None
-    if (config.get("replay") or {}).get("gpus") == "claims" or not (run.replicas["gpu_milli"] % 1000).any():
+    if (config.get("replay") or {}).get("gpus") == "claims":
+        return None
+    if not (columns_of(run, "replicas").ints("gpu_milli") % 1000).any():
         return None
     profiles = (config.get("policy") or {}).get("profiles") or ()
     filters = {plugin["name"] for profile in profiles for plugin in profile["plugins"]["filter"]["enabled"]}

@@ -26,7 +26,7 @@ def sparse_node_time(run: RunTables) -> pd.DataFrame:
     """
     periods = averaging_periods(run)
     replay = run.replay
-    busy = busy_intervals(replay)
+    busy = pd.DataFrame(busy_intervals(replay))
     if not periods or not len(busy):
         return pd.DataFrame(columns=["by", "group", "nodes"])
     is_sparse = _dominant_shares(replay, busy["row"].to_numpy(), {name: busy[name] for name in REQUEST}) < NEARLY_EMPTY

@@ -15,7 +15,8 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.common.accounting import states
-from ksched.report.data.job_classes import LEAST_RUN_S, Floats, seconds
+from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.job_classes import LEAST_RUN_S, Floats
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay
 from ksched.report.metrics.outcomes import TAILS
@@ -61,7 +62,9 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     for metric in metrics:
         quantity, _, statistic = metric.name.rpartition("_")
         if quantity in _TIMES and (statistic == "mean" or (statistic in _STATISTICS and has_horizon(run))):
-            covered, times = _times(metric, measured)[0], _times(metric, whole)[1]
+            covered, times = _times(metric, measured)
+            if whole is not measured:
+                _, times = _times(metric, whole)
             if 0 < covered < len(times):
                 share = covered / len(times) if statistic == "mean" else math.nan
                 found[metric.name, ""] = Overall(_STATISTICS[statistic][1](times), share, has_interval)
@@ -75,16 +78,17 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
 
 def _times(metric: Metric, run: RunTables) -> tuple[int, Floats]:
     """Count the jobs or replicas that a job time covers, and return a time for each of them and of the others."""
-    rows = run.job_records if metric.whole_jobs else run.replicas
-    submitted, started = seconds(rows["t_submit_us"]), rows["t_start_us"].notna().to_numpy()
-    waited, needed = (rows[name].to_numpy(dtype="float64", na_value=np.nan) for name in ("wait_s", "nominal_s"))
-    age = np.fmin(seconds(rows["t_end_us"]), run.run.t_end_us / 1e6) - submitted
+    rows = columns_of(run, "job_records" if metric.whole_jobs else "replicas")
+    started = rows.is_known("t_start_us")
+    waited = rows.floats("wait_s")
+    needed = rows.floats("nominal_s")
+    age = np.fmin(rows.seconds("t_end_us"), run.run.t_end_us / 1e6) - rows.seconds("t_submit_us")
     # Without a horizon, a job that never started fits nowhere, and waits for as long as the run happens to last.
     waited = np.nan_to_num(np.where(started, waited, age if has_horizon(run) else 0.0))
     if metric.name.startswith(("job_wait", "pending")):
         return int(started.sum()), waited
-    completed = (rows["state"] == states.COMPLETED).to_numpy()
-    is_cut_off = (rows["state"] == states.STILL_RUNNING).to_numpy() & ~np.isnan(needed)
+    completed = rows.is_in("state", [states.COMPLETED])
+    is_cut_off = rows.is_in("state", [states.STILL_RUNNING]) & ~np.isnan(needed)
     least = np.fmax(waited + np.nan_to_num(needed), np.where(is_cut_off, age, 0.0))
     times, is_batch = np.where(completed, age, least), ~np.isnan(needed)
     if metric.name.startswith("slowdown"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache, cached_property, partial
 from statistics import fmean
 from typing import Any, NamedTuple
@@ -13,7 +13,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.common.accounting import states
-from ksched.common.accounting.arrays import floats, ints, is_in
+from ksched.common.accounting.arrays import Floats, floats, ints, is_in
 from ksched.report.analysis.risks import (
     Harm,
     Risk,
@@ -23,10 +23,10 @@ from ksched.report.analysis.risks import (
     mean_harms,
 )
 from ksched.report.analysis.rules import Moves, Quotas, Rules, Violation, combined, quotas_of, rules_of
-from ksched.report.data.job_classes import seconds
+from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST, mean_capacity
-from ksched.report.data.results import REPLICA_KEY, Run, RunTables, last_attempts
+from ksched.report.data.results import Run, RunTables, is_among, last_attempts
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import Scale
@@ -186,33 +186,49 @@ class _MeteredRun:
         self.durations_digest = kept(self.run, "durations", self._hash_durations)
 
     @cached_property
-    def replicas(self) -> pd.DataFrame:
+    def replicas(self) -> Arrays:
         return _replica_numbers(RunTables(self.run))
 
     def _hash_durations(self) -> str:
-        columns = [self.replicas.index, *(self.replicas[name] for name in _DURATIONS)]
-        return hashlib.sha256(b"".join(np.asarray(column).tobytes() for column in columns)).hexdigest()
+        return hashlib.sha256(b"".join(self.replicas[name].tobytes() for name in ("key", *_DURATIONS))).hexdigest()
 
 
-def _replica_numbers(run: RunTables) -> pd.DataFrame:
-    replicas = run.replicas
-    lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
-    running = replicas["state"] == states.STILL_RUNNING
-    deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
+def _replica_numbers(run: RunTables) -> Arrays:
+    replicas = columns_of(run, "replicas")
+    lifetime = np.fmin(replicas.seconds("t_end_us"), run.run.t_end_us / 1e6) - replicas.seconds("t_submit_us")
+    running = replicas.is_in("state", [states.STILL_RUNNING])
+    has_uptime = replicas.floats("wait_s") <= (1 - MIN_UPTIME) * lifetime
+    deleted_in_service = replicas.is_in("state", [states.DELETED]) & has_uptime
     never_ran = run.optional("never_ran")
-    columns = {
-        **{name: replicas[name] for name in ("nominal_s", "useful_s", "wait_s", *REQUEST.values())},
+    workload_hashes = pd.util.hash_array(np.asarray(replicas["workload"], dtype=object), categorize=False)
+    return {
+        # Views would keep the whole table in memory.
+        **{name: replicas.floats(name).copy() for name in ("nominal_s", "useful_s", "wait_s")},
+        **{name: replicas.ints(name).copy() for name in REQUEST.values()},
+        "key": workload_hashes + replicas.ints("replica").astype(np.uint64),
         "job": pd.factorize(replicas["job"])[0],
         "lifetime": lifetime,
-        "completed": replicas["state"] == states.COMPLETED,
-        "lost": replicas["state"].isin(states.LOST),
+        "completed": replicas.is_in("state", [states.COMPLETED]),
+        "lost": replicas.is_in("state", states.LOST),
         "running": running,
-        "unstarted": replicas["state"] == states.NEVER_STARTED,
+        "unstarted": replicas.is_in("state", [states.NEVER_STARTED]),
         "served": (running | deleted_in_service) & last_attempts(run, run.held_node, False),
-        "never_ran": replicas["job"].isin(() if never_ran is None else never_ran["job"]),
+        "never_ran": np.zeros_like(running) if never_ran is None else is_among(replicas["job"], never_ran["job"]),
     }
-    keys = pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy()
-    return pd.DataFrame({name: np.asarray(values) for name, values in columns.items()}, keys)
+
+
+def _longest_durations(runs: Sequence[Arrays]) -> Arrays:
+    """Find each replica's longest known durations in any run. The result is sorted by ``key``."""
+    keys, rows = np.unique(np.concatenate([run["key"] for run in runs]), return_inverse=True)
+    longest = {"key": keys}
+    for name in _DURATIONS:
+        longest[name] = np.full(len(keys), np.nan)
+        np.fmax.at(longest[name], rows, np.concatenate([run[name] for run in runs]))
+    return longest
+
+
+def _fill_missing(values: Floats, defaults: Floats | float) -> Floats:
+    return np.where(np.isnan(values), defaults, values)
 
 
 class WorkMeter:
@@ -251,12 +267,13 @@ class WorkMeter:
         scarce = cache(self._scarce_resource)
 
         @cache
-        def durations() -> pd.DataFrame:
+        def durations() -> Arrays:
             # Results of earlier versions record a run time only under the policies that completed the replica.
-            return pd.concat(one.replicas[_DURATIONS] for one in distinct.values()).groupby(level=0).max()
+            return _longest_durations([one.replicas for one in distinct.values()])
 
         def delivered(one: _MeteredRun) -> Work:
-            return self._delivered(one.replicas, durations().loc[one.replicas.index])
+            rows = np.searchsorted(durations()["key"], one.replicas["key"])
+            return self._delivered(one.replicas, select_rows(durations(), rows))
 
         work = {}
         for policy, one in self._runs.items():
@@ -269,17 +286,22 @@ class WorkMeter:
             for policy, one in work.items()
         }
 
-    def _delivered(self, replicas: pd.DataFrame, durations: pd.DataFrame) -> Work:
-        nominal = replicas["nominal_s"].fillna(durations["nominal_s"])
-        is_batch = nominal.notna()
+    def _delivered(self, replicas: Arrays, durations: Arrays) -> Work:
+        nominal = _fill_missing(replicas["nominal_s"], durations["nominal_s"])
+        is_batch = ~np.isnan(nominal)
         done = replicas["completed"] | (replicas["served"] & ~is_batch)
-        progress = (replicas["useful_s"] / nominal).fillna(0.0).clip(upper=1.0).mask(replicas["lost"], 0.0)
+        with np.errstate(divide="ignore", invalid="ignore"):  # a job may take no time
+            progress = _fill_missing(replicas["useful_s"] / nominal, 0.0).clip(max=1.0)
+        progress[replicas["lost"]] = 0.0
+        progress[done] = 1.0
         shares = [replicas[REQUEST[resource]] / amount for resource, amount in self._capacity.items()]
         share = np.max(shares, axis=0, initial=0.0)
-        size = nominal.fillna(durations["lifetime"]) * share
+        size = _fill_missing(np.where(is_batch, nominal, durations["lifetime"]), 0.0) * share
         # A service that has a node when its run ends would keep it for as long as the other runs last.
-        uptime = share * (replicas["lifetime"].mask(done, durations["lifetime"]) - replicas["wait_s"])
-        delivered, counts = size * progress.mask(done, 1.0), ~replicas["never_ran"]
+        lifetime = np.where(done, durations["lifetime"], replicas["lifetime"])
+        uptime = share * _fill_missing(lifetime - replicas["wait_s"], 0.0)
+        delivered = size * progress
+        counts = ~replicas["never_ran"]
         flags = (done, is_batch & ~done, replicas["lost"], replicas["unstarted"])
         jobs = np.bincount(replicas["job"], counts) > 0
         some_done, unfinished, lost, unstarted = (np.bincount(replicas["job"], flag)[jobs] > 0 for flag in flags)
@@ -301,8 +323,9 @@ class WorkMeter:
         return max(self._capacity, key=lambda r: runs[0][REQUEST[r]].sum() / self._capacity[r], default="cpu")
 
 
-def _placed(replicas: pd.DataFrame, resource: str) -> Work:
-    demand, jobs = replicas[REQUEST[resource]], replicas["served"].groupby(replicas["job"]).all()
+def _placed(replicas: Arrays, resource: str) -> Work:
+    demand = replicas[REQUEST[resource]]
+    jobs = np.bincount(replicas["job"], ~replicas["served"]) == 0
     volume = _share(demand[replicas["served"]].sum(), demand.sum())
     return Work(_share(jobs.sum(), len(jobs)), volume, resource=resource)
 

@@ -10,6 +10,7 @@ import numpy as np
 
 from ksched.common.accounting.arrays import Floats
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.occupancy import is_daemon
 from ksched.report.data.results import Run, RunTables, is_among, once_a_run, replicas_of
 from ksched.report.data.windows import has_horizon
@@ -70,13 +71,14 @@ def _planned_end_us(replay: RunTables) -> int | None:
     if not replay.run.pending_time_meaningful or replay.run.facts.keys() & {"observed_us", "critical_path_us"}:
         return None
     # A service may get new replicas long after its first.
-    replicas = replay.replicas[~replicas_of(replay, is_daemon(replay))]
-    submitted_us = replicas["t_submit_us"].to_numpy(dtype=np.float64, na_value=0.0)
-    finished_us = submitted_us + 1e6 * replicas["nominal_s"].to_numpy(dtype=np.float64, na_value=np.nan)
+    replicas = columns_of(replay, "replicas")
+    is_own = ~replicas_of(replay, is_daemon(replay))
+    submitted_us = replicas.floats("t_submit_us", 0.0)[is_own]
+    finished_us = submitted_us + 1e6 * replicas.floats("nominal_s")[is_own]
     is_job = ~np.isnan(finished_us)
     # Where jobs end the run, its length depends on the policy.
     last_us = finished_us[is_job].max() if is_job.any() and not has_horizon(replay) else replay.run.t_end_us
-    deleted_us = replicas["t_end_us"].to_numpy(dtype=np.float64, na_value=last_us)
+    deleted_us = replicas.floats("t_end_us", last_us)[is_own]
     return _end_of_batch_us(submitted_us, np.where(is_job, finished_us, deleted_us))
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.common.accounting.arrays import Bools
+from ksched.common.accounting.arrays import Bools, Floats
 from ksched.common.limits import NODES
 from ksched.question import autoscaling_of
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.occupancy import REQUEST, mean_capacity, node_capacity, presence
 from ksched.report.data.results import RunTables, is_among, once_a_run
 
@@ -80,16 +81,19 @@ def _group_limits(run: RunTables) -> dict[str, int]:
     return {name: limit for name, limit in limits.items() if limit}
 
 
-def untolerated_counts(run: RunTables) -> pd.Series[float]:
+def untolerated_counts(run: RunTables) -> Floats:
     """Return the column ``untolerated_taints`` of ``pods``.
 
     Releases 0.8 and 0.9 also counted the autoscaler's mark on an unneeded node. A group's node has all its other
     taints when it joins.
     """
+    counts = columns_of(run, "pods").floats("untolerated_taints")
+    if not is_bought(run).any():
+        return counts
     bought = run.nodes[is_bought(run)]
     given = dict(zip(bought["node"], _soft_taints(bought), strict=True))
-    most = run.pods["node"].astype(object).map(given).astype("float64")
-    return run.pods["untolerated_taints"].astype("float64").clip(upper=most)
+    most = run.pods["node"].astype(object).map(given).to_numpy(dtype="float64")
+    return np.where(counts > most, most, counts)
 
 
 @once_a_run
@@ -97,7 +101,7 @@ def has_only_autoscaler_taints(replay: RunTables) -> bool:
     """Return whether a run has node groups, and shows no PreferNoSchedule taint but their autoscaler's mark."""
     if "node_costs" not in replay.run.counts or "untolerated_taints" not in replay.pods:
         return False
-    return not _soft_taints(replay.nodes).any() and not untolerated_counts(replay).any()
+    return not _soft_taints(replay.nodes).any() and not (untolerated_counts(replay) > 0).any()
 
 
 def _soft_taints(nodes: pd.DataFrame) -> pd.Series[int]:

@@ -12,6 +12,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.accounting import states
+from ksched.common.accounting.arrays import ints
+from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
 
 if TYPE_CHECKING:
     from ksched.report.data.results import RunTables
@@ -41,27 +43,39 @@ CLASSES: Mapping[str, str] = {
 if its nominal run time is known."""
 
 
-def classify_jobs(run: RunTables) -> pd.DataFrame:
-    """Build :attr:`RunTables.jobs`."""
-    records = run.job_records if run.run.pending_time_meaningful else run.job_records.iloc[:0]
-    cores, gpus = (records[name].to_numpy(dtype="float64") / 1000 for name in ("cpu_milli", "gpu_milli"))
-    nominal, jct = (records[name].to_numpy(dtype="float64") for name in ("nominal_s", "jct_s"))
+def job_numbers(run: RunTables) -> Arrays:
+    """Compute the columns of :attr:`RunTables.jobs` that follow from the table ``jobs`` alone."""
+    jobs = columns_of(run, "job_records")
+    cores = jobs.floats("cpu_milli") / 1000
+    gpus = jobs.floats("gpu_milli") / 1000
+    nominal = jobs.floats("nominal_s")
     small = np.where(gpus > 0, gpus <= SMALL_GPUS, cores <= SMALL_CORES)
-    job_rows = positions(run.replicas["job"], records["job"])
-    added: dict[str, Any] = {
-        "submitted": seconds(records["t_submit_us"]),
-        "waited": records["wait_s"],
-        "ran": _run_times(run, job_rows, len(records)),
-        "ended": np.where(records["state"] == states.COMPLETED, seconds(records["t_end_us"]), np.nan),
+    return {
+        "submitted": jobs.seconds("t_submit_us"),
+        "waited": jobs.floats("wait_s"),
+        "ended": np.where(jobs.is_in("state", [states.COMPLETED]), jobs.seconds("t_end_us"), np.nan),
         "cores": cores,
         "gpus": gpus,
-        "slowdown": np.maximum(jct / np.maximum(nominal, LEAST_RUN_S), 1.0),
+        "slowdown": np.maximum(jobs.floats("jct_s") / np.maximum(nominal, LEAST_RUN_S), 1.0),
         "GPU": gpus > 0,
         "CPU": gpus <= 0,
         "small": small,
         "large": ~small,
         "long": nominal > SHORT_S,
         "short": nominal <= SHORT_S,
+    }
+
+
+def classify_jobs(run: RunTables) -> pd.DataFrame:
+    """Build :attr:`RunTables.jobs`."""
+    records = run.job_records if run.run.pending_time_meaningful else run.job_records.iloc[:0]
+    numbers = select_rows(job_numbers(run), np.arange(len(records)))
+    job_rows = positions(run.replicas["job"], records["job"])
+    added: dict[str, Any] = {
+        "submitted": numbers.pop("submitted"),
+        "waited": numbers.pop("waited"),
+        "ran": _run_times(run, job_rows, len(records)),
+        **numbers,
         **dict.fromkeys(OWNERS),
         "deadline": np.nan,
     }
@@ -77,8 +91,8 @@ def classify_jobs(run: RunTables) -> pd.DataFrame:
 
 def positions(names: pd.Series[Any], others: pd.Series[Any]) -> Rows:
     """Find the first position of each name in ``others``, or -1; much faster than pandas on Arrow strings."""
-    values, value_set = (pa.array(one).cast(pa.large_string()) for one in (names, others))
-    return np.array(pc.index_in(values, value_set).fill_null(-1), dtype=np.intp)
+    values, value_set = (pa.array(one, from_pandas=True).cast(pa.large_string()) for one in (names, others))
+    return np.array(ints(pc.index_in(values, value_set), -1), dtype=np.intp)
 
 
 def submitter_rows(run: RunTables) -> Rows:
@@ -105,7 +119,7 @@ def _run_times(run: RunTables, job_rows: Rows, jobs: int) -> Floats:
 
 def end_seconds(run: RunTables) -> Floats:
     """Return when each pod released its node or left the queue; the end of the run if it did not."""
-    return np.asarray(np.fmin(seconds(run.pods["t_end_us"]), run.run.t_end_us / 1e6))
+    return np.asarray(np.fmin(columns_of(run, "pods").seconds("t_end_us"), run.run.t_end_us / 1e6))
 
 
 def seconds(times_us: pd.Series[Any]) -> Floats:

@@ -75,7 +75,7 @@ def kept(run: Run, key: object, measure: Callable[[], T]) -> T:
     name = hashlib.sha256(json.dumps([run.replicate, _encode(key)]).encode()).hexdigest()[:24]
     text = measurements.used.get(name) or measurements.stored.get(name) or json.dumps(_encode(measure()))
     measurements.used[name] = text
-    return cast(T, json.loads(text, object_hook=_decode))
+    return cast(T, _DECODER.decode(text))
 
 
 def was_measured(run: Run) -> bool:
@@ -93,6 +93,8 @@ def _files_digest(folder: Path) -> str:
 
 def _encode(value: Any) -> Any:
     """Turn each value that JSON would not restore into a map from its type to its content."""
+    if type(value) in (str, float, int):
+        return value
     if isinstance(value, np.ndarray | np.generic):
         return {"numpy": [value.dtype.str, value.shape, value.tolist()]}
     if isinstance(value, Run):  # only in keys
@@ -115,3 +117,6 @@ def _decode(tagged: dict[str, Any]) -> Any:
         dtype, shape, values = content
         return np.array(values, dtype).reshape(shape)[()]
     return _COLLECTIONS[name](content)
+
+
+_DECODER = json.JSONDecoder(object_hook=_decode)

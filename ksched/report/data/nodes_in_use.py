@@ -7,6 +7,7 @@ import pandas as pd
 
 from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.batches import batch_end_us, planned_end_us
+from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
 from ksched.report.data.occupancy import REQUEST, is_daemon, node_capacity, node_intervals
 from ksched.report.data.results import RunTables, once_a_run, replicas_of
 from ksched.units import US_PER_HOUR
@@ -30,26 +31,33 @@ def _at(steps: Steps, times: Ints) -> Ints:
 
 
 @once_a_run
-def busy_intervals(replay: RunTables) -> pd.DataFrame:
+def busy_intervals(replay: RunTables) -> Arrays:
     """Select the rows of ``node_intervals`` in which a node has a pod other than a DaemonSet's or a static one."""
     intervals = node_intervals(replay)
-    return intervals[intervals["workload_pods"] > 0]
+    return select_rows(intervals, intervals["workload_pods"] > 0)
 
 
 @once_a_run
 def nodes_in_use(replay: RunTables) -> Steps:
     """Count the nodes in use over time."""
     busy = busy_intervals(replay)
-    return sum_steps(busy["begin"].to_numpy(), busy["end"].to_numpy(), np.ones(len(busy), dtype=np.int64))
+    return sum_steps(busy["begin"], busy["end"], np.ones_like(busy["begin"]))
 
 
 @once_a_run
 def workload_stays(replay: RunTables) -> pd.DataFrame:
     """List the pods that put a node in use, with the columns ``begin`` and ``end`` (us) of their time on it."""
-    pods = replay.pods[replay.held_node & ~is_daemon(replay)]
-    begin = pods["t_scheduled_us"].to_numpy(dtype=np.int64)
-    end = pods["t_end_us"].to_numpy(dtype=np.int64, na_value=replay.run.t_end_us + 1)
-    return pods.assign(begin=begin, end=np.maximum(begin, end), pods=1)
+    rows, begin, end = stay_times(replay)
+    return replay.pods.take(rows).assign(begin=begin, end=end, pods=1)
+
+
+def stay_times(replay: RunTables) -> tuple[Ints, Ints, Ints]:
+    """Return the row in ``pods``, the begin and the end of each of the :func:`workload_stays`."""
+    pods = columns_of(replay, "pods")
+    rows = np.flatnonzero(replay.held_node & ~is_daemon(replay))
+    begin = pods.ints("t_scheduled_us")[rows]
+    end = pods.ints("t_end_us", replay.run.t_end_us + 1)[rows]
+    return rows, begin, np.maximum(begin, end)
 
 
 @once_a_run
@@ -73,9 +81,9 @@ def fewest_nodes(replay: RunTables) -> Steps:
 @once_a_run
 def _arrival_span(replay: RunTables) -> tuple[int, int]:
     """Return the time (us) from the first pod's arrival to the last, or to a history's end."""
-    replicas = replay.replicas
+    replicas = columns_of(replay, "replicas")
     is_own = ~replicas_of(replay, is_daemon(replay))
-    submitted = replicas["t_submit_us"][is_own].dropna()
+    submitted = replicas.ints("t_submit_us")[is_own & replicas.is_known("t_submit_us")]
     if not replay.run.pending_time_meaningful or not len(submitted):
         return 0, 0
     if (observed_us := replay.run.facts.get("observed_us")) is not None:
@@ -155,10 +163,11 @@ def mean_and_peak(run: RunTables, steps: Steps) -> tuple[float, float]:
     if not periods:
         return float(counts.max()), float(counts.max())
     until = np.append(times[1:], np.iinfo(np.int64).max)
+    durations_us = time_within(periods, times, until)
     # Equal integrals that were summed over different intervals must compare as equal.
-    mean = round(float(np.average(counts, weights=time_within(periods, times, until))), 10)
+    mean = round(float(np.average(counts, weights=durations_us)), 10)
     # The last arrival lasts for no time of the mean, but belongs to the peak.
-    is_seen = time_within(periods, times, until) > 0
+    is_seen = durations_us > 0
     if periods[-1][1] == _arrival_span(run.replay)[1]:
         is_seen[np.searchsorted(times, periods[-1][1], side="right") - 1] = True
     return mean, float(counts[is_seen].max())

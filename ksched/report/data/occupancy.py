@@ -9,6 +9,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.common.accounting.arrays import Bools, Ints
+from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, select_rows
 from ksched.report.data.job_classes import Floats, positions
 from ksched.report.data.results import RunTables, once_a_run
 
@@ -18,10 +19,10 @@ _SHARE_UNIT = 3_600_000
 """Shares of a node are summed as integers in this unit, so that rounding errors do not accumulate over a run."""
 
 
-def node_capacity(nodes: pd.DataFrame, resource: str) -> Ints:
+def node_capacity(nodes: pd.DataFrame | ColumnArrays, resource: str) -> Ints:
     """Return each node's capacity, in the unit of requests."""
     column = nodes["gpu_count"] * 1000 if resource == "gpu" else nodes[REQUEST[resource]]
-    return column.to_numpy(dtype=np.int64)
+    return np.asarray(column, dtype=np.int64)
 
 
 def measured_us(run: RunTables, begins: npt.ArrayLike, ends: npt.ArrayLike) -> npt.NDArray[np.float64]:
@@ -34,7 +35,8 @@ def measured_us(run: RunTables, begins: npt.ArrayLike, ends: npt.ArrayLike) -> n
 def mean_capacity(run: RunTables) -> dict[str, float]:
     """Return the cluster's mean capacity over the measurement interval, for each resource that it has."""
     present = presence(run)
-    totals = {resource: float((node_capacity(run.nodes, resource) * present).sum()) for resource in REQUEST}
+    nodes = columns_of(run, "nodes")
+    totals = {resource: float((node_capacity(nodes, resource) * present).sum()) for resource in REQUEST}
     return {resource: total for resource, total in totals.items() if total > 0}
 
 
@@ -48,8 +50,8 @@ def presence(run: RunTables) -> Floats:
 
 
 def _lifetimes(run: RunTables) -> tuple[Ints, Ints]:
-    added = run.nodes["t_add_us"].to_numpy(dtype=np.int64, na_value=0)
-    return added, run.nodes["t_remove_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us + 1)
+    nodes = columns_of(run, "nodes")
+    return nodes.ints("t_add_us"), nodes.ints("t_remove_us", run.run.t_end_us + 1)
 
 
 @once_a_run
@@ -66,7 +68,7 @@ def knows_daemons(run: RunTables) -> bool:
 
 
 @once_a_run
-def node_intervals(run: RunTables) -> pd.DataFrame:
+def node_intervals(run: RunTables) -> Arrays:
     """Split each node's lifetime into intervals of constant allocation.
 
     Returns:
@@ -76,25 +78,18 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
         The final state lasts until 1 us after the run, so that it always has an interval.
     """
     added, removed = _lifetimes(run)
-    pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]]
-    pods = pods.assign(pods=1, workload_pods=(~is_daemon(run))[run.held_node].astype(np.int64), down=0)
-    if len(crashes := _crashes(run)):  # an outage occupies its node like a pod without requests
-        pods = pd.concat(
-            [pods, crashes.assign(**dict.fromkeys([*REQUEST.values(), "pods", "workload_pods"], 0), down=1)]
-        )
-    row = _node_rows(run.nodes, added, pods)
-    pods, row = pods[row >= 0], row[row >= 0]
+    pods = _occupants(run, added)
     # A resized node has several rows without a gap between them. They form one stay, which pods can span.
-    names = pd.factorize(run.nodes["node"])[0]
+    names = pd.factorize(columns_of(run, "nodes")["node"])[0]
     rows = np.lexsort((added, names))
     position, names, added, removed = np.argsort(rows), names[rows], added[rows], removed[rows]
     joins = np.ones(len(rows), dtype=np.bool_)
     joins[1:] = (names[1:] != names[:-1]) | (added[1:] != removed[:-1])
     stay = np.cumsum(joins) - 1
-    pod_stay = stay[position[row]]
+    pod_stay = stay[position[pods["row"]]]
     node_left = removed[np.roll(joins, -1)][pod_stay]
-    begin = np.minimum(pods["t_scheduled_us"].to_numpy(dtype=np.int64), node_left)
-    end = np.clip(pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us + 1), begin, node_left)
+    begin = np.minimum(pods["begin"], node_left)
+    end = np.clip(pods["end"], begin, node_left)
 
     at, on = np.concatenate([added, begin, end, removed]), np.concatenate([stay, pod_stay, pod_stay, stay])
     order = np.lexsort((at, on))
@@ -103,12 +98,35 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
     last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
     columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
     no_change = np.zeros(len(rows), dtype=np.int64)
-    for name, column in {"down": "down", **REQUEST, "pods": "pods", "workload_pods": "workload_pods"}.items():
-        amount = pods[column].to_numpy(dtype=np.int64)
+    for name in ("down", *REQUEST, "pods", "workload_pods"):
+        amount = pods[name]
         # Everything is released by the end of a stay, so the sum is zero again for the next one.
         total = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
         columns[name] = total > 0 if name == "down" else np.where(columns["down"], 0, total)
-    return pd.DataFrame(columns)
+    return columns
+
+
+def _occupants(run: RunTables, added: Ints) -> Arrays:
+    """List each pod and outage of a node, with the columns of :func:`node_intervals`."""
+
+    def locate(rows: ColumnArrays) -> Arrays:
+        begin = rows.ints("t_scheduled_us")
+        row = _node_rows(columns_of(run, "nodes"), added, rows, begin)
+        return {"row": row, "begin": begin, "end": rows.ints("t_end_us", run.run.t_end_us + 1)}
+
+    pods = columns_of(run, "pods")
+    occupants = locate(pods) | {resource: pods.ints(column) for resource, column in REQUEST.items()}
+    occupants["pods"] = np.ones(len(run.pods), dtype=np.int64)
+    occupants["workload_pods"] = (~is_daemon(run)).astype(np.int64)
+    occupants["down"] = np.zeros(len(run.pods), dtype=np.int64)
+    occupants = select_rows(occupants, run.held_node)
+
+    crashes = _crashes(run)
+    if crashes is not None and len(crashes):  # an outage occupies its node like a pod without requests
+        zeros = np.zeros(len(crashes), dtype=np.int64)
+        outages = locate(ColumnArrays(crashes)) | {"down": zeros + 1}
+        occupants = {name: np.append(values, outages.get(name, zeros)) for name, values in occupants.items()}
+    return select_rows(occupants, occupants["row"] >= 0)
 
 
 def has_served_usage(run: RunTables) -> bool:
@@ -117,13 +135,13 @@ def has_served_usage(run: RunTables) -> bool:
     return "node_load" in run.run.counts and bool(runs_containers)
 
 
-def usage_intervals(run: RunTables) -> pd.DataFrame:
+def usage_intervals(run: RunTables) -> Arrays:
     """Split :func:`node_intervals` where usage changes, and replace ``cpu`` and ``memory`` by the served usage."""
     intervals = node_intervals(run)
     changes = run.run.table("node_load")
     codes, names = pd.factorize(run.nodes["node"])
-    node = np.append(names.get_indexer(pd.Index(changes["node"])), codes[intervals["row"].to_numpy()])
-    begin = np.append(changes["t_us"].to_numpy(dtype=np.int64), intervals["begin"].to_numpy())
+    node = np.append(names.get_indexer(pd.Index(changes["node"])), codes[intervals["row"]])
+    begin = np.append(changes["t_us"].to_numpy(dtype=np.int64), intervals["begin"])
     order = np.lexsort((begin, node))
     node = node[order]
     begin = begin[order]
@@ -135,23 +153,23 @@ def usage_intervals(run: RunTables) -> pd.DataFrame:
 
     change = latest(order < len(changes))
     interval = np.maximum(latest(order >= len(changes)) - len(changes), -1)
-    end = np.append(intervals["end"].to_numpy(), 0)[interval]
+    end = np.append(intervals["end"], 0)[interval]
     has_next = np.flatnonzero(node[:-1] == node[1:])
     end[has_next] = np.minimum(end[has_next], begin[has_next + 1])
 
     lasts = begin < end
-    pieces = intervals.take(interval[lasts]).reset_index(drop=True).assign(begin=begin[lasts], end=end[lasts])
+    pieces = select_rows(intervals, interval[lasts]) | {"begin": begin[lasts], "end": end[lasts]}
     for resource in ("cpu", "memory"):
         used = np.append(changes[REQUEST[resource]].to_numpy(dtype=np.int64), 0)[change[lasts]]
         pieces[resource] = np.where(pieces["down"], 0, used)
     return pieces
 
 
-def _crashes(run: RunTables) -> pd.DataFrame:
+def _crashes(run: RunTables) -> pd.DataFrame | None:
     """List when each node had no power, in the columns ``node``, ``t_scheduled_us`` and ``t_end_us`` of ``pods``."""
     faults = run.optional("faults")
     if faults is None or not len(faults := faults[faults["kind"] == "node_crash"]):
-        return pd.DataFrame()
+        return None
     if "nodes" not in faults:
         faults = faults.assign(nodes=pd.Series(_nodes_of_old_crashes(run, faults), faults.index))
     crashes = faults[["nodes", "t_begin_us", "t_end_us"]].explode("nodes").dropna(subset="nodes")
@@ -172,21 +190,21 @@ def _nodes_of_old_crashes(run: RunTables, crashes: pd.DataFrame) -> list[list[st
     ]
 
 
-def _node_rows(nodes: pd.DataFrame, added: Ints, pods: pd.DataFrame) -> Ints:
+def _node_rows(nodes: ColumnArrays, added: Ints, pods: ColumnArrays, bound: Ints) -> Ints:
     """Find the row of ``nodes`` that each pod was bound to, or -1. A node that rejoins has several rows."""
     codes, names = pd.factorize(nodes["node"])
-    if len(names) == len(nodes) and not added.any():
+    if len(names) == len(added) and not added.any():
         return positions(pods["node"], nodes["node"]).astype(np.int64)
-    lifetimes = pd.DataFrame({"node": codes, "t": added, "row": np.arange(len(nodes))}).sort_values("t", kind="stable")
-    bound = pods["t_scheduled_us"].to_numpy(dtype=np.int64)
-    bindings = pd.DataFrame({"node": names.get_indexer(pd.Index(pods["node"])), "t": bound}).sort_values("t")
-    rows = np.empty(len(pods), dtype=np.int64)
+    lifetimes = pd.DataFrame({"node": codes, "t": added, "row": np.arange(len(added))}).sort_values("t", kind="stable")
+    pod_codes = pd.Index(names).get_indexer(pd.Index(pods["node"]))
+    bindings = pd.DataFrame({"node": pod_codes, "t": bound}).sort_values("t")
+    rows = np.empty(len(bound), dtype=np.int64)
     rows[bindings.index] = pd.merge_asof(bindings, lifetimes, on="t", by="node")["row"].fillna(-1)
     return rows
 
 
 @once_a_run
-def cluster_states(run: RunTables) -> pd.DataFrame:
+def cluster_states(run: RunTables) -> Arrays:
     """Return the state of the cluster after every change.
 
     The columns are named as in ``samples``: ``t_us``, ``allocated_<resource>`` and ``imbalance_<resource>``.
@@ -197,10 +215,10 @@ def cluster_states(run: RunTables) -> pd.DataFrame:
 @once_a_run
 def usage_states(run: RunTables) -> pd.DataFrame:
     """Return :func:`cluster_states` for the served usage of CPU and memory, instead of their requests."""
-    return _states(run, usage_intervals(run), ("cpu", "memory"))
+    return pd.DataFrame(_states(run, usage_intervals(run), ("cpu", "memory")))
 
 
-def _states(run: RunTables, intervals: pd.DataFrame, resources: Iterable[str]) -> pd.DataFrame:
+def _states(run: RunTables, intervals: Arrays, resources: Iterable[str]) -> Arrays:
     times, position = np.unique(np.concatenate([intervals["begin"], intervals["end"], [0]]), return_inverse=True)
 
     def total(values: Ints) -> Ints:
@@ -210,20 +228,23 @@ def _states(run: RunTables, intervals: pd.DataFrame, resources: Iterable[str]) -
 
     result = {"t_us": times}
     for resource in resources:
-        capacity = node_capacity(run.nodes, resource)[intervals["row"].to_numpy()]
-        held = np.where(capacity > 0, intervals[resource].to_numpy(), 0)
+        capacity = node_capacity(columns_of(run, "nodes"), resource)[intervals["row"]]
+        held = np.where(capacity > 0, intervals[resource], 0)
         share = np.rint(held / np.maximum(capacity, 1) * _SHARE_UNIT).astype(np.int64)
         nodes = np.maximum(total(np.sign(capacity)), 1)
         variance = total(share**2) / nodes - (total(share) / nodes) ** 2
         result[f"allocated_{resource}"] = total(held) / np.maximum(total(capacity), 1)
         result[f"imbalance_{resource}"] = np.sqrt(np.maximum(variance, 0)) / _SHARE_UNIT
-    return pd.DataFrame({name: values[times <= run.run.t_end_us] for name, values in result.items()})
+    return select_rows(result, times <= run.run.t_end_us)
 
 
-def state_series(run: RunTables, measure: str) -> pd.DataFrame:
-    """Return the table to read a measure from: the exact states where they exist, otherwise the samples."""
-    is_exact = run.run.pending_time_meaningful and measure in ("allocated", "imbalance")
-    return cluster_states(run.replay) if is_exact else run.samples
+def state_series(run: RunTables, column: str) -> tuple[Ints, Floats]:
+    """Return the times (us) and values of a column of ``samples``: exact where possible, otherwise as sampled."""
+    if run.run.pending_time_meaningful and column.startswith(("allocated_", "imbalance_")):
+        exact = cluster_states(run.replay)
+        return exact["t_us"], exact[column]
+    samples = columns_of(run, "samples")
+    return samples.ints("t_us"), samples.floats(column)
 
 
 def integral(begins: Floats, ends: Floats, amounts: Floats, times: Floats) -> Floats:

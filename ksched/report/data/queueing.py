@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import numpy as np
-import pandas as pd
 
 from ksched.common.accounting import states
+from ksched.common.accounting.arrays import Bools
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, is_among
 from ksched.report.data.windows import has_horizon
@@ -15,24 +16,24 @@ _MAX_LATENCY_S = 1.0
 _LACK_OF_SPACE = "Insufficient|Too many pods"
 
 
-def has_queued(run: RunTables) -> pd.Series[bool]:
+def has_queued(run: RunTables) -> Bools:
     """Mark the jobs that waited for resources, or in a backlog of the control plane.
 
     Without a horizon, a job that never started has no wait: see :func:`crowded_out_share`.
     """
-    jobs = run.job_records
-    has_waited = (jobs["t_start_us"].notna() | has_horizon(run)) & (jobs["wait_s"] > 0)
+    jobs = columns_of(run, "job_records")
+    has_waited = (jobs.is_known("t_start_us") | has_horizon(run)) & (jobs.floats("wait_s") > 0)
     if "startup" not in run.run.counts:  # the control plane takes no time
         return has_waited
     return has_waited & (_was_rejected(run) | _exceeds_latency(run))
 
 
-def _was_rejected(run: RunTables) -> pd.Series[bool]:
+def _was_rejected(run: RunTables) -> Bools:
     rejected = run.pods["job"][run.pods["attempts"] != 1]
-    return pd.Series(is_among(run.job_records["job"], rejected), run.job_records.index)
+    return is_among(run.job_records["job"], rejected)
 
 
-def _exceeds_latency(run: RunTables) -> pd.Series[bool]:
+def _exceeds_latency(run: RunTables) -> Bools:
     """Mark the jobs that waited clearly longer than their own scheduling decision took."""
     startup = run.replay.optional("startup")
     assert startup is not None
@@ -40,7 +41,7 @@ def _exceeds_latency(run: RunTables) -> pd.Series[bool]:
     decision_s = startup["schedule_us"].groupby(job_of_pod).max() / 1e6
     jobs = run.job_records
     own_s = jobs["job"].astype(object).map(decision_s).astype(float).fillna(0.0)
-    return jobs["wait_s"] > own_s + _MAX_LATENCY_S
+    return np.asarray(jobs["wait_s"] > own_s + _MAX_LATENCY_S)
 
 
 def waiting_share(run: RunTables) -> float:

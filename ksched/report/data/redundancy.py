@@ -7,6 +7,7 @@ import math
 import numpy as np
 import pandas as pd
 
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.nodes_in_use import Steps, last_arrival_us, sum_steps, workload_stays
 from ksched.report.data.results import RunTables, is_among, once_a_run
 
@@ -17,12 +18,12 @@ def concentrated_services(replay: RunTables, domain: str) -> Steps | None:
 
     Returns None if no service has several replicas, or if the nodes are not in several zones.
     """
-    jobs = replay.job_records
-    services = jobs["job"][jobs["nominal_s"].isna() & (jobs["replicas"] > 1)]
-    if not len(services) or (domain == "zone" and replay.nodes["zone"].nunique() < 2):
+    jobs = columns_of(replay, "job_records")
+    is_replicated = ~jobs.is_known("nominal_s") & (jobs.ints("replicas") > 1)
+    if not is_replicated.any() or (domain == "zone" and replay.nodes["zone"].nunique() < 2):
         return None
     stays = workload_stays(replay)
-    stays = stays[is_among(stays["job"], services)]
+    stays = stays[is_among(stays["job"], jobs["job"][is_replicated])]
     if not len(stays):
         return None
     places = stays["node"].astype(str)

@@ -35,6 +35,7 @@ from ksched.common.result_directory.axes import axis_columns, check_axis, check_
 from ksched.common.result_directory.frames import to_pandas
 from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLES, read_json
 from ksched.errors import InputError
+from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.report.data.windows import row_times, whole_replay
 
@@ -262,6 +263,7 @@ class RunTables:
     def __init__(self, run: Run) -> None:
         self.run = run
         self._optional: dict[str, pd.DataFrame | None] = {}
+        self._columns: dict[str, ColumnArrays] = {}
         self._unmeasured: RunTables | None = None
         self._replay: RunTables | None = None
 
@@ -342,7 +344,7 @@ class RunTables:
         begin, end = self.run.replicate.get("measure_from_us", 0), self.run.replicate.get("measure_to_us")
         if end is None or self.run.replicate.get("includes_drain"):
             end = self.run.t_end_us
-        elif (self.with_warm_up.replicas["state"] == states.STILL_RUNNING).any():
+        elif columns_of(self.with_warm_up, "replicas").is_in("state", [states.STILL_RUNNING]).any():
             end = min(end, self.run.t_end_us)  # a horizon cut the run off; otherwise the cluster stays idle
         return begin, max(begin, end)
 
@@ -412,7 +414,10 @@ class RunTables:
         """For each row of ``pods``, whether it was bound to a node that accepted it."""
         if self._replay:
             return self._replay.held_node
-        return held_node(pa.table({name: pa.array(self.pods[name]) for name in ("t_scheduled_us", "reason")}))
+        pods = columns_of(self, "pods")
+        return held_node(
+            pa.table({name: pa.array(pods[name], from_pandas=True) for name in ("t_scheduled_us", "reason")})
+        )
 
     @cached_property
     def replica_rows(self) -> npt.NDArray[np.intp]:
@@ -485,12 +490,12 @@ class RunTables:
     def resources(self) -> tuple[str, ...]:
         """The sampled resources that the cluster has: cpu, memory and possibly gpu."""
         found = []
-        for column in self.samples.columns:
+        for column in self.samples.columns.tolist():
             if not str(column).startswith(_RESOURCE_COLUMN):
                 continue
             resource = str(column).removeprefix(_RESOURCE_COLUMN)
             capacity = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_count"}.get(resource)
-            if capacity in self.nodes.columns and not self.nodes[capacity].sum() > 0:
+            if capacity and capacity in self.nodes.columns and not columns_of(self, "nodes").ints(capacity).any():
                 continue
             found.append(resource)
         return tuple(found)
@@ -531,7 +536,9 @@ def find_replicas(rows: pd.DataFrame, replicas: pd.DataFrame) -> npt.NDArray[np.
 
 def replicas_of(run: RunTables, pods: npt.NDArray[np.bool_]) -> npt.NDArray[np.bool_]:
     """Turn a mask over ``pods`` into the mask of their replicas."""
-    return np.isin(np.arange(len(run.replicas)), run.replica_rows[pods])
+    is_marked = np.zeros(len(run.replicas) + 1, dtype=np.bool_)  # the extra slot takes surplus pods
+    is_marked[run.replica_rows[pods]] = True
+    return is_marked[:-1]
 
 
 def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> npt.NDArray[Any]:

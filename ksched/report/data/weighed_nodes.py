@@ -6,6 +6,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.question import autoscaling_of
+from ksched.report.data.column_arrays import ColumnArrays
 from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.nodes_in_use import Steps, busy_intervals, sum_steps
 from ksched.report.data.occupancy import knows_daemons
@@ -20,7 +21,10 @@ _PROPERTIES = ["pool", *_COLUMNS.values(), "price"]
 @once_a_run
 def described_nodes(replay: RunTables) -> pd.DataFrame:
     """Return the table ``nodes`` with the columns ``pool`` and ``price``, which releases up to 0.8 did not store."""
-    nodes = replay.nodes.reindex(columns=list(dict.fromkeys([*replay.nodes.columns, *_PROPERTIES])))
+    nodes = replay.nodes
+    for name in _PROPERTIES:
+        if name not in nodes:
+            nodes = nodes.assign(**{name: np.nan})
     costs = replay.optional("node_costs")
     if costs is None:
         return nodes
@@ -38,7 +42,7 @@ def has_prices(replay: RunTables) -> bool:
     groups = autoscaling_of(replay.run.config).get("groups", {})
     if any(group.get("price") for group in groups.values()):
         return True
-    return bool((described_nodes(replay)["price"] > 0).any())
+    return bool((ColumnArrays(described_nodes(replay)).floats("price") > 0).any())
 
 
 @once_a_run
@@ -47,8 +51,9 @@ def in_use(replay: RunTables) -> pd.DataFrame | None:
     if not knows_daemons(replay):
         return None
     busy = busy_intervals(replay)
-    nodes = described_nodes(replay)[_PROPERTIES].take(busy["row"].to_numpy())
-    return nodes.assign(begin=busy["begin"].to_numpy(), end=busy["end"].to_numpy())
+    nodes = ColumnArrays(described_nodes(replay))
+    properties = {name: nodes[name].take(busy["row"]) for name in _PROPERTIES}
+    return pd.DataFrame(properties | {"begin": busy["begin"], "end": busy["end"]}, copy=False)
 
 
 def fixed_nodes(replay: RunTables) -> pd.DataFrame:

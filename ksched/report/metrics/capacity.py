@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pandas as pd
 
 from ksched.question import TopicName
+from ksched.report.data.column_arrays import ColumnArrays
 from ksched.report.data.nodes_in_use import billed_mean, mean_and_peak
 from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import (
@@ -88,8 +89,12 @@ def _by_resource(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) ->
 def _by_pool(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
     if periods is None or "pool" not in run.nodes:
         return {}
-    pools = pd.concat([described_nodes(run.replay)["pool"], periods["pool"]]).dropna().unique()
-    return {str(pool): nodes.average(run, periods[periods["pool"] == pool], "nodes") for pool in pools}
+    pools = dict.fromkeys([*described_nodes(run.replay)["pool"].unique(), *periods["pool"].unique()])
+    averages = {}
+    for pool in filter(pd.notna, pools):
+        is_member = ColumnArrays(periods).is_in("pool", [pool])
+        averages[str(pool)] = nodes.average(run, periods[is_member], "nodes")
+    return averages
 
 
 def _metrics(nodes: _Nodes, which: str) -> list[Metric]:

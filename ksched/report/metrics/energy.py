@@ -72,7 +72,7 @@ def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Flo
 @once_a_run
 def _intervals(run: RunTables) -> pd.DataFrame:
     """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation."""
-    intervals = usage_intervals(run) if has_served_usage(run) else node_intervals(run)
+    intervals = pd.DataFrame(usage_intervals(run) if has_served_usage(run) else node_intervals(run))
     hardware = run.nodes[["node", "cpu_milli", "gpu_count", "gpu_model"]].take(intervals["row"].to_numpy())
     return hardware.reset_index(drop=True).join(intervals.assign(end=intervals["end"].clip(upper=run.run.t_end_us)))
 

@@ -12,6 +12,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.common.accounting import states
+from ksched.report.data.column_arrays import columns_of, select_rows
 from ksched.report.data.job_classes import (
     CLASSES,
     LEAST_RUN_S,
@@ -19,6 +20,7 @@ from ksched.report.data.job_classes import (
     Floats,
     Rows,
     end_seconds,
+    job_numbers,
     positions,
     seconds,
     submitter_rows,
@@ -121,21 +123,19 @@ _VALUES = {
 _BY_CLASS = "; ".join(f"{name}: {limits}" for name, limits in CLASSES.items())
 
 
+_job_numbers = once_a_run(job_numbers)
+
+
 @once_a_run
 def _job_groups(run: RunTables, by: str) -> dict[str, npt.NDArray[np.bool_]]:
     """Map each class or owner to the mask of its jobs; without ``by``, "" to all jobs."""
     if not by:
-        return {"": np.ones(len(run.jobs), dtype=np.bool_)}
+        return {"": np.ones(len(run.job_records), dtype=np.bool_)}
     if by == "class":
-        return {name: run.jobs[name].to_numpy() for name in CLASSES}
+        return {name: _job_numbers(run)[name] for name in CLASSES}
     names, codes = owner_codes(run, by)
     of_jobs = codes[submitter_rows(run)] if names else codes
     return {name: of_jobs == code for code, name in enumerate(names)}
-
-
-@once_a_run
-def _job_values(run: RunTables, column: str) -> Floats:
-    return run.jobs[column].to_numpy(dtype="float64")
 
 
 def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
@@ -145,7 +145,7 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
     def function(run: RunTables) -> float | Mapping[str, float]:
         found = {}
         if run.run.pending_time_meaningful:
-            values = _job_values(run, column)
+            values = _job_numbers(run)[column]
             groups = {name: values[mask & ~np.isnan(values)] for name, mask in _job_groups(run, by).items()}
             found = {name: REDUCED[statistic][1](known) for name, known in groups.items() if len(known)}
         return found if by else found.get("", math.nan)
@@ -196,6 +196,8 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
     is the share of their pods' lifetime spent on a node, weighted by dominant share."""
     if not run.run.pending_time_meaningful or not capacity(run):
         return {}
+    if run.optional("submitters") is None:
+        return {}
     total, pods = capacity(run), run.pods
     begins, ends = held(run)
     stayed = end_seconds(run) - seconds(pods["t_create_us"])
@@ -226,17 +228,20 @@ def finish_time_fairness(run: RunTables) -> Floats:
 
     That is its nominal run time, multiplied by demand over capacity while the job was there, at least 1.
     """
-    jobs = {name: run.jobs[name].to_numpy(dtype="float64") for name in ("submitted", "ended", "nominal_s")}
+    if not run.run.pending_time_meaningful:
+        return np.zeros(0)
+    jobs = {name: _job_numbers(run)[name] for name in ("submitted", "ended")}
+    jobs["nominal_s"] = columns_of(run, "job_records").floats("nominal_s")
     finished = ~np.isnan(jobs["ended"]) & (jobs["nominal_s"] > 0)
-    jobs = {name: values[finished] for name, values in jobs.items()}
+    jobs = select_rows(jobs, finished)
     if not finished.any():
         return np.zeros(0)
-    total, pods = capacity(run), run.with_warm_up.pods
-    created, left = seconds(pods["t_create_us"]), end_seconds(run.with_warm_up)
+    total = capacity(run)
+    pods = columns_of(run.with_warm_up, "pods")
+    created = pods.seconds("t_create_us")
+    left = end_seconds(run.with_warm_up)
     times = np.unique(np.concatenate([created, left]))
-    demand = np.max(
-        [np.diff(integral(created, left, pods[a].to_numpy(dtype="float64"), times)) / total[a] for a in total], axis=0
-    )
+    demand = np.max([np.diff(integral(created, left, pods.floats(a), times)) / total[a] for a in total], axis=0)
     contended = np.concatenate([[0.0], np.cumsum(np.maximum(demand, np.diff(times)))])
     stayed = jobs["ended"] - jobs["submitted"]
     over = np.interp(jobs["ended"], times, contended) - np.interp(jobs["submitted"], times, contended)
@@ -276,7 +281,7 @@ def _of_fairness(statistic: str) -> Metric:
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
     does not count unless the job had ended or was lost by then."""
-    if run.jobs["deadline"].isna().all():
+    if run.optional("submitters") is None or run.jobs["deadline"].isna().all():
         return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]
     late = due["ended"].fillna(math.inf) > due["deadline"]

@@ -9,6 +9,7 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Ints
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.nodes_in_use import billed_periods
 from ksched.report.data.occupancy import is_daemon
 from ksched.report.data.results import RunTables, once_a_run
@@ -30,7 +31,7 @@ def evicted_pods(run: RunTables) -> float:
     """Interrupted pods that an autoscaler or the descheduler evicted, or that were replaced for new requests."""
     if not run.run.pending_time_meaningful:
         return math.nan
-    is_evicted = run.pods["reason"].isin(states.MOVES)
+    is_evicted = columns_of(run, "pods").is_in("reason", states.MOVES)
     return float((is_interrupted(run) & is_evicted).sum())
 
 
@@ -54,7 +55,7 @@ def moved_pods_in_window(run: RunTables) -> float:
 
 def is_interrupted(run: RunTables) -> Bools:
     """Mark the attempts that had a node, and were stopped before their end."""
-    is_stopped: Bools = run.held_node & run.pods["outcome"].isin(states.INTERRUPTED).to_numpy()
+    is_stopped: Bools = run.held_node & columns_of(run, "pods").is_in("outcome", states.INTERRUPTED)
     if "node_costs" in run.run.counts:  # a DaemonSet loses nothing when a node is returned
         return is_stopped & ~is_daemon(run)
     return is_stopped
@@ -64,11 +65,11 @@ def is_interrupted(run: RunTables) -> Bools:
 def _move_times_us(run: RunTables) -> Ints:
     """Return when each moved pod left its node."""
     is_attempt = run.held_node & (run.replica_rows >= 0)
-    attempts = run.pods.loc[is_attempt, ["node", "outcome", "t_end_us"]]
-    is_interrupted = attempts["outcome"].isin(states.INTERRUPTED).to_numpy()
+    pods = columns_of(run, "pods")
+    is_interrupted = pods.is_in("outcome", states.INTERRUPTED)[is_attempt]
     if not is_interrupted.any():
         return np.zeros(0, dtype=np.int64)
-    nodes = pd.Series(pd.factorize(attempts["node"])[0])
+    nodes = pd.Series(pd.factorize(pods["node"][is_attempt])[0])
     next_nodes = nodes.groupby(run.replica_rows[is_attempt]).shift(-1)
     is_moved = is_interrupted & (next_nodes.notna() & (next_nodes != nodes)).to_numpy()
-    return attempts["t_end_us"][is_moved].to_numpy(dtype=np.int64, na_value=run.run.t_end_us)
+    return np.asarray(pods.ints("t_end_us", run.run.t_end_us)[is_attempt][is_moved])

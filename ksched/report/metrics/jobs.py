@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from ksched.common.accounting import states
-from ksched.report.data.job_classes import end_seconds, seconds
+from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.job_classes import end_seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity, measured_us
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED
@@ -19,7 +20,7 @@ _WORK_RESOURCES = ("cpu", "gpu")
 
 @once_a_run
 def _jobs_by_state(run: RunTables) -> Counter[str]:
-    return Counter(run.job_records["state"].to_numpy(dtype="object").tolist())
+    return Counter(np.asarray(columns_of(run, "job_records")["state"]).tolist())
 
 
 def _count(name: str, title: str, counted: Sequence[str], better: Better, meaning: str) -> Metric:
@@ -63,14 +64,14 @@ def _useful_work(run: RunTables, resource: str) -> float:
     """Sum the useful resource-seconds in the measurement interval, spreading a pod's work evenly over its run time."""
     if not run.run.replicate:
         return _work(run, "useful", resource)
-    pods = run.with_warm_up.pods
-    began, ended = 1e6 * seconds(pods["t_running_us"]), 1e6 * end_seconds(run.with_warm_up)
+    pods = columns_of(run.with_warm_up, "pods")
+    began, ended = 1e6 * pods.seconds("t_running_us"), 1e6 * end_seconds(run.with_warm_up)
     share = measured_us(run, began, ended) / np.maximum(ended - began, 1)
     # The checkpoints of a lost replica are worthless, and the added pods of an elastic job have no work of their own.
-    replicas = run.with_warm_up.replicas
-    given = (replicas[REQUEST[resource]] * (replicas["useful_s"] > 0)).to_numpy(dtype=np.float64)
+    replicas = columns_of(run.with_warm_up, "replicas")
+    given = replicas.floats(REQUEST[resource]) * (replicas.floats("useful_s") > 0)
     requests = np.append(given, 0)[run.with_warm_up.replica_rows]  # a policy may have changed those of the pods
-    return float(f"{(share * pods['useful_s'] * requests).sum() / 1000:.12g}")
+    return float(f"{np.nansum(share * pods.floats('useful_s') * requests) / 1000:.12g}")
 
 
 @metric(
@@ -91,4 +92,5 @@ def wasted_work(run: RunTables) -> Mapping[str, float]:
 
 def _work(run: RunTables, kind: str, resource: str) -> float:
     """Sum resource-seconds, rounded so that equal work split into different attempts compares as equal."""
-    return float(f"{run.job_records[f'{kind}_{resource}_s'].sum():.12g}")
+    work_s = columns_of(run, "job_records").floats(f"{kind}_{resource}_s", 0.0)
+    return float(f"{work_s.sum():.12g}")

@@ -12,6 +12,8 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.common.accounting import states
+from ksched.common.accounting.arrays import Floats, Ints
+from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.occupancy import measured_us, state_series
 from ksched.report.data.queueing import has_queued
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
@@ -36,7 +38,7 @@ _RESOURCES = tuple(RESOURCE_NAMES)
 def was_placed(run: RunTables) -> npt.NDArray[np.bool_]:
     """Find the replicas that got a node. In a replay without times only the last attempt counts."""
     if run.run.pending_time_meaningful:
-        return run.replicas["t_start_us"].notna().to_numpy()
+        return columns_of(run, "replicas").is_known("t_start_us")
     return last_attempts(run, run.held_node, False)
 
 
@@ -44,7 +46,8 @@ def was_placed(run: RunTables) -> npt.NDArray[np.bool_]:
 def scheduled_pods(run: RunTables) -> float:
     """Replicas that were bound to a node that accepted them, except those permanently lost with their node. A pod and
     its replacements are one replica."""
-    lost_with_node = (run.replicas["state"] == states.FAILED) & (run.replicas["reason"] == states.NODE_LOST)
+    replicas = columns_of(run, "replicas")
+    lost_with_node = replicas.is_in("state", [states.FAILED]) & replicas.is_in("reason", [states.NODE_LOST])
     return float((was_placed(run) & ~lost_with_node).sum())
 
 
@@ -75,55 +78,64 @@ def unscheduled_by_reason(run: RunTables) -> Mapping[str, float]:
 @metric("finished_pods", title="Finished pods", unit="pods", better="higher", needs=(TIMED,))
 def finished_pods(run: RunTables) -> float:
     """Replicas that ran to their end; not defined where the replay ends no pod."""
-    return float((run.replicas["state"] == states.COMPLETED).sum()) if run.run.pending_time_meaningful else math.nan
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    return float(columns_of(run, "replicas").is_in("state", [states.COMPLETED]).sum())
 
 
 @metric("failed_pods", title="Failed pods", unit="pods", better="lower")
 def failed_pods(run: RunTables) -> float:
     """Attempts that failed, were rejected by their node or were lost with it. Evictions do not count."""
-    return float((run.pods["outcome"] == "failed").sum())
+    return float(columns_of(run, "pods").is_in("outcome", ["failed"]).sum())
 
 
 @metric("preempted_pods", title="Preempted pods", unit="pods", better="lower")
 def preempted_pods(run: RunTables) -> float:
     """Pods that were preempted by pods of higher priority, whether they ran or only had a node reserved."""
-    return float((run.pods["outcome"] == "preempted").sum())
+    return float(columns_of(run, "pods").is_in("outcome", ["preempted"]).sum())
 
 
 # --- times --------------------------------------------------------------------------------------------------------
 
 
 @once_a_run
-def pending_seconds(run: RunTables) -> pd.Series[float]:
+def pending_seconds(run: RunTables) -> Floats:
     """Return each started replica's time without a node since its first pod was created."""
-    replicas = run.replicas
-    waited_us = (replicas["wait_s"] * SECOND_US).round() - (replicas["t_create_us"] - replicas["t_submit_us"])
-    return _known(run, waited_us[replicas["t_start_us"].notna()] / SECOND_US)
+    replicas = columns_of(run, "replicas")
+    creation_us = _elapsed_us(replicas, "t_submit_us", "t_create_us")
+    waited_us = (replicas.floats("wait_s") * SECOND_US).round() - creation_us
+    return _known(run, waited_us[replicas.is_known("t_start_us")] / SECOND_US)
 
 
 @once_a_run
-def turnaround_seconds(run: RunTables) -> pd.Series[float]:
+def turnaround_seconds(run: RunTables) -> Floats:
     """Return each completed replica's time from its first pod's creation to its end."""
-    replicas = run.replicas
-    elapsed_us = replicas["t_end_us"] - replicas["t_create_us"]
-    return _known(run, elapsed_us[replicas["state"] == states.COMPLETED] / SECOND_US)
+    replicas = columns_of(run, "replicas")
+    elapsed_us = _elapsed_us(replicas, "t_create_us", "t_end_us")
+    return _known(run, elapsed_us[replicas.is_in("state", [states.COMPLETED])] / SECOND_US)
 
 
 @once_a_run
-def job_seconds(run: RunTables) -> pd.Series[float]:
+def job_seconds(run: RunTables) -> Floats:
     """Return each completed job's completion time."""
-    return _known(run, run.job_records["jct_s"])
+    return _known(run, columns_of(run, "job_records").floats("jct_s"))
 
 
 @once_a_run
-def job_wait_seconds(run: RunTables) -> pd.Series[float]:
+def job_wait_seconds(run: RunTables) -> Floats:
     """Return each started job's total wait."""
-    return _known(run, run.job_records["wait_s"][run.job_records["t_start_us"].notna()])
+    jobs = columns_of(run, "job_records")
+    return _known(run, jobs.floats("wait_s")[jobs.is_known("t_start_us")])
 
 
-def _known(run: RunTables, seconds: pd.Series[Any]) -> pd.Series[float]:
+def _elapsed_us(rows: ColumnArrays, begin: str, end: str) -> Floats:
+    """Subtract two columns of times as integers, which is exact; NaN where either is missing."""
+    return np.where(rows.is_known(begin) & rows.is_known(end), rows.ints(end) - rows.ints(begin), np.nan)
+
+
+def _known(run: RunTables, seconds: Floats) -> Floats:
     """Drop unknown times; all of them in a replay without times."""
-    return pd.Series(seconds.dropna().to_numpy(dtype="float64") if run.run.pending_time_meaningful else np.zeros(0))
+    return seconds[~np.isnan(seconds)] if run.run.pending_time_meaningful else np.zeros(0)
 
 
 _TIMES = {
@@ -161,7 +173,7 @@ def _of_times(name: str, statistic: str) -> Metric:
     word, reduce = (REDUCED | TAILS)[statistic]
 
     def function(run: RunTables) -> float:
-        values = seconds(run).to_numpy()
+        values = seconds(run)
         return reduce(values) if len(values) else math.nan
 
     declared = Metric(
@@ -201,10 +213,10 @@ def pending_censored(run: RunTables) -> float:
 def makespan(run: RunTables) -> float:
     """First submission to last end. Defined only when every replica completed, or is a service that ran until the
     trace deleted it: otherwise the policy that leaves most work undone would look fastest."""
-    replicas = run.replicas
-    served = (replicas["state"] == states.DELETED) & replicas["nominal_s"].isna()
-    done = (replicas["state"] == states.COMPLETED) | (served & last_attempts(run, run.held_node, False))
-    if not run.run.pending_time_meaningful or not len(replicas) or not done.all():
+    replicas = columns_of(run, "replicas")
+    served = replicas.is_in("state", [states.DELETED]) & ~replicas.is_known("nominal_s")
+    done = replicas.is_in("state", [states.COMPLETED]) | (served & last_attempts(run, run.held_node, False))
+    if not run.run.pending_time_meaningful or not len(done) or not done.all():
         return math.nan
     return float(replicas["t_end_us"].max() - replicas["t_submit_us"].min()) / SECOND_US
 
@@ -212,34 +224,32 @@ def makespan(run: RunTables) -> float:
 # --- the cluster --------------------------------------------------------------------------------------------------
 
 
-def _states_with(run: RunTables, column: str) -> pd.DataFrame:
-    return state_series(run, column.partition("_")[0])
-
-
-def _durations(run: RunTables, samples: pd.DataFrame) -> npt.NDArray[np.float64]:
+def _durations(run: RunTables, times: Ints) -> Floats:
     """Return how long each state lasts within the measurement interval."""
-    times = samples["t_us"].to_numpy()
     return measured_us(run, times, np.append(times[1:], run.interval_us[1]))
 
 
+def _final(run: RunTables, column: str) -> float:
+    return float(columns_of(run, "samples").floats(column)[-1])
+
+
 def _peak(run: RunTables, column: str) -> float:
-    samples = _states_with(run, column)
+    times, values = state_series(run, column)
     if run.run.replicate and run.run.pending_time_meaningful:
-        return float(samples[column][_durations(run, samples) > 0].max())
-    return float(samples[column].max())
+        values = values[_durations(run, times) > 0]
+    return float(np.fmax.reduce(values, initial=math.nan))
 
 
 def weighted_mean(run: RunTables, column: str) -> float:
     """Average a state of the cluster: over time, each value holding until the next one; in an untimed replay over
     arrived pods instead, so that every arrival counts equally. NaN samples are left out."""
-    samples = _states_with(run, column)
-    if not len(samples):
+    times, values = state_series(run, column)
+    if not len(times):
         return math.nan
     if run.run.pending_time_meaningful:
-        weights = _durations(run, samples)
+        weights = _durations(run, times)
     else:
-        weights = np.diff(samples["arrived_pods"].to_numpy().astype("float64"), prepend=0.0)
-    values = samples[column].to_numpy(dtype="float64", na_value=math.nan)
+        weights = np.diff(columns_of(run, "samples").floats("arrived_pods"), prepend=0.0)
     kept = np.isfinite(values)
     if not weights[kept].sum() > 0:
         return float(values[kept].mean()) if kept.any() and not run.run.replicate else math.nan
@@ -262,7 +272,7 @@ _STATES: dict[str, tuple[str, str, str, Better, str]] = {
 }  # fmt: skip
 _OF_STATES: dict[str, tuple[str, str, Callable[[RunTables, str], float]]] = {
     "mean": ("mean", "Mean over time (over arrived pods in an inflated replay) of the", weighted_mean),
-    "final": ("final", "At the end of the run: the", lambda run, column: float(run.samples[column].iloc[-1])),
+    "final": ("final", "At the end of the run: the", _final),
     "max": ("peak", "Highest value in the run of the", _peak),
 }
 
@@ -274,7 +284,7 @@ def _of_states(name: str, statistic: str) -> Metric:
     def function(run: RunTables) -> Mapping[str, float]:
         if not len(run.samples):
             return {}
-        has_disk = f"{column}_disk" in run.samples and run.samples[f"{column}_disk"].notna().any()
+        has_disk = f"{column}_disk" in run.samples and columns_of(run, "samples").is_known(f"{column}_disk").any()
         resources = (*run.resources, "disk") if has_disk else run.resources
         return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in resources}
 
@@ -308,7 +318,8 @@ def idle_final(run: RunTables) -> Mapping[str, float]:
 @metric("nodes_used", title="Nodes used", unit="nodes", bound=bounds.NODES_USED)
 def nodes_used(run: RunTables) -> float:
     """Nodes that held at least one of the pods at some time."""
-    return float(run.pods["node"][run.held_node].nunique())
+    _, names = pd.factorize(columns_of(run, "pods")["node"][run.held_node])
+    return float(len(names))
 
 
 BUILT_IN: tuple[Metric, ...] = (

@@ -8,9 +8,9 @@ from __future__ import annotations
 import math
 
 import numpy as np
-import pandas as pd
 
 from ksched.common.accounting.arrays import Ints
+from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.given_cluster import has_only_autoscaler_taints, untolerated_counts
 from ksched.report.data.nodes_in_use import busy_intervals, fewest_nodes, mean_and_peak, nodes_in_use, sum_steps
 from ksched.report.data.occupancy import REQUEST, is_daemon, knows_daemons, node_capacity
@@ -98,16 +98,14 @@ def packing_density(run: RunTables) -> dict[str, float]:
     busy = busy_intervals(run.replay)
     densities = {}
     for resource in run.resources:
-        capacity = node_capacity(run.nodes, resource)[busy["row"].to_numpy()]
+        capacity = node_capacity(columns_of(run, "nodes"), resource)[busy["row"]]
         offered = _mean_amount(run, busy, capacity)
-        densities[resource] = (
-            100 * _mean_amount(run, busy, busy[resource].to_numpy()) / offered if offered else math.nan
-        )
+        densities[resource] = 100 * _mean_amount(run, busy, busy[resource]) / offered if offered else math.nan
     return densities
 
 
-def _mean_amount(run: RunTables, intervals: pd.DataFrame, amounts: Ints) -> float:
-    return mean_and_peak(run, sum_steps(intervals["begin"].to_numpy(), intervals["end"].to_numpy(), amounts))[0]
+def _mean_amount(run: RunTables, intervals: Arrays, amounts: Ints) -> float:
+    return mean_and_peak(run, sum_steps(intervals["begin"], intervals["end"], amounts))[0]
 
 
 @metric(
@@ -123,14 +121,14 @@ def _mean_amount(run: RunTables, intervals: pd.DataFrame, amounts: Ints) -> floa
 def preferences_met(run: RunTables) -> float:
     """Share of the pods with a preferred node affinity whose node had the highest weight that any node offered them
     when they were bound. A replica that never got a node counts once, as unmet."""
-    pods = run.pods
-    if "best_weight" not in pods:
+    if "best_weight" not in run.pods:
         return math.nan
-    prefers = pods["best_weight"].notna().to_numpy() & ~is_daemon(run)
+    pods = columns_of(run, "pods")
+    prefers = pods.is_known("best_weight") & ~is_daemon(run)
     placed = prefers & run.held_node
     unplaced = np.setdiff1d(run.replica_rows[prefers], [-1, *run.replica_rows[placed]])
     total = placed.sum() + len(unplaced)
-    met = (pods["preferred_weight"][placed] == pods["best_weight"][placed]).sum()
+    met = (pods.floats("preferred_weight") == pods.floats("best_weight"))[placed].sum()
     return 100 * float(met / total) if total else math.nan
 
 
@@ -149,7 +147,8 @@ def untolerated_taints(run: RunTables) -> float:
     Pods of DaemonSets and static pods do not count, nor does cluster-autoscaler's taint on unneeded nodes."""
     if "untolerated_taints" not in run.pods or has_only_autoscaler_taints(run.replay):
         return math.nan
-    counts = untolerated_counts(run)[run.held_node & ~is_daemon(run)].dropna()
+    counts = untolerated_counts(run)
+    counts = counts[run.held_node & ~is_daemon(run) & ~np.isnan(counts)]
     return 100 * float((counts > 0).mean()) if len(counts) else math.nan
 
 

@@ -203,7 +203,7 @@ def _arrived(tables: RunTables, resource: str) -> Floats:
 def held_by_node(tables: RunTables, resource: str, timed: bool, nodes: pd.Index[str], edges: Floats) -> Floats:
     """Compute the mean amount held per node and bin, float64[nodes, bins]."""
     if timed:
-        held_by = node_intervals(tables.with_warm_up)
+        held_by = pd.DataFrame(node_intervals(tables.with_warm_up))
         rows = nodes.get_indexer(pd.Index(tables.nodes["node"]))[held_by["row"].to_numpy()]
         amounts = held_by[resource].where(held_by["workload_pods"] > 0, 0)  # DaemonSets alone put no node in use
         start, stop = (held_by[name].to_numpy() / 1e6 for name in ("begin", "end"))

@@ -10,6 +10,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import end_seconds, seconds
 from ksched.report.data.measurements import kept
 from ksched.report.data.occupancy import integral, state_series
@@ -108,16 +109,20 @@ def _run_curves(tables: RunTables, axes: Mapping[str, Floats]) -> dict[str, Floa
 
 def _curves(tables: RunTables, resource: str, axis: Floats) -> Floats:
     """Return one row for each measure, read at ``axis``."""
+    samples = columns_of(tables, "samples")
     curves = []
     for measure in MEASURES:
-        samples = state_series(tables, measure)
         name = f"{measure}_{resource}"
-        values = samples[name].to_numpy(dtype="float64", na_value=0.0) if name in samples else np.zeros(len(samples))
+        if name in tables.samples:
+            times_us, values = state_series(tables, name)
+        else:
+            times_us = samples.ints("t_us")
+            values = np.zeros(len(times_us))
         values = np.nan_to_num(values)
         if tables.run.pending_time_meaningful:
-            curves.append(bin_means(samples["t_us"].to_numpy() / 1e6, values, axis))
+            curves.append(bin_means(times_us / 1e6, values, axis))
         else:
-            curves.append(np.interp(axis, samples[f"arrived_{resource}"].to_numpy(dtype="float64"), values))
+            curves.append(np.interp(axis, samples.floats(f"arrived_{resource}"), values))
     return np.stack(curves)
 
 

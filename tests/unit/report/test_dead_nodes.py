@@ -41,10 +41,10 @@ def test_energy_and_utilisation_leave_out_the_outage(schedule, down_s):
 @pytest.mark.slow
 def test_an_unreachable_node_keeps_its_load():
     result = run({"at": "10m", "for": "1m", "partition": {"node": "n0"}})
-    assert not len(_crashes(RunTables(ksched.open_results(result.directory).finished[0])))
+    assert _crashes(RunTables(ksched.open_results(result.directory).finished[0])) is None
 
 
 def test_a_crash_in_stored_results_is_an_outage():
     stored = ksched.open_results(unpacked("4043fc3") / "results").finished[0]
-    down = node_intervals(RunTables(stored)).query("down")
+    down = pd.DataFrame(node_intervals(RunTables(stored))).query("down")
     assert (down["begin"].min(), down["end"].max(), down["pods"].sum()) == (1500e6, 2100e6, 0)
