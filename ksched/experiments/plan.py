@@ -455,6 +455,7 @@ class _Resolver:
             nodes=partial(self.workloads.nodes, trace),
             replay=replay,
             trace=partial(self.workloads.load, trace),
+            traits=trace.question_traits if trace.window is None else None,  # they describe the whole trace
         )
         if "external" in policy.canonical:
             check_cluster(setup, cell.policy.where())

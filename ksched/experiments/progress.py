@@ -55,6 +55,7 @@ class ConsoleWatcher(Watcher):
         self.console = console or Console(
             stderr=True, force_jupyter=False, force_terminal=False if "ipykernel" in sys.modules else None
         )
+        self._is_terminal = self.console.is_terminal  # a system call, and every sample of a run needs it
         self.total = total
         self._finished = 0
         self._outlook: Outlook | None = None
@@ -75,7 +76,7 @@ class ConsoleWatcher(Watcher):
             TimeElapsedColumn(),
             console=self.console,
             transient=True,
-            disable=not self.console.is_terminal,
+            disable=not self._is_terminal,
         )
         self._task = self._bar.add_task("", total=total, status="")
 
@@ -165,10 +166,10 @@ class ConsoleWatcher(Watcher):
         return f"{100 * done // max(total, 1)}% of the pods submitted"
 
     def _is_due(self, now: float) -> bool:
-        return self.console.is_terminal or now - self._last_log >= self._log_pause_s
+        return self._is_terminal or now - self._last_log >= self._log_pause_s
 
     def _show(self, status: str) -> None:
-        if self.console.is_terminal:
+        if self._is_terminal:
             self._bar.update(self._task, completed=self._finished, status=status)
         else:
             self._last_log = time.monotonic()

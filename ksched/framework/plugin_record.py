@@ -263,9 +263,14 @@ def read_again(record: PluginRecord) -> None:
 
 
 def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:
+    attributes: dict[str, Any] = {}
+    for base in reversed(cls.__mro__):
+        attributes.update(vars(base))
+    # Most hooks are absent, and a failed lookup on a class is slow.
+    possible = attributes.keys() & _HOOKS if plugin is cls else _HOOKS
     # A property such as `balance` only shares a hook's name, and reading it now could fail or cache a wrong value.
     properties = (property, cached_property)
-    candidates = [hook for hook in _HOOKS if not isinstance(getattr(cls, hook, None), properties)]
+    candidates = [hook for hook in possible if not isinstance(attributes.get(hook), properties)]
     names = {hook for hook in candidates if has_method(plugin, hook)}
     names -= _PROMISING_HOOKS.difference(vars(cls))
     # A subclass of a shipped job policy may reject pods, and then relies on the events that its base has retired.

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from ksched.cluster.cluster import Cluster
     from ksched.framework import SchedulerConfiguration
     from ksched.objects import Node
+    from ksched.question import TraceTraits
     from ksched.runs.cluster_options import ClusterOptions
     from ksched.runs.recording.recorder import Recorder
     from ksched.runs.source import Source
@@ -61,6 +62,7 @@ class Setup:
         copy: The copy of the user's code that ``scheduler`` was loaded from.
         input_records: Collects the notes and warnings of :meth:`Feature.check` on how its inputs were read. A plan
             shows them with those of the trace's import.
+        traits: Those of the trace, if they are known without loading it.
     """
 
     options: ClusterOptions
@@ -75,6 +77,7 @@ class Setup:
     on_request: Callable[[int, str, str | None], object] | None = None
     copy: PrivateCopy = field(default_factory=PrivateCopy)
     input_records: list[WarningRecord] = field(default_factory=list)
+    traits: TraceTraits | None = None
 
     @property
     def is_timed(self) -> bool:

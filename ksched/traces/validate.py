@@ -31,18 +31,19 @@ def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
     known = {column.name for column in schema.columns}
     table = table.select([name for name in table.column_names if name in known or not PANDAS_INDEX.fullmatch(name)])
     _check_names(table, schema, where)
+    present = dict(zip(table.column_names, table.columns, strict=True))
     fields, arrays = [], []
     # The children of a null struct share one buffer.
     absent = pa.nulls(table.num_rows, pa.struct([(column.name, column.type) for column in schema.columns]))
     for column in schema.columns:
         array = absent.field(column.name)
-        if column.name in table.column_names:
-            given = _cast(table.column(column.name), column.type, column, where)
+        if column.name in present:
+            given = _cast(present[column.name], column.type, column, where)
             _check_values(given, column, where)
             array = given if given.null_count < len(given) else array
         fields.append(pa.field(column.name, column.type, nullable=column.nullable))
         arrays.append(array)
-    for name in sorted(n for n in table.column_names if n.startswith(EXTENSION_PREFIX)):
+    for name in sorted(n for n in present if n.startswith(EXTENSION_PREFIX)):
         fields.append(pa.field(name, table.schema.field(name).type))
         arrays.append(table.column(name).combine_chunks())
     result = pa.Table.from_arrays([_plain(a) for a in arrays], schema=pa.schema(fields))
@@ -90,6 +91,8 @@ def _cast(chunked: pa.ChunkedArray, target: pa.DataType, column: Column, where: 
     if pa.types.is_null(array.type):
         return pa.nulls(len(array), target)
     if array.type == target and array.null_count == len(array):
+        return array
+    if array.type == target and pa.types.is_primitive(target):
         return array
     if not _castable(array.type, target):
         raise InputError(
@@ -170,24 +173,30 @@ def _check_values(array: pa.Array, column: Column, where: str) -> None:
     if array.null_count == len(array):
         return
     if pa.types.is_floating(column.type):
-        values = array.fill_null(0).to_numpy(zero_copy_only=False)
+        values = _numbers(array, 0)
         _reject(~np.isfinite(values), array, column, where, "is not a finite number")
     if column.minimum is not None:
-        values = array.fill_null(column.minimum).to_numpy(zero_copy_only=False)
+        values = _numbers(array, column.minimum)
         text = "is negative" if column.minimum == 0 else f"is below {column.minimum}"
         if column.name == "run_us":
             text += ": leave an unknown end (often written as 0) empty, and give local times their zone"
         _reject(values < column.minimum, array, column, where, text)
     if column.maximum is not None:
-        values = array.fill_null(column.maximum).to_numpy(zero_copy_only=False)
+        values = _numbers(array, column.maximum)
         _reject(values > column.maximum, array, column, where, f"is above {column.maximum}")
     if column.values is not None:
         codes = np.array([int(v) for v in column.values])
-        values = array.fill_null(int(codes[0])).to_numpy(zero_copy_only=False)
+        values = _numbers(array, int(codes[0]))
         names = ", ".join(f"{v.value} {v.name}" for v in column.values)
         _reject(~np.isin(values, codes), array, column, where, f"is not one of {names}")
     if column.unique:
         _check_unique(array, column, where)
+
+
+def _numbers(array: pa.Array, null: float) -> np.ndarray:
+    if array.null_count:
+        array = array.fill_null(null)
+    return np.asarray(array.to_numpy(zero_copy_only=False))
 
 
 def _reject(bad: np.ndarray, array: pa.Array, column: Column, where: str, text: str) -> None:

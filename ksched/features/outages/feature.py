@@ -30,7 +30,11 @@ class OutagesFeature(Feature[None]):
 
     @property
     def is_enabled(self) -> bool:
-        return self.setup.replay is not None and self.setup.is_timed and has_services(self.setup.trace())
+        if not self.setup.is_timed:
+            return False
+        if self.setup.traits is not None:
+            return self.setup.traits.has_services
+        return has_services(self.setup.trace())
 
     def needs_full_model(self) -> str | None:
         return None

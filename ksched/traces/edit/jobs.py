@@ -141,9 +141,6 @@ def parse_share(text: str) -> float:
 
 def together(workloads: pa.Table, batches: Array | None = None) -> Array:
     """Label the workloads so that those with a common parent, a dependency or a batch (from 0) are equal."""
-    from scipy.sparse import coo_array  # here, because every run imports this module and few draw a sample
-    from scipy.sparse.csgraph import connected_components
-
     ids = column(workloads, "workload_id")
     n = len(ids)
     has_parent = valid(workloads, "parent_id")
@@ -155,6 +152,12 @@ def together(workloads: pa.Table, batches: Array | None = None) -> Array:
         _, firsts, batch = np.unique(batches[members], return_index=True, return_inverse=True)
         links.append((members, ids[members[firsts]][batch]))
     one, other = (np.concatenate([link[side] for link in links]) for side in (0, 1))
+    if not len(one):
+        return np.arange(n)
+
+    from scipy.sparse import coo_array  # slow to import, and most traces have no links
+    from scipy.sparse.csgraph import connected_components
+
     # A parent need not be a row itself: such parents are numbered behind the rows.
     numbered = pa.array(np.concatenate([ids, other])).dictionary_encode()
     at, size = np.asarray(numbered.indices)[n:], len(numbered.dictionary)
