@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 
 import numpy as np
 import pyarrow as pa
@@ -105,10 +105,16 @@ def _checks(setup: Setup, scheduler: Scheduler) -> dict[str, Check]:
     return checks
 
 
+@cache
+def _default_profile(kubernetes: str) -> Profile:
+    (profile,) = load_configuration({}, kubernetes=kubernetes).profiles
+    return profile
+
+
 def _omitted_filters(setup: Setup) -> Profile:
     """Return a profile of the default filters that the policy has removed, replaced or told to ignore resources."""
     assert setup.scheduler is not None
-    (default,) = load_configuration({}, kubernetes=setup.scheduler.kubernetes.name).profiles
+    default = _default_profile(setup.scheduler.kubernetes.name)
     required = {point: default.points[point] for point in _POINTS}
     if node_limits(setup.trace()).any():
         apart = Enabled(registry.find("OnePodPerNode"))

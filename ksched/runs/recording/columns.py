@@ -160,7 +160,9 @@ class TableFile:
 def write_table(path: Path, table: pa.Table) -> None:
     """Write Parquet whose bytes depend on the table's content alone: fixed options, no metadata, no threads."""
     table = table.replace_schema_metadata(None).combine_chunks()
-    pq.write_table(table, path, row_group_size=1 << 20, **_options(table))
+    # Without a buffer, every page and its header cost a system call each.
+    with pa.output_stream(path, compression=None, buffer_size=1 << 16) as stream:
+        pq.write_table(table, stream, row_group_size=1 << 20, **_options(table))
 
 
 def _options(table: pa.Table) -> dict[str, Any]:
