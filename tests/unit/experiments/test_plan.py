@@ -10,6 +10,7 @@ from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments import plan as planning
 from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.workloads import Workloads
 from tests.unit.messages import pattern
 
 from .small import experiment_file, make_trace
@@ -223,3 +224,10 @@ def test_a_plugin_that_a_version_lacks_is_left_out_in_that_version_alone(folder)
     plan(folder, kubernetes="1.30", policy=policy)
     with pytest.warns(UserWarning, match=pattern("EBSLimits", "1.36", "ignored")):
         plan(folder, kubernetes="1.36", policy=policy)
+
+
+def test_checking_a_policy_does_not_load_the_trace_again(folder, monkeypatch):
+    monkeypatch.setattr(Workloads, "load", lambda *_: pytest.fail("the trace was loaded again"))
+    made = plan(folder)
+    assert {spec.trace["mode"] for spec in made.selected} == {"timestamp"}
+    assert "outages" not in made.features
