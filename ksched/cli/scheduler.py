@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from ksched.cli import prometheus_options
-from ksched.common.sockets import listen
+from ksched.common.sockets import listen, url_of
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
     from ksched.framework import SchedulerConfiguration
+    from ksched.live.process import Process
 
 PolicyOption = Annotated[
     str | None,
@@ -36,6 +37,15 @@ CallsOption = Annotated[Path | None, typer.Option(metavar="FILE", help="A table 
 RoundTripsOption = Annotated[
     Path | None, typer.Option(metavar="FILE", help="A table of the round trips between nodes, zones or regions.")
 ]
+MetricsAddressOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="ADDRESS",
+        help="Serve /healthz, /readyz and /metrics on a PORT of loopback, or on HOST:PORT.",
+        show_default="off",
+    ),
+]
+TimestampsOption = Annotated[bool, typer.Option(help="Begin each log line with the time in UTC.")]
 KubeconfigOption = Annotated[
     Path | None,
     typer.Option(metavar="FILE", help="The kubeconfig file; optional inside a pod."),
@@ -43,6 +53,7 @@ KubeconfigOption = Annotated[
 
 
 def scheduler(
+    context: typer.Context,
     profile: PolicyOption = None,
     kubeconfig: KubeconfigOption = None,
     scheduler_name: Annotated[
@@ -60,6 +71,8 @@ def scheduler(
             show_default="kube-system/ksched-NAME",
         ),
     ] = None,
+    metrics_address: MetricsAddressOption = None,
+    timestamps: TimestampsOption = True,
     calls: CallsOption = None,
     round_trips: RoundTripsOption = None,
     prometheus: PrometheusOption = None,
@@ -76,7 +89,7 @@ def scheduler(
     """Run a policy as a secondary scheduler in a real cluster.
 
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
-    as kube-scheduler does.
+    as kube-scheduler does. Without it (shadow mode), the log ends with a comparison with the real placements.
     """
     from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.live.inputs import Sources, providing
@@ -91,6 +104,7 @@ def scheduler(
 
     access = Access(header or (), token_file, user, password_file, ca_cert, cert, key)
     sources = Sources(prometheus, access, select or (), history_days, calls, round_trips)
+    process = _start_process(context, metrics_address, timestamps=timestamps)
     policy = choose_policy(profile)
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
@@ -105,8 +119,18 @@ def scheduler(
             hint="choose another name with --scheduler-name, or pass default-scheduler explicitly",
         )
     place = Lease(*_parts(lease or f"kube-system/ksched-{names[0]}")) if bind else None
-    with providing(sources, warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
-        asyncio.run(schedule(kubeconfig, configure, place, typer.echo, warn, attach))
+    with providing(sources, process.warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
+        asyncio.run(schedule(kubeconfig, configure, place, process, attach))
+
+
+def _start_process(context: typer.Context, metrics_address: str | None, *, timestamps: bool) -> Process:
+    """Set up the log, the probes and the metrics for the rest of the command."""
+    from ksched.live.process import running_process
+
+    try:
+        return context.with_resource(running_process(metrics_address, timestamps=timestamps))
+    except ModuleNotFoundError as error:
+        raise not_installed(error, "--metrics-address") from None
 
 
 def _parts(lease: str) -> list[str]:
@@ -129,6 +153,7 @@ def not_installed(error: ModuleNotFoundError, command: str, extra: str = "live")
 
 
 def extender(
+    context: typer.Context,
     profile: PolicyOption = None,
     kubeconfig: Annotated[
         Path | None,
@@ -147,6 +172,8 @@ def extender(
             show_default="--kubeconfig",
         ),
     ] = None,
+    metrics_address: MetricsAddressOption = None,
+    timestamps: TimestampsOption = True,
     calls: CallsOption = None,
     round_trips: RoundTripsOption = None,
     prometheus: PrometheusOption = None,
@@ -180,6 +207,7 @@ def extender(
 
     access = Access(header or (), token_file, user, password_file, ca_cert, cert, key)
     sources = Sources(prometheus, access, select or (), history_days, calls, round_trips)
+    process = _start_process(context, metrics_address, timestamps=timestamps)
     policy = choose_policy(profile)
     if kubeconfig is None and (options := sources.options - {"--round-trips"}):
         raise InputError("the extender needs to see the pods on the nodes", where=min(options), hint="add --kubeconfig")
@@ -191,12 +219,17 @@ def extender(
     answering = configure(None).profiles[0]
     refuse_missing_inputs(lambda: configure(None), "ksched extender", sources.options)
     with listen(host, port) as listening:
-        url = f"http://{f'[{host}]' if ':' in host else host}:{listening.getsockname()[1]}"
+        url = url_of(host, listening)
         credentials = scheduler_kubeconfig or kubeconfig
         text = yaml.safe_dump(
             caller(answering, url, by_name=kubeconfig is not None, kubeconfig=credentials), sort_keys=False
         )
         if credentials is None:
             text += "# For a kube-scheduler inside a pod. For any other, pass --scheduler-kubeconfig FILE.\n"
-        with providing(sources, warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
-            asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn, attach))
+
+        def ready() -> None:
+            typer.echo(text, nl=False)
+            process.health.readiness = lambda: None
+
+        with providing(sources, process.warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
+            asyncio.run(serve(kubeconfig, configure, listening, ready, process.warn, attach))

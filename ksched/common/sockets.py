@@ -10,19 +10,26 @@ from ksched.errors import InputError
 LOOPBACK = "127.0.0.1"
 
 
-def listen(host: str, port: int) -> socket.socket:
-    """Open a listening socket; port 0 selects a free one."""
+def listen(host: str, port: int, *, option: str = "--port") -> socket.socket:
+    """Open a listening socket; port 0 selects a free one. An error names the ``option``."""
     try:
         listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:
         raise InputError(
             f"cannot listen on {host} port {port}: {error.strerror}",
-            where="--port",
+            where=option,
             hint="choose another, or 0 for any",
         ) from None
     # Connections inherit this. Without it, each response body waits for the delayed ACK of its headers.
     listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return listening
+
+
+def url_of(host: str, listening: socket.socket) -> str:
+    """Return the HTTP URL of a socket that listens on ``host``."""
+    if ":" in host:
+        host = f"[{host}]"
+    return f"http://{host}:{listening.getsockname()[1]}"
 
 
 def free_ports(count: int) -> list[int]:

@@ -289,6 +289,8 @@ class Rehearsal(RemoteApi):
         """By a pod's uid what would have been written, each part as it was written last."""
         self._evicted: set[str] = set()
         self._send: Send = lambda event: None
+        self.on_pod_read: list[Callable[[Pod], object]] = []
+        """Called with each pod as it really is, without these changes."""
 
     def watch(self, cls: type[KubeObject], selection: Selection, revision: int, send: Send) -> Any:
         """Watch the cluster, including the pod changes that the dry run withholds."""
@@ -302,6 +304,8 @@ class Rehearsal(RemoteApi):
             uid = pod.metadata.uid or ""
             if uid in self._evicted:
                 return None
+            for listener in self.on_pod_read:
+                listener(pod)
             for change in self._changes.get(uid, {}).values():
                 pod = change(pod)
         return pod

@@ -19,6 +19,7 @@ from kubernetes.aio.config import ConfigException, load_incluster_config, load_k
 from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import InputError
+from ksched.live.diagnostics import without_credentials
 
 JSON, MERGE_PATCH = "application/json", "application/merge-patch+json"
 _MAX_RETRIES = 10
@@ -180,7 +181,7 @@ class Connection:
             raise self._useless("not a valid kubeconfig") from None
 
     def _useless(self, why: object) -> InputError:
-        text = " ".join(str(why).split())
+        text = without_credentials(" ".join(str(why).split()))
         if self._kubeconfig is None:
             return InputError(
                 f"not running inside a cluster: {text}", where="--kubeconfig", hint="name the kubeconfig of a cluster"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable
 
@@ -10,6 +11,11 @@ from ksched.errors import KschedError
 _REPEAT_AFTER_S = 600
 _MAX_REMEMBERED = 1000
 _MAX_LENGTH = 1000
+_CREDENTIALS = (
+    re.compile(r"(://)[^\s/]+(?=@)"),
+    re.compile(r"(\bBearer |\bAuthorization\W{1,5}Basic )[\w.~+/=-]+"),
+    re.compile(r"([?&][\w-]*(?:token|key|password|secret|signature)=)[^\s&'\"]+", re.IGNORECASE),
+)
 
 
 class RepeatFilter:
@@ -33,4 +39,11 @@ class RepeatFilter:
 def describe(error: BaseException) -> str:
     """Format an exception as one line that fits in a pod's condition."""
     text = str(error) if isinstance(error, KschedError) else f"{type(error).__name__}: {error}"
-    return "; ".join(line.strip() for line in text.splitlines())[:_MAX_LENGTH]
+    return "; ".join(line.strip() for line in without_credentials(text).splitlines())[:_MAX_LENGTH]
+
+
+def without_credentials(text: str) -> str:
+    """Mask the credentials in URLs and in Authorization headers, which the errors of HTTP clients often quote."""
+    for pattern in _CREDENTIALS:
+        text = pattern.sub(r"\1***", text)
+    return text

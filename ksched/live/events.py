@@ -14,6 +14,7 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.live.clock import micro_time
 from ksched.live.connection import MERGE_PATCH, Backoff, Connection, Unreachable
+from ksched.live.observer import Observer
 from ksched.tables import PodView
 
 _MAX_NOTE_BYTES = 1024
@@ -36,7 +37,7 @@ class _Series:
     stored: int = 1
 
 
-class Events(EventWriter):
+class Events(EventWriter, Observer):
     """Writes Scheduled, FailedScheduling, Preempted and Stopped events while :meth:`run` is running.
 
     They are sent one at a time, so that they never delay bindings; those that arrive too fast are dropped. Failures of

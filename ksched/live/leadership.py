@@ -34,14 +34,28 @@ class Leadership:
         self._logged = ""
         self._leases = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
         self._name = name
+        self._is_leader = False
+        self._holder: str | None = None
+        """The holder of the Lease; None if the last attempt to take it was refused or got no response."""
         self._seen: Any = None
         self._seen_at = 0.0
         """When the Lease last changed, by this process's clock."""
+
+    def is_leader(self) -> bool:
+        """Return whether this process has acquired the Lease. It exits when it loses it."""
+        return self._is_leader
+
+    def readiness(self) -> str | None:
+        """Report an instance that could not take over. One that only waits for the leader is ready."""
+        if self._holder is None:
+            return f"no access to the lease {self.key}"
+        return None
 
     async def acquire(self) -> None:
         """Wait until this process holds the Lease."""
         while not await self._try():
             await asyncio.sleep(RETRY_S * random.uniform(1, 2.2))
+        self._is_leader = True
 
     async def keep(self) -> None:
         """Renew the Lease, for ever. KschedError once that has failed for too long: another may have taken it."""
@@ -73,9 +87,12 @@ class Leadership:
         try:
             holder = await self._take()
         except ApiError as error:
+            if not error.is_conflict:
+                self._holder = None
             if not error.is_conflict and not isinstance(error, Unreachable):
                 self._log_change(f"cannot take the lease {self.key}: {error.message}")
             return False
+        self._holder = holder
         who = f"this instance, {holder}," if holder == self.identity else holder
         self._log_change(f"{who} holds the lease {self.key}")
         return holder == self.identity

@@ -8,14 +8,13 @@ import sys
 import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple, cast
 
-from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
 from ksched.cluster.missing_input import warning_after_decisions
@@ -34,9 +33,12 @@ from ksched.live.events import Events
 from ksched.live.expected_pods import expected_pods
 from ksched.live.inputs import Attach
 from ksched.live.leadership import Leadership
+from ksched.live.observer import Observer
 from ksched.live.parsing import Parser
 from ksched.live.permissions import check_move_permissions
+from ksched.live.process import Process
 from ksched.live.recovery import JobRecovery, RecoveringFramework
+from ksched.live.shadow import ShadowComparison
 from ksched.live.usage import LiveUsage
 from ksched.live.watchdog import Watchdog
 from ksched.objects import Pod
@@ -51,7 +53,7 @@ _COLLECT_AT_GROWTH = 1.02
 _SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 30.0
 
 
-class Lines:
+class Lines(Observer):
     """Logs each decision. A pending pod is logged again only when its reason changes."""
 
     def __init__(self, log: Callable[[str], object]) -> None:
@@ -107,55 +109,63 @@ class Lease(NamedTuple):
     name: str
 
 
-@renamed_argument("tell", "log")
 async def schedule(
-    kubeconfig: Path | None,
-    configure: Configure,
-    lease: Lease | None,
-    log: Callable[[str], object],
-    warn: Callable[[str], object],
-    attach: Attach | None = None,
+    kubeconfig: Path | None, configure: Configure, lease: Lease | None, process: Process, attach: Attach | None = None
 ) -> None:
     """Schedule the pods of a cluster until the process is terminated.
 
-    Without a ``lease`` nothing is written to the cluster. ``log`` is called with a line about each decision, ``warn``
-    with one about everything that is in the way.
+    Without a ``lease`` nothing is written to the cluster, and the log ends with a comparison with the real placements.
     """
+    warn = process.warn
+    recorders: list[Observer] = [Lines(process.log)]
+    if process.registry is not None:
+        from ksched.live.metrics import SchedulerMetrics  # only this needs prometheus_client
+
+        recorders.append(SchedulerMetrics(process.registry))
+
     with Watchdog(warn) as watchdog, first_error():
-        async with Connection(kubeconfig, warn) as connection:
+        process.health.liveness = watchdog.liveness
+        async with Connection(kubeconfig, warn) as connection, AsyncExitStack() as stack:
             configuration = configure(nearest_version(await connection.version()))
             allows_moves = True
             if lease is None:
                 warn("nothing is written to the cluster")
+                comparison = ShadowComparison(warn)
+                recorders.append(comparison)
+                stack.callback(comparison.log_summary)
             else:
                 allows_moves = await check_move_permissions(connection, configuration, warn)
-            leading = nullcontext() if lease is None else _leading(kubeconfig, lease, watchdog, warn)
-            async with leading, asyncio.TaskGroup() as tasks:
-                recorders: list[Lines | Events] = [Lines(log)]
-                if lease is not None:
-                    recorders.append(events := Events(connection))
-                    tasks.create_task(events.run())
-                await LiveScheduler(
-                    connection,
-                    configuration,
-                    warn,
-                    recorders,
-                    writes=lease is not None,
-                    allows_moves=allows_moves,
-                    attach=attach,
-                ).run()
+                await stack.enter_async_context(_leading(kubeconfig, lease, watchdog, process))
+                events = Events(connection)
+                recorders.append(events)
+                tasks = await stack.enter_async_context(asyncio.TaskGroup())
+                tasks.create_task(events.run())
+            scheduler = LiveScheduler(
+                connection,
+                configuration,
+                warn,
+                recorders,
+                writes=lease is not None,
+                allows_moves=allows_moves,
+                attach=attach,
+            )
+            process.health.readiness = scheduler.readiness
+            await scheduler.run()
 
 
 @asynccontextmanager
-async def _leading(
-    kubeconfig: Path | None, lease: Lease, watchdog: Watchdog, warn: Callable[[str], object]
-) -> AsyncIterator[None]:
+async def _leading(kubeconfig: Path | None, lease: Lease, watchdog: Watchdog, process: Process) -> AsyncIterator[None]:
     """Acquire and hold the lease; raise KschedError when it is lost.
 
     The connection is the lease's own: renewals must not wait behind bindings.
     """
-    async with Connection(kubeconfig, warn) as connection:
-        leadership = Leadership(connection, warn, *lease)
+    async with Connection(kubeconfig, process.warn) as connection:
+        leadership = Leadership(connection, process.warn, *lease)
+        process.health.readiness = leadership.readiness
+        if process.registry is not None:
+            from ksched.live.metrics import export_leadership
+
+            export_leadership(process.registry, lease.name, leadership.is_leader)
         await leadership.acquire()
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -178,7 +188,7 @@ class LiveScheduler:
         connection: Connection,
         configuration: SchedulerConfiguration,
         warn: Callable[[str], object],
-        recorders: Sequence[Lines | Events] = (),
+        recorders: Sequence[Observer] = (),
         *,
         writes: bool,
         allows_moves: bool = True,
@@ -200,6 +210,15 @@ class LiveScheduler:
     def current(self) -> Scheduler | None:
         """The scheduler, once it has listed the cluster; None until then."""
         return self._scheduler if self._scheduler is not None and self._scheduler.pods.synced else None
+
+    def readiness(self) -> str | None:
+        """Report why no pod can be scheduled now."""
+        scheduler = self._scheduler  # read once, since another thread may reset it
+        if scheduler is None or not scheduler.pods.synced:
+            return "listing the cluster"
+        if scheduler.pods.is_lost or scheduler.nodes.is_lost:
+            return "the api-server is unreachable"
+        return None
 
     async def run(self) -> None:
         """Schedule until cancelled.
@@ -252,6 +271,10 @@ class LiveScheduler:
         scheduler.cache.table.metrics = self._usage
         scheduler.on_decision.append(lambda decision: kernel.stop())  # other tasks have their turn
         scheduler.recorders.extend(self._recorders)
+        for recorder in self._recorders:
+            recorder.attach(scheduler)
+            if isinstance(api, Rehearsal):
+                api.on_pod_read.append(recorder.pod_read)
         api.before_pods = partial(self._expect, scheduler)
         if scheduler.jobs is not None:
             scheduler.jobs.make_plan = JobRecovery(scheduler, scheduler.jobs, kernel, self._warn).plan

@@ -70,6 +70,13 @@ class Watchdog:
     def __exit__(self, *error: object) -> None:
         self._exit_stack.close()
 
+    def liveness(self) -> str | None:
+        """Report a loop that has been blocked for ``BLOCKED_S``."""
+        seconds = time.monotonic() - self._beat_at
+        if seconds < BLOCKED_S:
+            return None
+        return f"a call has not returned for {seconds:.0f} s"
+
     @contextmanager
     def exiting(self, consequence: str) -> Iterator[None]:
         """End the process with status 1 if the loop is blocked for ``BLOCKED_S``, and give this reason."""

@@ -552,6 +552,11 @@ class SchedulingQueue:
         return self._active.size, backing_off, self._parked.size
 
     @property
+    def gated_count(self) -> int:
+        """The number of pods that a PreEnqueue plugin holds."""
+        return self._gated.size
+
+    @property
     def has_active(self) -> bool:
         """Whether :meth:`pop` would return a pod."""
         return self._active.size > 0 or (self._options.pop_from_backoff and self._backoff.size > 0)
