@@ -47,6 +47,7 @@ ALSO_TESTED_IN = {
     "plugins/ksched_plugins": ["tests/plugins/test_contract.py"],
     "plugins/ksched_plugins/compat": ["tests/released"],
     "plugins/ksched_plugins/examples": ["tests/plugins/packing"],
+    "deploy": ["tests/e2e/test_deployment.py"],
     ".ci": ["tests/ci"],
     "constraints.txt": ["tests/ci/test_lock.py"],
     "pyproject.toml": ["tests/ci/test_lock.py"],

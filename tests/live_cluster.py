@@ -1,21 +1,20 @@
-"""Helpers for running ksched against a real control plane, with the account that the guide to real clusters sets up."""
+"""Helpers for running ksched against a real control plane, with the account that the folder deploy sets up."""
 
 from __future__ import annotations
 
-import os
-import re
-import shlex
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
+import requests
 import yaml
 
 from ksched.common.programs import Program
 from tests.control_plane import ControlPlane
 
-GUIDE = Path(__file__).resolve().parents[1] / "docs" / "guides" / "real-cluster.md"
+DEPLOY = Path(__file__).resolve().parents[1] / "deploy"
 NAME = "mine"
 PODS = "/api/v1/namespaces/default/pods"
 DEVICES = "/apis/resource.k8s.io/v1"
@@ -37,15 +36,33 @@ class Weight:
 '''
 
 
-def documented_account(plane: ControlPlane) -> Path:
-    """Run the guide's commands that create the service account, and return a kubeconfig with its token."""
-    block = re.search(r"## Permissions.*?```console\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
-    environment = {**os.environ, "KUBECONFIG": str(plane.kubeconfig), "HOME": str(plane.folder)}
-    for line in block[1].splitlines():
-        subprocess.run(shlex.split(line.removeprefix("$ ")), env=environment, check=True, capture_output=True)
-    path = "/api/v1/namespaces/kube-system/serviceaccounts/ksched/token"
+def kubectl(plane: ControlPlane, *arguments: object) -> str:
+    """Run kubectl as the administrator. A warning, such as one of Pod Security, is an error."""
+    options = ["--kubeconfig", plane.kubeconfig, "--cache-dir", plane.folder / "cache", "--warnings-as-errors"]
+    done = subprocess.run(["kubectl", *options, *arguments], capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def account_kubeconfig(plane: ControlPlane, name: str = "ksched") -> Path:
+    """Write a kubeconfig with a token of a service account in the namespace ksched."""
+    path = f"/api/v1/namespaces/ksched/serviceaccounts/{name}/token"
     token = plane.request("POST", path, {"spec": {"expirationSeconds": 7 * 86400}})["status"]["token"]
-    return plane.kubeconfig_of("ksched", token)
+    return plane.kubeconfig_of(name, token)
+
+
+def documented_account(plane: ControlPlane, *components: str) -> Path:
+    """Apply the kustomization without replicas, and return a kubeconfig of its account."""
+    folder = shutil.copytree(DEPLOY, plane.folder / "deploy")
+    file = folder / "kustomization.yaml"
+    changes = {"components": list(components), "replicas": [{"name": "ksched", "count": 0}]}
+    file.write_text(yaml.safe_dump(yaml.safe_load(file.read_text()) | changes))
+    kubectl(plane, "apply", "--validate=false", "-k", folder)
+    # The tests leave --lease at its default, which is in kube-system.
+    create = ("-n", "kube-system", "create")
+    kubectl(plane, *create, "role", "ksched", "--verb=get,create,update", "--resource=leases")
+    kubectl(plane, *create, "rolebinding", "ksched", "--role=ksched", "--serviceaccount=ksched:ksched")
+    return account_kubeconfig(plane)
 
 
 def write_profile(folder: Path, *plugins: str) -> Path:
@@ -62,6 +79,14 @@ def write_profile(folder: Path, *plugins: str) -> Path:
 def start_ksched(log: Path, *arguments: object) -> Program:
     """Run a command of ksched in the background."""
     return Program([sys.executable, "-m", "ksched", *map(str, arguments)], log)
+
+
+def fetch(url: str) -> tuple[int, str]:
+    """Return the status and the body of a page on loopback."""
+    with requests.Session() as session:
+        session.trust_env = False  # no proxy
+        response = session.get(url, timeout=30)
+    return response.status_code, response.text
 
 
 def add_devices(plane: ControlPlane, counts: dict[str, int]) -> None:

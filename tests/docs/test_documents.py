@@ -33,6 +33,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -239,6 +240,7 @@ def test_what_a_document_shows_happens(
     if document.name == REAL_CLUSTER:
         plane = request.getfixturevalue("control_plane")
         (tmp_path / "ksched-kubeconfig.yaml").symlink_to(plane.kubeconfig)
+        shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
         for number in range(3):
             plane.add_node(f"n{number}", {"cpu": "4", "memory": "8Gi"})
     run_document(document, document.read_text(encoding="utf-8"), tmp_path, monkeypatch)

@@ -52,3 +52,16 @@ def test_one_of_several_profiles_is_chosen_by_its_name(cli: Cli, tmp_path: Path)
     (tmp_path / "profile.yaml").write_text("profiles: [{schedulerName: a}, {schedulerName: b}]")
     said = cli("scheduler", "--kubeconfig", "kubeconfig", "--profile", "profile.yaml", "--scheduler-name", "c")
     assert said.complains("there is no profile 'c'", "a, b")
+
+
+def test_an_unreachable_api_server_is_named_without_its_password(cli: Cli, tmp_path: Path) -> None:
+    (tmp_path / "kubeconfig").write_text(NOBODY_THERE.replace("://", "://me:hunter2@"))
+    result = cli("scheduler", "--kubeconfig", "kubeconfig")
+    assert result.complains("does not answer")
+    assert "hunter2" not in result.err
+
+
+@pytest.mark.parametrize("command", ["scheduler", "extender"])
+def test_an_invalid_metrics_address_is_refused(cli: Cli, command: str) -> None:
+    result = cli(command, "--kubeconfig", "kubeconfig", "--metrics-address", "all")
+    assert result.complains("--metrics-address", "HOST:PORT")

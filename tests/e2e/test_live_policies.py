@@ -52,9 +52,10 @@ class Session:
         self._programs = []
 
     def start(self, command: str, policy: object, *options: object, kubeconfig: Path | None = None):
-        log = self.plane.folder / f"ksched-{len(self._programs)}.log"
-        credentials = kubeconfig or self.plane.kubeconfig
-        program = live.start_ksched(log, command, "--kubeconfig", credentials, "--profile", policy, *options)
+        return self.run(command, "--kubeconfig", kubeconfig or self.plane.kubeconfig, "--profile", policy, *options)
+
+    def run(self, *arguments: object):
+        program = live.start_ksched(self.plane.folder / f"ksched-{len(self._programs)}.log", *arguments)
         self._stack.callback(program.stop)
         self._programs.append(program)
         return program
@@ -199,33 +200,6 @@ def test_a_signal_ends_a_hung_plugin(session: Session, runner: str, number: int)
     assert "exiting, as the process was told to stop" in program.log.read_text()
 
 
-@pytest.mark.needs("kubectl")
-def test_the_guide_s_deployment_runs_its_policy_from_a_config_map(session: Session) -> None:
-    plane = session.plane
-    files = dict(re.findall(r"```\w+\n# file: (\S+)\n(.*?)```", live.GUIDE.read_text(encoding="utf-8"), re.DOTALL))
-    account = live.documented_account(plane)
-    plane.start_controller_manager()
-    plane.add_node("n0", {"cpu": "8"})
-    path = "/apis/apps/v1/namespaces/kube-system/deployments?fieldValidation=Strict"
-    plane.request("POST", path, yaml.safe_load(files["deployment.yaml"]))
-    replica = session.until(lambda: plane.request("GET", "/api/v1/namespaces/kube-system/pods")["items"])[0]
-    assert replica["spec"]["serviceAccountName"] == "ksched"
-
-    # A kubelet mounts each key of a ConfigMap as a link into a hidden folder.
-    (container,) = replica["spec"]["containers"]
-    mount = plane.folder / "mount"
-    (mount / "..2030").mkdir(parents=True)
-    (mount / "..data").symlink_to("..2030")
-    for name in ("profile.yaml", "fewest_pods.py"):
-        (mount / "..2030" / name).write_text(files[name])
-        (mount / name).symlink_to(f"..data/{name}")
-    words = [word.replace(container["volumeMounts"][0]["mountPath"], str(mount)) for word in container["command"]]
-    assert words[:3] == ["ksched", "scheduler", "--profile"]
-    session.start("scheduler", *words[3:], kubeconfig=account)
-    session.create(pod("web", schedulerName="fewest-pods"))
-    assert session.placements(1) == {"web": "n0"}
-
-
 GATHER = """
 import numpy as np
 
@@ -257,7 +231,7 @@ def refuse_evictions_of(plane, name: str) -> None:
 @pytest.mark.needs("kubectl")
 def test_moves_reach_their_destination_and_harm_no_workload(session: Session) -> None:
     plane = session.plane
-    account = live.documented_account(plane)
+    account = live.documented_account(plane, "moves")
     plane.start_controller_manager(["deployment", "replicaset", "statefulset", "job"])
     refuse_evictions_of(plane, "guarded")
     plane.add_node("large", {"cpu": "100"})  # the scores prefer it
@@ -291,8 +265,7 @@ def test_moves_reach_their_destination_and_harm_no_workload(session: Session) ->
     assert sum(event["reason"] == "Stopped" for event in events) == 4
 
     scheduler.stop()
-    for name in ("ksched-evictions", "ksched-jobs"):
-        plane.request("DELETE", f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{name}")
+    plane.request("DELETE", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/ksched-moves")
     fifo = session.start("scheduler", "Fifo", *arguments[2:], kubeconfig=account)
     session.create(pod("late"))
     session.until(lambda: "default/late ->" in fifo.log.read_text())

@@ -102,21 +102,15 @@ def test_invalid_objects_and_missing_kinds_stop_no_other_pod(real: Real) -> None
 
 
 def add_pod_group(plane, name: str, least: int) -> None:
-    """Install scheduler-plugins' PodGroup, let the account read it, and create one."""
-    group, rbac = "scheduling.x-k8s.io", "/apis/rbac.authorization.k8s.io/v1"
+    """Install scheduler-plugins' PodGroup and create one."""
+    group = "scheduling.x-k8s.io"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     version = {"name": "v1alpha1", "served": True, "storage": True, "schema": schema}
     names = {"plural": "podgroups", "kind": "PodGroup"}
     spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
     definition = {"metadata": {"name": f"podgroups.{group}"}, "spec": spec}
     plane.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-    rule = {"apiGroups": [group], "resources": ["podgroups"], "verbs": ["list", "watch"]}
-    plane.request("POST", f"{rbac}/clusterroles", {"metadata": {"name": "podgroups"}, "rules": [rule]})
-    account = {"kind": "ServiceAccount", "namespace": "kube-system", "name": "ksched"}
-    binding = {"roleRef": {"kind": "ClusterRole", "name": "podgroups"}, "subjects": [account]}
-    plane.request("POST", f"{rbac}/clusterrolebindings", {"metadata": {"name": "podgroups"}, **binding})
-    kubectl = ["kubectl", "--kubeconfig", plane.kubeconfig, "--cache-dir", plane.folder / "cache"]
-    subprocess.run([*kubectl, "wait", "--for=condition=Established", f"crd/podgroups.{group}"], check=True)
+    live.kubectl(plane, "wait", "--for=condition=Established", f"crd/podgroups.{group}")
     one = {"apiVersion": f"{group}/v1alpha1", "kind": "PodGroup", "metadata": {"name": name}}
     plane.request("POST", f"/apis/{group}/v1alpha1/namespaces/default/podgroups", one | {"spec": {"minMember": least}})
 

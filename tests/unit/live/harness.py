@@ -96,11 +96,15 @@ class Live:
         self.warnings: list[str] = []
         self._task: asyncio.Task[None] | None = None
 
-    async def schedule(self, *, writes: bool = True, configuration: SchedulerConfiguration | None = None) -> Any:
+    async def schedule(
+        self, *, writes: bool = True, configuration: SchedulerConfiguration | None = None, observers=()
+    ) -> Any:
         """Start a scheduler in place of the last one, and return it once it has listed the cluster."""
         await self.stop()
         configuration, lines = configuration or load_configuration({}), Lines(self.lines.append)
-        self.running = LiveScheduler(self.connection, configuration, self.warnings.append, [lines], writes=writes)
+        self.running = LiveScheduler(
+            self.connection, configuration, self.warnings.append, [lines, *observers], writes=writes
+        )
         self._task = self.tasks.create_task(self.running.run())
         await until(lambda: self.running.current, "the scheduler has listed the cluster")
         return self.running.current
