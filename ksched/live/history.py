@@ -24,6 +24,7 @@ from ksched.traces.kubernetes.measurements import WHOLE_POD
 from ksched.traces.prometheus.pod_series import Owner
 
 RESOURCES = (CPU, MEMORY)
+_MAX_EXPIRED_STEPS = 36
 NewSamples = Mapping[tuple[str, str], AnyArray]
 """By the names of a pod and its container, float32[resources, steps] with NaN where nothing was measured."""
 
@@ -34,6 +35,17 @@ class _Series(NamedTuple):
     number: int
     first: int
     values: AnyArray
+
+    @property
+    def end(self) -> int:
+        return self.first + len(self.values[0])
+
+    def trimmed(self, oldest: int) -> _Series:
+        """Free the samples before a step, once they are worth a copy."""
+        expired = oldest - self.first
+        if expired <= _MAX_EXPIRED_STEPS:
+            return self
+        return _Series(self.number, oldest, self.values[:, expired:].copy())
 
     def within(self, steps: range) -> tuple[slice, AnyArray]:
         """Return the positions among some steps that it covers, and its values there."""
@@ -91,10 +103,11 @@ class LiveHistory:
 
     def add(self, steps: range, samples: Mapping[Owner, NewSamples]) -> None:
         """Add the samples of the next steps, which may overlap the last ones, and drop those that are too old."""
-        oldest = steps.stop - self.length
+        # Until this call returns, the scheduler still reads the step before the new first one.
+        oldest = steps.stop - self.length - 1
         for service in self._services.keys() | samples.keys():
             earlier = self._services.get(service, {})
-            series = {key: own for key, own in earlier.items() if own.first + own.values.shape[1] > oldest}
+            series = {key: own.trimmed(oldest) for key, own in earlier.items() if own.end > oldest}
             numbers = {pod: own.number for (pod, _), own in series.items()}
             for (pod, container), values in samples.get(service, {}).items():
                 if pod not in numbers:
@@ -208,9 +221,10 @@ def _joined(earlier: _Series | None, added: _Series, oldest: int) -> _Series:
     """Continue a series, from the step ``oldest`` at the earliest."""
     if earlier is None:
         return added
-    steps = range(max(earlier.first, oldest), added.first + added.values.shape[1])
+    steps = range(max(earlier.first, oldest), added.end)
     joined = np.full((len(RESOURCES), len(steps)), np.nan, np.float32)
     for part in (earlier, added):
         positions, values = part.within(steps)
-        joined[:, positions] = values
+        # A step that is read again may be missing, if the server has lost its data.
+        np.copyto(joined[:, positions], values, where=~np.isnan(values))
     return _Series(added.number, steps.start, joined)

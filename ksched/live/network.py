@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, cast
 
+from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.features.traffic.call_graph import CallGraph
@@ -13,6 +15,7 @@ from ksched.features.traffic.options import TrafficOptions
 from ksched.features.traffic.topology import Topology
 from ksched.features.traffic.weights import average_periods, choose_unit
 from ksched.live.services import service_of_labelled, service_of_pod
+from ksched.live.watches import Watches
 from ksched.objects import Pod, ReplicaSet
 from ksched.objects.apis.apps import StatefulSet
 from ksched.objects.core.networking import Service
@@ -43,7 +46,18 @@ class LiveNetwork(Network):
         self._controllers: dict[JobKey, Any] = {}
         self._versions = dict.fromkeys(_SCALED_KINDS, -1)
         self._resolved_for: object = None
-        cast("Informer[Pod]", scheduler.pods).add_handler(self._add, self._update, self._remove)
+        self._informer = cast("Informer[Pod]", scheduler.pods)
+        self._informer.add_handler(self._add, self._update, self._remove)
+        client = cast("Client", scheduler.client)
+        watches = cast("Watches", client.api)
+        watches.before_pods = partial(self._add_first_pods, watches.before_pods)
+
+    def _add_first_pods(self, then: Callable[[list[Pod]], object] | None, pods: list[Pod]) -> None:
+        """Add the whole first list at once. The queue ranks each pod as it is reported, perhaps before its callees."""
+        for pod in pods:
+            self._add(pod)
+        if then is not None:
+            then(pods)
 
     def _add(self, pod: Pod) -> None:
         if pod.metadata.deletion_timestamp is None:
@@ -54,6 +68,8 @@ class LiveNetwork(Network):
 
     def _update(self, old: Pod, new: Pod) -> None:
         is_relabelled = old.metadata.labels != new.metadata.labels or job_name(old) != job_name(new)
+        if is_relabelled:
+            self._resolved_for = None  # other Services may select it now
         if is_relabelled or new.metadata.deletion_timestamp is not None:
             self._remove(old)
         self._add(new)
@@ -88,6 +104,9 @@ class LiveNetwork(Network):
                 yield _workload(job, service_of_labelled(Owner(owner.KIND, job[0], owner.name), labels), [labels])
 
     def _resolve(self) -> None:
+        if self._informer.store:
+            # The queue is notified of a new pod before this class is, and may be asking for its rank.
+            self._add(next(reversed(self._informer.store.values())))
         self._read_controllers()
         state = self._objects.version(Service), self._table.logs[NODE].position
         if state == self._resolved_for:

@@ -26,7 +26,7 @@ from ksched.traces.prometheus.usage_series import WORKING_SET, UsageSeries
 from ksched.units import SECOND
 
 POLL_S = 15.0
-_STEPS_AT_ONCE = 36
+_STEPS_AT_ONCE = 18
 """Bounds the memory of a response."""
 
 
@@ -39,16 +39,39 @@ def following_prometheus(
     Raises:
         InputError: The first reading has failed. Later failures are passed to ``warn``.
     """
-    with closing(Client(url, access, lambda text: warn(f"Prometheus: {text}"), option="--prometheus")) as client:
+    outages = _OutageLog(warn)
+    with closing(Client(url, access, outages.failed, option="--prometheus")) as client:
         reader = _Reader(Queries(client, selectors, Spelling(), keeps_answers=False), history, warn)
         reader.start()
+        outages.is_scheduling = True
         stop = threading.Event()
         # A query cannot be interrupted, so the process does not wait for this thread.
-        threading.Thread(target=reader.follow, args=(stop,), name="prometheus", daemon=True).start()
+        threading.Thread(target=reader.follow, args=(stop, outages), name="prometheus", daemon=True).start()
         try:
             yield
         finally:
             stop.set()
+
+
+class _OutageLog:
+    """Logs each retry of the first reading, and later only the beginning and the end of an outage."""
+
+    def __init__(self, warn: Callable[[str], object]) -> None:
+        self.is_scheduling = False
+        self._warn = warn
+        self._is_failing = False
+
+    def failed(self, problem: str) -> None:
+        if not self.is_scheduling:
+            self._warn(f"Prometheus: {problem}")
+        elif not self._is_failing:
+            self._is_failing = True
+            self._warn(f"Prometheus: {problem}; scheduling goes on, and new samples are unknown")
+
+    def succeeded(self) -> None:
+        if self._is_failing:
+            self._warn("Prometheus: the usage history is current again")
+        self._is_failing = False
 
 
 class _Reader:
@@ -67,29 +90,24 @@ class _Reader:
         self._warn(f"reading the usage history from {queries.address}")
         self.refresh()
         if not self._history.services:
-            self._warn(f"Prometheus has no samples of {WORKING_SET}, so all usage is unknown; let it scrape cAdvisor")
+            hint = "check that they have the labels of --select" if queries.selected else "let it scrape cAdvisor"
+            self._warn(f"Prometheus has no samples of {WORKING_SET}, so all usage is unknown; {hint}")
         elif not self._has_owners:
             hint = "let it scrape kube-state-metrics, which tells whose replica a pod is"
             raise InputError("has no samples of kube_pod_info", where=queries.address, hint=hint)
         else:
             self._warn(f"read the usage history of {count(self._history.services, 'workload', ',')}")
 
-    def follow(self, stop: threading.Event) -> None:
+    def follow(self, stop: threading.Event, outages: _OutageLog) -> None:
         """Refresh until ``stop`` is set."""
-        is_failing = False
         while not stop.wait(POLL_S):
             try:
                 self.refresh()
             except Exception as error:
                 # Only the client's own messages are certain to hold no credentials.
-                problem = error.message if isinstance(error, InputError) else type(error).__name__
-                if not is_failing:
-                    self._warn(f"Prometheus: {problem}; scheduling goes on, and new samples are unknown")
-                is_failing = True
+                outages.failed(error.message if isinstance(error, InputError) else type(error).__name__)
             else:
-                if is_failing:
-                    self._warn("Prometheus: the usage history is current again")
-                is_failing = False
+                outages.succeeded()
 
     def refresh(self) -> None:
         """Read the steps that have ended since the last call."""

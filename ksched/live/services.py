@@ -9,8 +9,12 @@ from ksched.objects import Pod
 from ksched.objects.wellknown import TEMPLATE_HASH_LABEL
 from ksched.traces.prometheus.pod_series import Owner
 
-_SUFFIXES = {"ReplicaSet": re.compile(r"-[bcdf4-9]{5,10}$"), "Job": re.compile(r"-\d{8}$")}
-"""What a Deployment and a CronJob append to their names: an encoded decimal hash, and the minutes since 1970."""
+_SUFFIXES = {"ReplicaSet": re.compile(r"-[bcdf4-9]{5,10}$"), "Job": re.compile(r"-(?!20)\d{8}$")}
+"""What a Deployment and a CronJob append to their names: an encoded decimal hash, and the minutes since 1970.
+
+Eight digits that start with 20 are a date.
+"""
+_ROLLOUT_KINDS = ("Deployment", "Rollout")
 
 
 def service_of_pod(pod: Pod) -> Owner:
@@ -28,14 +32,16 @@ def service_of_labelled(controller: Owner, labels: Mapping[str, str]) -> Owner:
     for key, value in labels.items():
         if key.endswith(TEMPLATE_HASH_LABEL):  # Argo Rollouts has a prefix
             return controller._replace(name=controller.name.removesuffix(f"-{value}"))
-    return controller
+    return _without_suffix(controller)
 
 
 def service_of_controller(controller: Owner, parents: Mapping[Owner, Owner | None]) -> Owner:
     """Do :func:`service_of_pod` for a pod that may be gone, given the ``parents`` that kube-state-metrics lists."""
-    if controller.kind != "ReplicaSet" or controller not in parents:
-        return _without_suffix(controller)
-    return controller._replace(name=(parents[controller] or controller).name)
+    parent = parents.get(controller)
+    # A pod does not name its controller's parent. So that counts only where the pod's labels lead to the same name.
+    if parent is not None and parent.kind in _ROLLOUT_KINDS and controller.name.rpartition("-")[0] == parent.name:
+        return controller._replace(name=parent.name)
+    return _without_suffix(controller)
 
 
 def _without_suffix(controller: Owner) -> Owner:
