@@ -128,6 +128,10 @@ def test_hot_spots():
     assert "%" in run_script("hot_spots", "SchedulingBasic", overrides=["SIZES = (500,)"])
 
 
+def test_live_history():
+    assert "after 28 days" in run_script("live_history", 50)
+
+
 def test_measure():
     overrides = ["PASSES = 1", "SIZES = (500,)", "NODE_COUNTS = (100,)", "SCENARIOS = script.SCENARIOS[:1]"]
     run_script("measure", "--to", "figures.json", overrides=overrides)

@@ -194,6 +194,9 @@ def test_a_real_cluster_gets_neither_requests_nor_histories(cli, command, tmp_pa
         "        return nodes.usage_history('cpu').max(axis=1)\n"
     )
     is_export = "export" in command
-    for policy, cause in (("KRR", "sets requests"), (tmp_path / "past.py", "Past" if is_export else "past usage")):
+    for policy, cause in (
+        ("KRR", "sets requests"),
+        (tmp_path / "past.py", "Past" if is_export else "add --prometheus"),
+    ):
         done = cli(*command, *([] if is_export else ["--profile"]), str(policy))
         assert done.code == 2 and cause in done.err, done

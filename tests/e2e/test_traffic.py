@@ -112,10 +112,10 @@ def test_the_check_invents_peers():
         ksched.check_plugin(Transposed)
 
 
-@pytest.mark.parametrize("policy", ["TrafficLocality", "NetworkOverhead", "TopologicalSort"])
+@pytest.mark.parametrize("policy", ["TrafficLocality", "NetworkOverhead", "TopologicalSort", "Diktyo"])
 def test_the_real_scheduler_refuses_at_its_start(cli, policy):
     done = cli("scheduler", "--kubeconfig", "absent", "--profile", policy)
-    assert done.code == 2 and "reads calls" in done.err, done
+    assert done.code == 2 and "add --calls" in done.err, done
 
 
 def test_bytedance_starts_as_recorded_and_keeps_its_replicas(tmp_path):
