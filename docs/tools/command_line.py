@@ -67,6 +67,8 @@ def _parameters(function: Callable[..., Any]) -> Iterator[tuple[bool, tuple[str,
     """Whether it is an argument, and how it is written, its default and its meaning."""
     hints = get_type_hints(function, include_extras=True)
     for name, parameter in inspect.signature(function).parameters.items():
+        if not get_args(hints[name]):  # the context, which is no option
+            continue
         kind, info = get_args(hints[name])
         default = info.show_default if isinstance(info.show_default, str) else _default(parameter.default)
         written = info.metavar or name.upper() if isinstance(info, ArgumentInfo) else _option(name, kind, info)
