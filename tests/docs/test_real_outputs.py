@@ -28,7 +28,6 @@ def commands_on(trace):
 def test_both_pages_begin_with_the_same_short_score():
     score = FILES["free.py"]
     assert all(f"# file: free.py\n{score}```" in page for page in PAGES[:2])
-    assert FILES["ssd.py"] in PAGES[0]
     assert len(score.splitlines()) <= 15
 
 

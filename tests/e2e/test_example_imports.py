@@ -29,7 +29,9 @@ UNUSED = (
 @pytest.mark.slow
 def test_the_example_imports_no_unused_component(tmp_path):
     readme = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
-    readme = readme.partition("\n## In Python\n")[2]
+    for name, text in re.findall(r"```csv\n# file: (\S+)\n(.*?)```", readme, re.DOTALL):
+        (tmp_path / name).write_text(text)
+    readme = readme.partition("\n## Compare policies in a report\n")[2]
     script = tmp_path / "example.py"
     script.write_text(re.search(r"```python\n(.*?)```", readme, re.DOTALL)[1] + "import sys\nprint(*sys.modules)\n")
     done = subprocess.run([sys.executable, script], cwd=tmp_path, capture_output=True, text=True, check=True)
