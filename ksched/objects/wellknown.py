@@ -84,6 +84,7 @@ PREEMPTION_BY_SCHEDULER: Final = "PreemptionByScheduler"
 """Reason of that condition on a victim of preemption."""
 STOPPED_BY_JOB_POLICY: Final = "stopped by the job policy"
 """How the message of that condition begins if a job policy suspends, migrates or resizes the job."""
+STATEFUL_POD_NAME_LABEL: Final = "statefulset.kubernetes.io/pod-name"
 ROUTING_FIELDS: Final = ("trafficDistribution", "internalTrafficPolicy", "externalTrafficPolicy")
 """The fields of a Service's spec that choose among its endpoints."""
 TOPOLOGY_ANNOTATIONS: Final = ("service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode")

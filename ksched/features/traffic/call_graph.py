@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, get_args
 
 from ksched.common.nouns import count, first_of
@@ -60,13 +60,21 @@ class CallGraph:
         self.unknown = self._other_names(self._dropped)
         self.traffic = traffic_of(self.calls, unit)
         self._names: defaultdict[JobKey, list[str]] = defaultdict(list)
+        self._peer_names: dict[str | None, str] = {}
+        """Plugins see all names of the same jobs as one peer, under the first name."""
+        first_names: dict[frozenset[JobKey], str] = {}
         for name, jobs in self.jobs.items():
+            self._peer_names[name] = first_names.setdefault(frozenset(jobs), name)
             for job in jobs:
                 self._names[job].append(name)
         self._calls_of: defaultdict[str | None, list[tuple[Call, float]]] = defaultdict(list)
         for call, traffic in zip(self.calls, self.traffic, strict=True):
-            for side in {call.caller, call.called}:
-                self._calls_of[side].append((call, traffic))
+            caller = self._peer_names.get(call.caller)
+            called = self._peer_names.get(call.called, call.called)
+            between_peers = call.model_copy(update={"caller": caller, "called": called})
+            for side in {caller, called}:
+                self._calls_of[side].append((between_peers, traffic))
+        self._called_from_sites = {call.called for call in self.calls if call.zone is not None}
 
     def _resolve_caller(self, name: str) -> Target | None:
         """Resolve a caller. In a graph of Services, it is the Service that others call."""
@@ -93,11 +101,20 @@ class CallGraph:
         if explicit is not None:
             return explicit
         rules = self._possible_rules(callee)
-        return rules.pop() if len(rules) == 1 else ServiceRules()
+        if len(rules) != 1:
+            return ServiceRules()
+        if callee in self._called_from_sites:  # a load balancer takes these clients to the replicas at other sites
+            return rules.pop()._replace(is_local_outside=False)
+        return rules.pop()
 
     def routing(self, call: Call, spec: Mapping[str, Any]) -> Routing:
         """Return how kube-proxy chooses a replica for a call."""
-        return self.rules(call.called, spec).routing(outside=call.caller is None)
+        is_outside = call.caller is None
+        rules = self.rules(call.called, spec)
+        # The experiment's own policy applies to a node port, which clients call on all nodes.
+        if is_outside and rules.is_local_outside and ServiceRules.of_spec(spec) is None:
+            return Routing.HEALTH_CHECKED
+        return rules.routing(outside=is_outside)
 
     def _possible_rules(self, callee: str) -> set[ServiceRules]:
         if callee not in self._targets:
@@ -107,12 +124,13 @@ class CallGraph:
     def describe_services(self) -> Iterator[WarningRecord]:
         """Warn of the callees whose pods or routing may differ from those in their cluster."""
         for name in dict.fromkeys(call.called for call in self.calls if call.called in self._targets):
-            service = self._targets[name].service
-            if service is not None and service.key in self._directory.partly_selected:
-                text = (
-                    f"calls: the Service {service.key} selects only some pods of a workload, but calls reach them all"
-                )
+            target = self._targets[name]
+            if target.is_partial:
+                text = f"calls: {name} means only some pods of a workload, but `nodes.peers` shows plugins all of them"
                 yield WarningRecord("partial-service", text, name)
+            if self._directory.hides_workload(name, target):
+                text = f"calls: {name} means the pods of that Service, which differ from those of the workload {name}"
+                yield WarningRecord(CALL_READING, text, name, Rank.NOTE)
             if len(self._possible_rules(name)) > 1:
                 text = f"calls: the Services of {name} differ in their routing, so none of their rules applies"
                 yield WarningRecord("ambiguous-routing", text, name, hint="name the Service in the calls")
@@ -170,15 +188,24 @@ class CallGraph:
             f"traffic: calls of {count(len(self.unknown), 'workload', ',')} ({self.dropped_share()}) "
             f"are left out, the cluster has none of that name: {names}"
         )
-        if guess := nearest(self.unknown[0], self._directory.names):
+        if guess := self._directory.nearest(self.unknown[0]):
             text += f"; the nearest name is {guess}"
         return (text, *self._problems)
 
-    def links(self, job: JobKey, now: int, topology: Topology) -> tuple[Sequence[JobKey], Sequence[Link]]:
-        """Return the jobs of a job's service, and that service's calls at a time, summed by peer."""
-        names = self._names.get(job, ())
+    def links(
+        self, job: JobKey, now: int, topology: Topology, wanted: Callable[[Sequence[JobKey]], int] = len
+    ) -> tuple[Sequence[JobKey], Sequence[Link]]:
+        """Return the jobs of a job's service, and that service's calls at a time, summed by peer.
+
+        The service is the job's narrowest name. It gets a share of a wider name's calls, by the ``wanted`` replicas.
+        """
+        names = [name for name in self._names.get(job, ()) if self._peer_names[name] == name]
+        own_jobs = min((self.jobs[name] for name in names), key=len, default=[job])
         links: dict[str, Link] = {}
         for name in names:
+            share = 1.0
+            if self.jobs[name] is not own_jobs:
+                share = max(wanted(own_jobs), 1) / max(wanted(self.jobs[name]), 1)
             for call, traffic in self._calls_of[name]:
                 is_outgoing = call.caller == name
                 peer = call.called if is_outgoing else call.caller
@@ -192,10 +219,11 @@ class CallGraph:
                 if link is None:
                     site = topology.external_site(call)
                     link = Link(key, self.jobs.get(key, ()), 0.0, 0.0, 0.0, call.zone or "", site)
-                outgoing = link.outgoing + call.rate * is_outgoing
-                incoming = link.incoming + call.rate * (call.called == name)
-                links[key] = Link(key, link.jobs, link.traffic + traffic, outgoing, incoming, link.zone, link.external)
-        return (self.jobs[names[0]] if names else [job]), list(links.values())
+                outgoing = link.outgoing + share * call.rate * is_outgoing
+                incoming = link.incoming + share * call.rate * (call.called == name)
+                total = link.traffic + share * traffic
+                links[key] = Link(key, link.jobs, total, outgoing, incoming, link.zone, link.external)
+        return own_jobs, list(links.values())
 
     def call_graph(self) -> list[Dependency]:
         """List the jobs at both ends of each call. An end outside the cluster has none."""

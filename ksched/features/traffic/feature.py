@@ -22,7 +22,7 @@ from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
-from ksched.tables.network import Network, showing_network
+from ksched.tables.network import JobKey, Network, showing_network
 from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         calls: Sequence[Call] = self.options.listed
         if self._is_snapshot:
             calls = weights.average_periods(calls)
-        return Members(self.setup.trace(), calls, self.options.unit)
+        return Members(self.setup.trace(), calls, self.options.unit, is_timed=not self._is_snapshot)
 
     @cached_property
     def _topology(self) -> Topology:
@@ -146,9 +146,13 @@ class TrafficFeature(Feature[TrafficOptions]):
         members = self._members
         self._flows = Traffic(cluster, self.options, members, self._topology) if self._why_proxies() else None
         wanted = members.wanted_replicas()
+
+        def count_wanted(jobs: Sequence[JobKey]) -> int:
+            return wanted.in_all(jobs) if self._is_snapshot else wanted.at(kernel.now, jobs)
+
         self._network = Network(
-            lambda pod: members.links((pod.namespace, pod.job), kernel.now, self._topology),
-            wanted.in_all if self._is_snapshot else lambda jobs: wanted.at(kernel.now, jobs),
+            lambda pod: members.links((pod.namespace, pod.job), kernel.now, self._topology, count_wanted),
+            count_wanted,
             self._topology.distances,
             members.call_graph(),
         )
@@ -212,6 +216,7 @@ class TrafficFeature(Feature[TrafficOptions]):
 
         end_us = end_ns // 1000
         options = self.options
+        recorded = self._recorded_placement(pods)
         if self._is_snapshot:
             options = options.model_copy(update={"endpoints": "current"})
             end_us = self.options.interval // 1000
@@ -224,7 +229,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         tables = {"locality": placed.locality()}
         if self._flows is None:
             tables |= placed.requests().tables()
-        if (recorded := self._recorded_placement()) is not None:
+        if recorded is not None:
             placed = PlacedTraffic(
                 self._members, options, self._topology, recorded, list(self._nodes.values()), nodes, end_us
             )
@@ -232,20 +237,26 @@ class TrafficFeature(Feature[TrafficOptions]):
             tables["recorded_traffic"] = placed.requests().tables()["traffic"]
         return tables
 
-    def _recorded_placement(self) -> pa.Table | None:
+    def _recorded_placement(self, pods: pa.Table) -> pa.Table | None:
         """Return the callers and callees on the nodes that a snapshot recorded; None for other traces."""
-        from ksched.features.traffic.matrices import lasting_pods
+        from ksched.features.traffic.matrices import held_placement, lasting_pods
         from ksched.traces.kubernetes.recorded import recorded_nodes
+        from ksched.traces.times import daemon_rows
 
         if not self._is_snapshot:
             return None
         trace = self.setup.trace()
         if trace.manifest.replay_mode != "snapshot":  # its pods did not all run at one moment
             return None
-        jobs = self._members.pod_jobs()
+        is_daemon = daemon_rows(trace)
+        jobs = {row: job for row, job in self._members.pod_jobs().items() if not is_daemon[row]}
         node_names = recorded_nodes(trace)
         nodes = [node_names[row] for row in jobs]
-        return lasting_pods(list(jobs.values()), nodes) if any(nodes) else None
+        if not any(nodes):
+            return None
+        recorded = lasting_pods(list(jobs.values()), trace.pods["index"].take(list(jobs)).to_pylist(), nodes)
+        # A trace has only the template of a DaemonSet, whose pods are on the same nodes under every policy.
+        return pa.concat_tables([recorded, held_placement(pods.filter(pods["is_daemon"]))])
 
 
 FEATURE = TrafficFeature

@@ -18,6 +18,7 @@ from ksched.cluster.proxy.service_port import Backend, Backends, ServicePort
 from ksched.features.traffic.log import FAR, NODE, NOWHERE, ZONE, CallResult, TrafficLog
 from ksched.features.traffic.members import Members
 from ksched.features.traffic.options import Call, TrafficOptions
+from ksched.features.traffic.routing import Routing
 from ksched.features.traffic.topology import Topology
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import FINISHED
@@ -239,6 +240,9 @@ class Traffic:
         zones = callers.zones
         if flow.call.caller is None:
             zones = {zone: nodes for zone, nodes in zones.items() if self._topology.is_entry(flow.call, zone)}
+            if self.members.routing(flow.call, self._options.service) is Routing.HEALTH_CHECKED:
+                callers = self._healthy_nodes(flow, zones)
+                zones = callers.zones
         count = sum(callers.counts[zone] for zone in zones)
         shares: Shares = {}
         if not called.existing:
@@ -261,6 +265,16 @@ class Traffic:
                 spread = called.spread(backends, self._zones)
                 _add(shares, self._ends(flow, zone, group, number, spread), number / count)
         return shares
+
+    def _healthy_nodes(self, flow: _Flow, zones: Mapping[Site, Nodes]) -> Group:
+        """Select the nodes that pass a load balancer's health check: their rules have a local backend."""
+        healthy = Group()
+        for zone, nodes in zones.items():
+            for node, callers in nodes.items():
+                port = self._port(node, flow)
+                if port is not None and self._proxies.reach(node, port, outside=True).backends:
+                    healthy.add(node, callers[node], zone)
+        return healthy
 
     def _to_external(self, flow: _Flow, site: Site) -> Shares:
         """Compute the shares of a call to a callee outside the cluster, which never fails."""

@@ -97,6 +97,10 @@ class _Stretches:
         self.callers, self.called, self.endpoints = (side.running(edges[:-1], nodes) for side in sides)
         self.wanted_callers = sides.callers.existing(edges[:-1])
         self.wanted_called = sides.called.existing(edges[:-1])
+        if routing is Routing.HEALTH_CHECKED:
+            self.callers = self.callers * (self.endpoints > 0)
+            self.wanted_callers = np.maximum(self.callers.sum(axis=1), 1)
+            routing = Routing.ONLY_NODE
         self.sites = sorted({sites[node] for node in nodes.tolist()})
         self.site = np.array([self.sites.index(sites[node]) for node in nodes.tolist()], np.int64)
         self.of_site = (self.site[:, None] == np.arange(len(self.sites))).astype(np.float64)
@@ -201,14 +205,34 @@ def held_placement(pods: pa.Table) -> pa.Table:
     """Let the final placement of a replay without times hold from time 0 on. A pod that lost its node waits."""
     has_left = np.asarray(pods["t_end_us"].is_valid()) | (np.array(pods["outcome"].to_pylist()) == "preempted")
     nodes = [None if is_gone else node for node, is_gone in zip(pods["node"].to_pylist(), has_left, strict=True)]
-    return lasting_pods(pods["job"].to_pylist(), nodes)
+    return lasting_pods(pods["job"].to_pylist(), pods["index"].to_pylist(), nodes)
 
 
-def lasting_pods(jobs: Sequence[str], nodes: Sequence[str | None]) -> pa.Table:
+def lasting_pods(jobs: Sequence[str], indexes: Sequence[int], nodes: Sequence[str | None]) -> pa.Table:
     """Build a table of pods that are on their nodes, or pending, from time 0 on."""
     zeros = np.zeros(len(jobs), np.int64)
     times = {"t_create_us": zeros, "t_running_us": zeros, "t_end_us": pa.nulls(len(jobs), pa.int64())}
-    return pa.table({"job": jobs, "node": nodes, **times})
+    replicas = {"job": pa.array(jobs, pa.utf8()), "index": pa.array(indexes, pa.int64())}
+    return pa.table({**replicas, "node": pa.array(nodes, pa.utf8()), **times})
+
+
+def _rows_by_name(members: Members, pods: pa.Table) -> dict[str, Int64Array]:
+    """Find the pods that each name in the calls means."""
+    by_job: defaultdict[str, list[int]] = defaultdict(list)
+    for row, job in enumerate(pods["job"].to_pylist()):
+        by_job[job].append(row)
+    by_name = {}
+    for name, jobs in members.jobs.items():
+        selected = []
+        for namespace, job in jobs:
+            rows = by_job[job]
+            if job.startswith("daemonset/"):  # only these jobs have the same name in several namespaces
+                rows = [row for row in rows if pods["pod"][row].as_py().startswith(f"{namespace}/")]
+            elif name in members.replicas:
+                rows = [row for row in rows if (job, pods["index"][row].as_py()) in members.replicas[name]]
+            selected.extend(rows)
+        by_name[name] = np.array(selected, np.int64)
+    return by_name
 
 
 class PlacedTraffic:
@@ -246,12 +270,7 @@ class PlacedTraffic:
         numbers = {node.name: number for number, node in enumerate(objects)}
         node = np.array([numbers.get(name, -1) for name in pods["node"].to_pylist()], np.int64)
         stays = Stays(np.where(begin < end, node, -1), created, np.minimum(begin, end), end)
-        rows: defaultdict[str, list[int]] = defaultdict(list)
-        for row, job in enumerate(pods["job"].to_pylist()):
-            rows[job].append(row)
-        own_rows = {}
-        for name, jobs in members.jobs.items():
-            own_rows[name] = np.array([row for _, job in jobs for row in rows[job]], np.int64)
+        own_rows = _rows_by_name(members, pods)
         self._stays = {name: stays.take(own) for name, own in own_rows.items()}
         called = {call.called: own_rows[call.called] for call in self._calls if call.called_zone is None}
         if called and options.waits_for_syncs:

@@ -11,7 +11,8 @@ from typing import Any
 import numpy as np
 
 from ksched.common.nouns import first_of
-from ksched.errors import InputError, nearest
+from ksched.common.warning_record import WarningRecord
+from ksched.errors import InputError
 from ksched.features.traffic.call_graph import CallGraph
 from ksched.features.traffic.directory import Directory, Workload
 from ksched.features.traffic.options import Call, Unit
@@ -21,7 +22,7 @@ from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables.network import JobKey
 from ksched.traces import Trace
-from ksched.traces.kubernetes.recorded import is_cluster, origins_of, recorded_services
+from ksched.traces.kubernetes.recorded import daemons, is_cluster, origins_of, recorded_services
 from ksched.traces.recorded.recorded_sizing import recorded_owners
 from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.replaying.pod_templates import with_pods
@@ -36,19 +37,55 @@ PORT = 80
 
 
 class Members(CallGraph):
-    """The call graph of a trace. Raises InputError if no call matches it."""
+    """The call graph of a trace. Raises InputError if no call matches it.
 
-    def __init__(self, trace: Trace, calls: Sequence[Call], unit: Unit | None = None) -> None:
+    Attributes:
+        replicas: For each name that means only some pods of its jobs, the job and index of those.
+    """
+
+    def __init__(self, trace: Trace, calls: Sequence[Call], unit: Unit | None = None, *, is_timed: bool = True) -> None:
         self._trace = trace
-        workloads = list(_workloads(trace))
+        workloads = list(_workloads(trace, is_timed=is_timed))
         self._keys = [workload.job for workload in workloads]
         directory = Directory(workloads, recorded_services(trace), trace.where)
         super().__init__(directory, calls, unit)
         if self.unknown and not self.calls:
-            guess = nearest(self.unknown[0], directory.names)
+            guess = directory.nearest(self.unknown[0])
             hint = f"did you mean {guess!r}?" if guess else f"it has names such as {first_of(directory.names, 3)}"
             problem = f"traffic: the trace has no Service, workload or app called {self.unknown[0]!r}"
             raise InputError(problem, where=trace.where, hint=hint)
+        self.replicas: dict[str, set[tuple[str, int]]] = {}
+        self._relabelled: list[str] = []
+        for name, target in self._targets.items():
+            if target.is_partial:
+                selected, others = self._split_replicas(name)
+                self.replicas[name] = selected
+                if selected & others:
+                    self._relabelled.append(name)
+
+    def _split_replicas(self, name: str) -> tuple[set[tuple[str, int]], set[tuple[str, int]]]:
+        """Return the replicas of a name's jobs that have a pod with its labels, and those that have one without."""
+        jobs = set(self.jobs[name])
+        workloads = workload_rows(self._trace)
+        indexes = column(self._trace.pods, "index")
+        is_own = np.array([key in jobs for key in self._keys])
+        selector = self._label(name)
+        selected = set()
+        others = set()
+        for row in np.flatnonzero(is_own[workloads]).tolist():
+            origin = origins_of(self._trace).of(row)
+            replica = self._keys[workloads.item(row)][1], indexes.item(row)
+            if origin is not None and selector.items() <= origin.labels.items():
+                selected.add(replica)
+            else:
+                others.add(replica)
+        return selected, others
+
+    def describe_services(self) -> Iterator[WarningRecord]:
+        yield from super().describe_services()
+        for name in self._relabelled:
+            text = f"calls: the replicas of {name} change over time, but each counts for the whole run"
+            yield WarningRecord("changing-service", text, name)
 
     def pod_jobs(self) -> dict[int, str]:
         """Return the job of each row of the trace's ``pods`` that calls or is called."""
@@ -59,7 +96,9 @@ class Members(CallGraph):
 
     def of(self, pod: Pod) -> list[str]:
         """Return the names that select this pod."""
-        return self._names.get((pod.namespace, job_name(pod)), [])
+        names = self._names.get((pod.namespace, job_name(pod)), [])
+        labels = pod.metadata.labels.items()
+        return [name for name in names if name not in self.replicas or self._label(name).items() <= labels]
 
     def wanted_replicas(self) -> WantedReplicas:
         """Read from the trace how many replicas each job wants."""
@@ -100,6 +139,8 @@ class Members(CallGraph):
                 ways.setdefault(call.called, []).append(call)
         by_name: dict[str, Service] = {}
         for number, (name, ways_to) in enumerate(ways.items()):
+            if skips_others and self._targets[name].is_pod:  # its Service would stop the spreading of that pod
+                continue
             namespace, *others = dict.fromkeys(namespace for namespace, _ in self.jobs[name])
             is_daemon_set = self.jobs[name][0][1].startswith("daemonset/")
             if others or (is_daemon_set and self._targets[name].selector is None):
@@ -126,11 +167,12 @@ class Members(CallGraph):
         return by_name
 
 
-def _workloads(trace: Trace) -> Iterator[Workload]:
+def _workloads(trace: Trace, *, is_timed: bool) -> Iterator[Workload]:
     """Describe each row of ``workloads``."""
     rows = workload_rows(trace)
     owned = {rows.item(owner.pod_rows[0]): (job, owner) for job, owner in recorded_owners(trace).items()}
     has_namespace = services(trace) | is_cluster(trace)
+    daemon_of = {rows.item(daemon.row): daemon for daemon in daemons(trace)}
     origins = origins_of(trace)
     for row, workload in enumerate(trace.workloads.select(["name", "workload_id", "app"]).to_pylist()):
         key = DEFAULT_NAMESPACE, object_name(workload["name"], workload["workload_id"])
@@ -142,6 +184,14 @@ def _workloads(trace: Trace) -> Iterator[Workload]:
             names = [f"{owner.namespace}/{owner.name}", owner.name, *names]
             examples = {origins.code.item(pod): pod for pod in owner.pod_rows}.values()
             labels = [origin.labels for origin in map(origins.of, examples) if origin is not None]
+        if row in daemon_of:
+            daemon = daemon_of[row]
+            daemon_set = daemon.daemon_set
+            # The replay's mode may differ from the trace's own.
+            key = daemon_set.namespace, (daemon.job if is_timed else daemon.workload)
+            if row not in owned:  # a DaemonSet of another namespace has the same job
+                names = [daemon_set.key, daemon_set.name, *names]
+                labels = [daemon_set.spec.template.metadata.labels]
         yield Workload(key, names, labels, workload["app"])
 
 

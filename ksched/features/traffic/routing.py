@@ -18,6 +18,7 @@ class Routing(StrEnum):
     SAME_ZONE = "the caller's zone first"
     SAME_NODE = "the caller's node first, then its zone"
     ONLY_NODE = "the caller's node only"
+    HEALTH_CHECKED = "a replica on the node that a load balancer chose among those with one"
     HINTED = "the replicas that topology-aware hints assign to the caller's zone"
 
 
