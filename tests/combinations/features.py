@@ -38,6 +38,7 @@ REFUSED_PAIRS = (
     ("queue_order", "fairness"),  # one job policy hands out capacity
     ("queue_order", "job_policy"),
     ("fairness", "job_policy"),
+    ("diktyo", "coscheduling_sort"),  # a profile has one queue sort
     ("topology", "kubernetes_1_35"),  # placements arrived in 1.36
     ("topology", "autoscaler"),  # autoscalers do not plan for placements
     ("required_rack", "autoscaler"),
@@ -855,6 +856,12 @@ def stale_endpoints(s, rng):
 @feature(0.6, needs="traffic")
 def traffic_score(s, rng):
     s.policy = merged(s.policy, {"score": {rng.choice(["TrafficLocality", "NetworkOverhead"]): 1}})
+
+
+@feature(0.4, needs="traffic")
+def diktyo(s, rng):
+    s.policy = merged(s.policy, {"score": {"NetworkOverhead": 5, "NodeResourcesBalancedAllocation": 1}})
+    s.enable("TopologicalSort")
 
 
 # Autoscaling

@@ -24,7 +24,7 @@ from .features import FEATURES, draw_features, draw_scenario, refused_pair
 
 PER_ATTEMPT = {"queue_order", "fairness", "backfill", "batches", "kueue", "reclaim", "topology"}
 PER_ATTEMPT |= {"topology_policy"}
-PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "kueue_topology", "coscheduling_sort"}
+PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "kueue_topology", "coscheduling_sort", "diktyo"}
 """Features and groups under which every attempt is made individually."""
 
 HESITANT = """
