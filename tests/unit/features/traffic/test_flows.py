@@ -120,7 +120,7 @@ def test_names_the_trace_does_not_have_are_told(tmp_path):
     spec = make_plan(load_experiment(experiment_file(tmp_path, traffic=some))).selected[0]
     simulation = Simulation(spec, lambda done, total: None)
     simulation.run()
-    assert "".join(map(str, simulation.warnings())) == Mentions("trace", "none", "db")
+    assert "".join(map(str, simulation.warnings())) == Mentions("cluster", "none", "db")
     with pytest.raises(InputError, match="no Service, workload or app called 'wo'"):
         run_one(tmp_path, {"mode": "timestamp"}, traffic={"calls": [{"caller": "wo", "called": "v1", "rate": 1}]})
     with pytest.raises(InputError, match="inflate"):
