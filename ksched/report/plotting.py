@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ksched.errors import InputError
 from ksched.report import charts
-from ksched.report.analysis.comparison import Comparison, compare_for_report
+from ksched.report.analysis.comparison import Comparison, compare, compare_for_report
 from ksched.report.charts import Figure
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import Results
@@ -38,7 +38,8 @@ def plot(source: Comparison | Results | Path | str, name: str, *, workload: str 
         'CDF of JCT'
     """
     if not isinstance(source, Comparison):
-        source = compare_for_report(source if isinstance(source, Results) else open_results(source))
+        results = source if isinstance(source, Results) else open_results(source)
+        source = compare(results) if needs_replay(results, name) else compare_for_report(results)
     workloads = f"set workload to one of {', '.join(map(repr, source.workloads))}"
     if workload is not None and workload not in source.workloads:
         raise InputError(f"there is no workload {workload!r}", hint=workloads)
@@ -53,6 +54,11 @@ def plot(source: Comparison | Results | Path | str, name: str, *, workload: str 
     if workload is None:
         raise InputError(f"no figure {name!r} spans all workloads", hint=f"{workloads}; without it, {choices}")
     raise InputError(f"these results have no figure {name!r}", hint=choices)
+
+
+def needs_replay(results: Results, figure: str) -> bool:
+    """Return whether a figure is named after a table that only a replay can complete."""
+    return any(figure.replace("-", "_") in run.deferred_tables for run in results.finished)
 
 
 def _figures(comparison: Comparison, workload: str | None) -> Iterator[Figure]:

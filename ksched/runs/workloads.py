@@ -58,6 +58,10 @@ class WorkloadClient(PersistentClient):
 
     def withdraw(self, arrival: Arrival) -> None:
         """Delete the objects of an arrival."""
+        for creator in self._creators.values():
+            for obj in arrival.objects:
+                if isinstance(obj, Pod):
+                    creator.cancel(obj)
         self.delete_objects((*arrival.objects, *arrival.groups))
 
     def delete_objects(self, objects: Iterable[KubeObject]) -> None:

@@ -194,6 +194,10 @@ class Evaluation:
         Returns:
             What that function returns.
         """
+        from ksched.report.plotting import needs_replay
+
+        if needs_replay(self._results, name):
+            return report.plot(self.comparison, name, **options)
         return report.plot(self._reported, name, **options)
 
     def report(self, directory: Path | str = "report", **options: Any) -> Path:

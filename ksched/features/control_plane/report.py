@@ -87,7 +87,7 @@ def etcd_write_mean(run: RunTables) -> float:
 
 
 METRICS = (*PHASE_METRICS, api_requests, etcd_write_mean)
-GUARDRAILS = (Guardrail(("startup_mean",)), Guardrail((rejected_pods.name,)))
+GUARDRAILS = (Guardrail(("startup_mean",), needs_baseline=True), Guardrail((rejected_pods.name,)))
 
 SLOWEST = 0.01
 """The share of pods whose start is shown beside that of all."""
@@ -111,7 +111,7 @@ def section(comparison: Comparison, workload: str) -> Section:
     starts = start_up(comparison, workload)
     figures = [_start_up_figure(comparison, starts)] if len(starts) and starts["seconds"].any() else []
     needs_replay = any(run.deferred_tables for runs in comparison.runs[workload].values() for run in runs)
-    if not needs_replay:
+    if not needs_replay or api_requests.name in comparison.metrics:  # that metric has paid for the replay
         load = time_series(comparison, workload)
         note = "Lease renewals are not counted."
         figures += time_figures(comparison, workload, load, "control-plane", "Control-plane load", note)

@@ -36,6 +36,8 @@ def summary_rows(comparison: Comparison, headline: MetricColumn) -> list[MetricC
     primary = _primary_keys(comparison)
     keys = [(headline.metric, headline.part), *(key for key in primary if key[0] in asked)]
     for guardrail in _guardrails(comparison, headline):
+        if guardrail.needs_baseline and not _baseline_has(comparison, guardrail.metrics[0]):
+            continue
         if not guardrail.requires or _is_defined(comparison, guardrail.requires):
             keys += _first_defined(comparison, keys_of(guardrail.metrics, resource))
     return columns_of(comparison, [*keys, *primary])
@@ -112,6 +114,11 @@ def _first_defined(comparison: Comparison, alternatives: Sequence[Key]) -> list[
 
 def _is_defined(comparison: Comparison, metric: str) -> bool:
     return (metric, "") in comparison.defined
+
+
+def _baseline_has(comparison: Comparison, metric: str) -> bool:
+    means = (comparison.mean(comparison.baseline, workload, metric) for workload in comparison.workloads)
+    return not all(map(math.isnan, means))
 
 
 def _is_nonzero(comparison: Comparison, key: Key) -> bool:

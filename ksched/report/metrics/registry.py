@@ -65,10 +65,12 @@ class Guardrail(NamedTuple):
     Attributes:
         metrics: Alternatives, as ``name`` or ``name.part``. The row has the first that is defined.
         requires: A metric without which the row is left out.
+        needs_baseline: Whether the row is left out if the baseline has no value.
     """
 
     metrics: tuple[str, ...]
     requires: str = ""
+    needs_baseline: bool = False
 
 
 @dataclass(frozen=True)

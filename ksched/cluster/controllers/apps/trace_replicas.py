@@ -31,7 +31,7 @@ class TraceReplicas(Controller):
         super().__init__(context)
         self._writer = PersistentClient(context.client)
         self._pods = context.dependents(Pod)
-        self._due: dict[str, list[Call]] = defaultdict(list)
+        self._due: dict[str, dict[str, Call]] = defaultdict(dict)
         self._statuses: dict[str, _Status] = {}
         self._deployments = None
         if of_deployments is not None:
@@ -41,11 +41,15 @@ class TraceReplicas(Controller):
     def create(self, pod: Pod, then: Then) -> None:
         """Create a pod in the next sync of its owner."""
         key = _owner_uid(pod)
-        self._due[key].append(partial(self._create_one, pod, then))
+        self._due[key][pod.name] = partial(self._create_one, pod, then)
         if self._deployments is None or key in self._deployments.written:
             self.queue.add(key)
         else:
             self._deployments.queue.add(key)
+
+    def cancel(self, pod: Pod) -> None:
+        """Drop a pod that is no longer wanted, unless a sync has begun to create it."""
+        self._due.get(_owner_uid(pod), {}).pop(pod.name, None)
 
     def _create_one(self, pod: Pod, notify: Then, then: Then) -> None:
         def created(result: Any, error: ApiError | None) -> None:
@@ -64,9 +68,8 @@ class TraceReplicas(Controller):
         active = [pod for pod in self._pods.of(key) if is_active(pod)]
         status = len(active), sum(ready_since(pod) is not None for pod in active)
         due = self._due[key]
-        batch = due[: self._context.config.burst_replicas]
-        del due[: len(batch)]
-        yield from in_batches(batch)
+        names = list(due)[: self._context.config.burst_replicas]
+        yield from in_batches([due.pop(name) for name in names])
         if status == self._statuses.get(key):
             return
         yield empty_request(self._client)

@@ -31,6 +31,13 @@ def test_the_bucket_decides_when_the_last_pod_is_created(columns):
     assert result.table("pods")["t_create_us"].max() / 1e6 == pytest.approx((62 + 5) / 10, abs=0.11)
 
 
+def test_a_service_that_ends_before_its_sync_gets_no_pods():
+    services = burst(10, service=list("abcdefghij"), run=[600] + [1] * 9)
+    trace = ksched.traces.from_jobs(services, NODES, columns={"service": "service"})
+    result = replay(trace, {"controllers": {"client": {"qps": 0.5, "burst": 1}}}, nodes=None)
+    assert len(result.table("pods")) == 1  # the second ReplicaSet gets its token after 2 s
+
+
 def test_a_lifted_limit_survives_storage():
     lifted = ClusterOptions.model_validate({"preset": "realistic", "controllers": {"client": None}})
     assert ClusterOptions.model_validate(lifted.model_dump(mode="json")).controllers.client is None
@@ -80,8 +87,17 @@ def test_request_counts_of_the_direct_path_come_from_a_replay(monkeypatch, tmp_p
     full = replay(burst(5), cluster | {"full_model": True})
     assert measured(direct, "api_requests").item() == measured(full, "api_requests").item()
     assert "api_requests" in set(direct.comparison.per_run["metric"])
+    assert direct.plot("control-plane").title == "Control-plane load"
 
     untrusted = ksched.open_results(tmp_path / "direct", run_code=False)
     with pytest.raises(InputError, match="needs a replay"):
         untrusted.table("control_plane")
     assert "api_requests" in ksched.compare(untrusted).failed_metrics
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("baseline", "has_row"), [({}, False), ({"decision_time": "1ms"}, True)])
+def test_the_summary_has_the_start_up_time_only_if_the_baseline_has_one(baseline, has_row):
+    policies = {"default": baseline, "slow": {"decision_time": "1s"}}
+    result = ksched.evaluate(policies, burst(3), nodes=NODES, jobs=1, progress=False)
+    assert ("startup_mean" in [column.metric for column in result.answer.columns]) == has_row
