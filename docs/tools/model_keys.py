@@ -20,11 +20,22 @@ from pydantic_core import PydanticUndefined
 from ksched.common.warning_record import WarningRecord
 from ksched.objects.machinery.base import KubeModel
 from ksched.sim.delays import Constant, typed_duration
+from ksched_plugins.descheduler.selection import Names
 
 _DELAY = "[delay](delays.md)"
 _DURATION = "duration"
 _UNITS = {"h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
-_WORDS = {str: "text", int: "integer", float: "number", bool: "yes or no", Any: "anything", type(None): "null"}
+_WORDS: dict[Any, str] = {
+    str: "string",
+    int: "integer",
+    float: "number",
+    bool: "boolean",
+    Any: "anything",
+    type(None): "null",
+    re.Pattern[str]: "regular expression",
+    Names: "`{include: [...]}` or `{exclude: [...]}`",
+}
+"""The types that a cell describes in full, so that they need no table of their own."""
 
 
 @dataclass(frozen=True)
@@ -56,6 +67,15 @@ def said(model: type[BaseModel]) -> tuple[str, dict[str, str]]:
             meanings |= dict.fromkeys(re.findall(r"``(\w+)``", names), meaning.strip())
         rest.append(_SAID.sub("", line).strip())
     return "\n\n".join(filter(None, rest)), meanings
+
+
+def _inherited_meanings(model: type[BaseModel]) -> dict[str, str]:
+    """Return the descriptions of keys in the docstrings of a model's base classes."""
+    meanings: dict[str, str] = {}
+    for base in reversed(model.__mro__[1:]):
+        if issubclass(base, BaseModel):
+            meanings |= said(base)[1]
+    return meanings
 
 
 def sections(model: type[BaseModel], path: str = "") -> list[Section]:
@@ -95,7 +115,7 @@ def key_tables(
         if section.model in elsewhere:
             continue
         text, meanings = said(section.model)
-        table = _table(section, meanings, targets)
+        table = _table(section, _inherited_meanings(section.model) | meanings, targets)
         if section.path:
             parts.append(f"{'#' * level} {headings[section.model]}")
         if table in printed:
@@ -164,7 +184,7 @@ def _as_model(record: type) -> type[BaseModel]:
 
 def _models(annotation: Any) -> Iterator[tuple[type[BaseModel], str]]:
     """Models within an annotation, each with what a path to it needs: [] for a list, .<name> for a mapping."""
-    if _is_delay(annotation) or _is_kubernetes(annotation):
+    if annotation is Names or _is_delay(annotation) or _is_kubernetes(annotation):
         return
     if annotation is WarningRecord:
         annotation = _as_model(annotation)

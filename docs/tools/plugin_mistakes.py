@@ -172,7 +172,7 @@ class Largest:
 
 
 class Dice:
-    """same_twice: twice in a row it answers differently
+    """same_twice: twice in a row it returns different results
 
     Use `cycle.random` or `cycle.rng`, so that runs are reproducible. Side effects in `score`, such as counting calls,
     cause the same error.
@@ -402,7 +402,7 @@ class RunsEverything:
 class PerPod:
     """scaling: expected True or False
 
-    A rule answers for the whole proposal. Reduce an array with `.all()` or `.any()`.
+    A rule returns one boolean for the whole proposal. Reduce an array with `.all()` or `.any()`.
     """
 
     name = "PerPod"

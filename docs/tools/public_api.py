@@ -33,21 +33,21 @@ Everything else is internal, and may change or move without notice.
 ## Python
 
 Import these names in new code. Classes and functions link to their documentation. Their parameters are public too,
-and so are those members of a class that the manual, a shipped plugin or a shipped experiment uses.
-Shipped plugins and experiments may also import internal names, so check the imports of a file that you copy.
+and so are those members of a class that the manual, a built-in plugin or an example experiment uses.
+Built-in plugins and example experiments may also import internal names, so check the imports of a file that you copy.
 """
 
 _PLUGINS = """\
 ## Plugin classes
 
-A policy refers to a shipped plugin by its name. Import the class to extend it, or to test it by itself.
+A policy refers to a built-in plugin by its name. Import the class to extend it, or to test it by itself.
 """
 
 _EARLIER_NAMES = """\
 # Names kept for earlier programs
 
 A release listed these names as public, so they keep working, under the same promise as the
-[public API](public-api.md). Most are helpers of shipped plugins, or former paths. Prefer the public API in new code.
+[public API](public-api.md). Most are helpers of built-in plugins, or former paths. Prefer the public API in new code.
 A name that has been replaced [gives a warning](../releases.md#upgrading) with its replacement.
 """
 

@@ -149,10 +149,16 @@ def trace_format() -> str:
             parts.append("It has the columns of `nodes.parquet`, with these changes and additions:")
             columns = tuple(c for c in columns if c not in schema.NODES.columns)
         rows = [
-            (f"`{c.name}`", f"`{c.type}`", c.unit or "", "yes" if c.nullable else "no", _meaning(c)) for c in columns
+            (f"`{c.name}`", _arrow_type(c), c.unit or "", "yes" if c.nullable else "no", _meaning(c)) for c in columns
         ]
         parts.append(markdown_table(["column", "type", "unit", "may be null", "meaning"], rows))
     return "\n\n".join(parts)
+
+
+def _arrow_type(column: schema.Column) -> str:
+    if column.type == schema.DICTIONARY:
+        return "`dictionary<string>`"
+    return f"`{column.type}`"
 
 
 def job_tables() -> str:

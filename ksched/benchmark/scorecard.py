@@ -192,7 +192,7 @@ class Scorecard:
             yield "No score: the policy completed less work than the default profile."
             return
         leader = self.suite.leader()
-        scale = f"default 1.00; best shipped: {leader} {self.suite.scores()[leader]['score']:.2f}"
+        scale = f"default 1.00; best built-in: {leader} {self.suite.scores()[leader]['score']:.2f}"
         if self.suite.tails:
             yield from self._against_the_strongest()
         if self.suite.has_bounds:

@@ -43,7 +43,7 @@ def benchmark(
         bool, typer.Option("--json", help="Print combined_score, each scenario's figures and any error as JSON.")
     ] = False,
 ) -> None:
-    """Score a policy against the strongest shipped policies on a fixed suite of contended scenarios."""
+    """Score a policy against the strongest built-in policies on a fixed suite of contended scenarios."""
     from ksched.benchmark import run_benchmark
     from ksched.benchmark.run import fitting_suite
     from ksched.benchmark.suite import DEFAULT_SUITE

@@ -53,7 +53,7 @@ def capacity(
     nodes: Annotated[
         str | None, typer.Option(metavar="50|LIST", help="A node table; for a trace, also a count or a share.")
     ] = None,
-    around: Annotated[int, typer.Option(min=0, help="Steps to check on each side of the answer.")] = 3,
+    around: Annotated[int, typer.Option(min=0, help="Steps to check on each side of the result.")] = 3,
     output: Annotated[
         Path | None, typer.Option("-o", "--output", help="Folder for results.", show_default="results/capacity/<name>")
     ] = None,
@@ -63,7 +63,8 @@ def capacity(
         bool, typer.Option("--drain", help="For a dump: move only the pods of removed nodes, within their budgets.")
     ] = False,
     survive: Annotated[
-        str | None, typer.Option(metavar="node|zone", help="For a dump: require room for the worst such loss.")
+        str | None,
+        typer.Option(metavar="node|zone", help="For a dump: keep capacity for the loss of any one node or zone."),
     ] = None,
     keep: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help="For a dump: a node or pool that must stay; repeatable.")

@@ -50,7 +50,9 @@ def explain(
     seed: Annotated[int, typer.Option(help="With -f: seed of the tie-break.")] = 0,
     run: RunId = None,
     only: RunAxes = None,
-    attempt: Annotated[int | None, typer.Option(min=1, help="Which attempt.", show_default="the last")] = None,
+    attempt: Annotated[
+        int | None, typer.Option(min=1, help="The scheduling attempt to explain.", show_default="the last")
+    ] = None,
     experiment: ExperimentFile = None,
     data: DataFolder = None,
     node: Annotated[

@@ -219,7 +219,7 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
     if explanation.on_every_node and decision.node is not None:
         return Text.assemble(("a pod each", "bold green"), f" on {nouns.count(decision.feasible, 'node')}")
     if any(one.decisive for one in explanation.missing):
-        return Text.assemble(("no answer", "bold red"), " without the missing objects")
+        return Text.assemble(("no result", "bold red"), " without the missing objects")
     if explanation.bound_to is not None and decision.node != explanation.bound_to:
         now = decision.node or f"none: {decision.message()}"
         return Text.assemble(

@@ -41,7 +41,9 @@ def init(
     typer.echo(f"the quickstart:   ksched compare {directory / 'experiment.yaml'}")
     typer.echo(f"your own policy:  edit {directory / 'my_policy.py'},")
     typer.echo(f"                  then ksched compare {directory / 'my_experiment.yaml'}")
-    typer.echo(f"a cluster's past: ksched traces convert recording --data {directory / 'recording.jsonl.gz'} -o pools")
+    typer.echo(
+        f"a cluster's history: ksched traces convert recording --data {directory / 'recording.jsonl.gz'} -o pools"
+    )
     typer.echo(f"right-sizing:     ksched compare {directory / 'shop' / 'history'} --policy KRR --autoscale")
 
 
@@ -81,7 +83,7 @@ name: my-experiment
 defaults: auto
 question: Does my policy place this workload better than the default profile?
 baseline: {policy: default}
-# The metrics that get a verdict. Testing more of them needs more draws.
+# The metrics that are tested for significance. Testing more of them needs more draws.
 primary: [job_wait_mean, job_wait_p99, job_completion_mean]
 # `ksched report` writes the figures as SVG and PDF files when you need them.
 figures: false

@@ -18,7 +18,7 @@ def output_option(*forms: str) -> Any:
             raise InputError(f"unknown output {form!r}", where="--output", hint=f"write {' or '.join(forms)}")
         return form
 
-    return typer.Option("-o", "--output", metavar="|".join(forms), callback=known)
+    return typer.Option("-o", "--output", metavar="|".join(forms), callback=known, help="Output format.")
 
 
 TableOrJson = Annotated[str, output_option("table", "json")]
@@ -43,9 +43,7 @@ RunAxes = Annotated[
 ExperimentFile = Annotated[
     Path | None, typer.Option(metavar="FILE", help="The experiment file of the results, if it was moved.")
 ]
-DataFolder = Annotated[
-    Path | None, typer.Option(envvar="KSCHED_DATA", help="Folder of traces that do not ship with ksched.")
-]
+DataFolder = Annotated[Path | None, typer.Option(envvar="KSCHED_DATA", help="Folder of traces that are not built in.")]
 
 # Options of the trace commands.
 TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]

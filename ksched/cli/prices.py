@@ -15,7 +15,7 @@ Prices = Annotated[
     list[str] | None,
     typer.Option(
         metavar="FILE|NAME=PRICE",
-        help="The hourly prices of the nodes, for an answer in cost: a price table, or the price of an instance type "
+        help="The hourly prices of the nodes, to compare costs: a price table, or the price of an instance type "
         "or pool. Repeat NAME=PRICE for each, or separate them with commas.",
     ),
 ]

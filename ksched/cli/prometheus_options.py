@@ -22,6 +22,6 @@ Header = Annotated[
 TokenFile = Annotated[Path | None, prometheus_option("--token-file", "FILE", "Send this bearer token.")]
 User = Annotated[str | None, prometheus_option("--user", "NAME[:PASSWORD]", "Use basic authentication.")]
 PasswordFile = Annotated[Path | None, prometheus_option("--password-file", "FILE", "The password of --user.")]
-CaCert = Annotated[Path | None, prometheus_option("--ca-cert", "FILE", "Trust this authority (PEM).")]
+CaCert = Annotated[Path | None, prometheus_option("--ca-cert", "FILE", "Trust this certificate authority (PEM).")]
 Cert = Annotated[Path | None, prometheus_option("--cert", "FILE", "Send this client certificate (PEM).")]
 Key = Annotated[Path | None, prometheus_option("--key", "FILE", "The private key of --cert.")]

@@ -41,9 +41,12 @@ Output = Annotated[
     Path | None, typer.Option("-o", "--output", help="Result directory.", show_default="results/<experiment's name>")
 ]
 Only = Annotated[
-    list[str] | None, typer.Option(metavar="AXIS=VALUE", help="Run only these; repeat to add values or axes.")
+    list[str] | None,
+    typer.Option(metavar="AXIS=VALUE", help="Run only this value of an axis; repeat to add values or axes."),
 ]
-Jobs = Annotated[int | None, typer.Option("-j", "--jobs", min=1, help="Processes.", show_default="one per CPU")]
+Jobs = Annotated[
+    int | None, typer.Option("-j", "--jobs", min=1, help="Number of worker processes.", show_default="one per CPU")
+]
 ExecutorName = Annotated[
     str, typer.Option("--executor", metavar="processes|dask://HOST:PORT", help="Where runs are computed.")
 ]
@@ -74,7 +77,7 @@ Draws = Annotated[
     typer.Option(
         min=0,
         help="For a trace: how many workloads to draw from it, or orders if it has no arrival times. "
-        "0 replays it once, without a verdict.",
+        "0 replays it once, without a significance test.",
         show_default="periods if they suffice, otherwise 12",
     ),
 ]
@@ -144,16 +147,16 @@ Calls = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="For a trace: a table of the calls between its services, with caller, called, and rate, count or bytes. "
-        "Their traffic becomes the question.",
+        help="For a trace: a table of the calls between its services, with the columns caller, called (the callee), "
+        "and rate, count or bytes. Traffic between zones or nodes becomes the primary metric.",
     ),
 ]
 RoundTrips = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="With --calls: the milliseconds between nodes, zones or regions, as from, to and rtt, or as a square. "
-        "Latency becomes the question.",
+        help="With --calls: round-trip times in ms between nodes, zones or regions, as columns from, to and rtt, or as "
+        "a matrix. Call latency becomes the primary metric.",
     ),
 ]
 Energy = Annotated[

@@ -159,7 +159,7 @@ class ExperimentKeys(Options):
     baseline: dict[str, str] = Field(
         {}, description="axis and value the others are compared with; default: the first policy"
     )
-    focus: list[str] = Field([], description="up to three policies under study, with which the report's finding begins")
+    focus: list[str] = Field([], description="up to three policies under study, with which the summary begins")
     rivals: list[str] | None = Field(
         None,
         description="with `defaults: auto`, the policies to beat, by label or name; `[]` for none",
@@ -169,8 +169,9 @@ class ExperimentKeys(Options):
     )
     risk_limits: dict[RiskName, NonNegativeFloat | None] | None = Field(
         None,
-        description="by how much a policy may exceed the baseline in a risk and still win, in the metric's unit; null "
-        "lifts one limit. `{}` and automatic defaults give the [usual ones](../guides/usage.md#risk-has-a-limit)",
+        description="risk metric -> its tolerance: how far a policy may exceed the baseline and still win, in the "
+        "metric's unit; null lifts one limit. `{}` and automatic defaults give the [usual "
+        "ones](../guides/usage.md#risk-has-a-limit)",
     )
     prices: Prices = Field(
         {}, description="a price table, or the hourly price of a node by instance type or pool: `{general: 0.38}`"
@@ -187,7 +188,7 @@ class ExperimentKeys(Options):
     figures: bool = Field(True, description="whether `ksched compare` also writes the figures as SVG and PDF files")
     primary: list[str] = Field(
         [],
-        description="the metrics that answer the question, such as `pending_p99` or `file.py:function`; the report "
+        description="the primary metrics, such as `pending_p99` or `file.py:function`; the report "
         "tests them as one family",
     )
     policy: Any = Field(None, description="a policy fragment, unless `policy` is an axis; default: the default profile")

@@ -42,7 +42,7 @@ class BindingCycle:
         self.post_binds = bool(self.at["postBind"])
         """Whether the profile has plugins at these points; most have none."""
         self.shipped = frozenset(name for name, plugin in self.records.items() if plugin.is_shipped)
-        """The names of the plugins that ksched ships."""
+        """The names of the built-in plugins."""
         self.planned: Mapping[str, NodeLimits] = {}
         """By uid, where a job policy's plan wants a pod."""
         self.skips_by_template = not any(plugin.may_skip_by_amounts for plugin in self.records.values())
@@ -67,7 +67,7 @@ class BindingCycle:
         return plugins
 
     def assumed(self, plugin: str, pod: PodView, node_name: str) -> PodView:
-        """Return a pod as a plugin sees it from Reserve on. Shipped plugins read only the argument ``node_name``."""
+        """Return a pod as a plugin sees it from Reserve on. Built-in plugins read only the argument ``node_name``."""
         if plugin not in self.shipped:
             pod.assume(node_name)
         return pod

@@ -139,7 +139,7 @@ def _document(output: bytes, path: str) -> Json:
     with suppress(InputError):  # its message would quote the text, which may be sensitive
         if isinstance(found := next(answers(output, where), None), dict):
             return found
-    raise _Failure("the answer is cut off or is not JSON", where=where)
+    raise _Failure("the response is cut off or is not JSON", where=where)
 
 
 def _discover(requests: _Requests, kinds: Sequence[GroupKind]) -> dict[GroupKind, ServedKind]:

@@ -59,7 +59,7 @@ class Objective:
 
     Args:
         workload: As for :func:`ksched.evaluate`.
-        nodes: Likewise.
+        nodes: The node table, if ``workload`` is a job table.
         metric: The metric to optimize: a name, a reference, or a metric with a direction. The default is the first of
             ``primary``; else idle capacity for a filled cluster, the metric of a named workload, or mean JCT.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.

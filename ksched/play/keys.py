@@ -26,7 +26,7 @@ class NodeKeys(Options):
     """A node of the cluster."""
 
     cpu: Amount = Field(4, description="cores, `4` or `500m`")
-    memory: Amount = Field("16Gi", description="such as `16Gi`")
+    memory: Amount = Field("16Gi", description="node memory, such as `16Gi`")
     resources: dict[str, Amount] = Field({}, description="other resources: `{nvidia.com/gpu: 2}`")
     labels: dict[str, str] = Field({}, description="node labels")
     taints: list[str] = Field([], description="as kubectl writes them: `key=value:NoSchedule`, `key:NoExecute`")

@@ -35,7 +35,7 @@ def _causes(frameworks: list[Framework], observer: str | None) -> Iterator[str]:
                 if not plugin.is_shipped and blocks_bulk_retries(plugin, point):
                     yield f"each attempt calls {plugin.name}.{POINTS[point]}; {_DECLARE}"
     if observer is not None:
-        yield f"{observer}; do without that unless the question depends on it"
+        yield f"{observer}; do without that unless your study needs it"
     for framework in frameworks:
         for name in sorted(RetrySigner(framework).undeclared):
-            yield f"{name}.filter may answer differently each time; {_DECLARE}"
+            yield f"{name}.filter may return a different result each time; {_DECLARE}"

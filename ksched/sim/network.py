@@ -28,8 +28,9 @@ Receive = Callable[[str, Any], object]
 class LinkQuality(Options):
     """The delay and failure behaviour of one direction of a link.
 
-    ``delay``: time on the way. ``loss``, ``duplicate``, ``reorder``: chances per message of getting lost, of arriving
-    twice, and of a ``detour`` on which later messages may overtake it.
+    ``delay``: one-way latency. ``loss``, ``duplicate``, ``reorder``: chances per message of getting lost, of arriving
+    twice, and of a ``detour`` on which later messages may overtake it. ``detour``: the extra delay of a reordered
+    message.
     """
 
     delay: Delay = Constant()

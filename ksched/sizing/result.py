@@ -30,7 +30,8 @@ class Answer:
 
     Attributes:
         value: The fewest nodes or the highest load that was found to meet the target; None if none does.
-        every_replicate: The same if each replicate must meet it by itself; None without replicates, or if none does.
+        every_replicate: The size or load at which every replicate meets the target; None without replicates, or if
+            there is none.
         misses: Larger clusters or lower loads that missed the target all the same.
         at_limit: Whether the highest load that is searched still meets the target.
         cost: The hourly price of all nodes at that size; None without prices, or if the load varied.
@@ -45,10 +46,10 @@ class Answer:
 
 @dataclass(frozen=True, repr=False)
 class Capacity:
-    """The result of a capacity search. Printing it gives the answers, and then each policy's curve.
+    """The result of a capacity search. Printing it gives each policy's size or load, and its curve.
 
     Attributes:
-        answers: By policy.
+        answers: The result of each policy, by its name.
         points: By policy, and by node count or load: what was measured.
         targets: The targets, which all have to hold.
         vary: "nodes" or "load".
@@ -57,7 +58,7 @@ class Capacity:
         directory: The folder with a result directory for each size or load.
         notes: What the import of the workload inferred, changed or left out.
         baseline: The policy that is set against the recorded schedule; None for the first.
-        cost_now: The hourly price of the workload's own nodes, if the answers have a cost.
+        cost_now: The hourly price of the workload's own nodes, if the results have a cost.
 
     Examples:
         >>> jobs, nodes = [{"submit": 0, "run": 100, "cpu": 4}] * 3, [{"name": "n", "cpu": 4}]
@@ -142,16 +143,16 @@ class Capacity:
             return ""
         money = scale("money", answer.cost, self.cost_now)
         if math.isclose(answer.cost, self.cost_now):
-            return f"{money.value(answer.cost)} an hour, as today"
+            return f"{money.value(answer.cost)} an hour, the current cost"
         change = f"{abs(answer.cost / self.cost_now - 1):.1%} {'less' if answer.cost < self.cost_now else 'more'}"
-        return f"{money.value(answer.cost)} an hour, {change} than today ({money.value(self.cost_now)})"
+        return f"{money.value(answer.cost)} an hour, {change} than the current cost ({money.value(self.cost_now)})"
 
     def __repr__(self) -> str:
         width = max(map(len, self.answers))
         present = self.points[self.baseline or next(iter(self.points))].get(self.given)
         lines = []
         if present and present.mismatches:
-            lines.append(f"{MISMATCH} in {listed(present.mismatches)}, so the answer may not hold for the cluster.")
+            lines.append(f"{MISMATCH} in {listed(present.mismatches)}, so the result may not hold for the cluster.")
         lines.append(f"{self._title} (the trace has {self._amount(self.given)})")
         lines += [f"  {policy:<{width}}  {self._sentence(policy)}" for policy in self.answers]
         warnings = [record for record in self._imported if record.rank > Rank.NOTE]

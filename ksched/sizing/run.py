@@ -60,7 +60,7 @@ def capacity(
         target: A metric and its bound, such as "job_wait_p95<=10m", or several that must all hold.
         vary: "nodes", or "load" for the arrival rate as a multiple of the workload's, in steps of 1%.
         kind: The nodes whose count varies: a name, pool, GPU model, partition or filter. By default all.
-        around: How many steps on each side of the answer are checked, since results need not be monotonic.
+        around: How many steps on each side of the result are checked, since metrics need not be monotonic.
         nodes: The node table, as for :func:`ksched.evaluate`.
         metrics: Further metrics that a target may name.
         output: The folder for a result directory per size or load. By default results are deleted when Python exits.
@@ -74,7 +74,7 @@ def capacity(
         **keys: Keys of an experiment file, as for :func:`ksched.evaluate`. With ``prices``, each size has a cost.
 
     Returns:
-        Each policy's answer, and the curve that the search measured.
+        Each policy's result, and the curve that the search measured.
 
     Raises:
         InputError: An argument is invalid, or a run failed.

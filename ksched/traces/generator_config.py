@@ -20,7 +20,8 @@ Share = Annotated[float, Field(ge=0, le=1)]
 
 
 class Taint(Options):
-    """A taint or toleration, with ``key``, ``value`` and ``effect`` as in Kubernetes."""
+    """A taint or toleration. ``key``: the taint's key. ``value``: the taint's value. ``effect``: the effect on pods
+    that do not tolerate the taint."""
 
     key: str
     value: str = ""
@@ -31,7 +32,7 @@ class Pool(Options):
     """Identical nodes.
 
     ``name``: the prefix of their names. ``count``: their number, or their proportion if ``nodes`` is set.
-    ``memory_gib``: memory per node. ``gpus`` and ``gpu_model``: the GPUs of a node; set both or neither.
+    ``memory_gib``: memory per node. ``gpus``: GPUs per node. ``gpu_model``: required with ``gpus``.
     ``gpu_memory_gib``: memory per GPU. ``labels``: further labels.
     """
 
@@ -73,7 +74,7 @@ class Shape(Options):
 
 
 class Replicas(Options):
-    """A possible number of ``pods`` per workload, with its relative ``weight``."""
+    """A possible workload size. ``pods``: pods per workload. ``weight``: the relative frequency of this size."""
 
     pods: int = Field(ge=1, le=limits.REPLICAS.maximum)
     weight: Positive = 1.0

@@ -415,9 +415,9 @@ USAGE = TableSchema(
                 ("mem_max", "Largest memory."),
                 ("gpu_mean", "Mean GPU utilisation."),
                 ("gpu_mem", "GPU memory."),
-                ("net_in", "Received."),
-                ("net_out", "Sent."),
-                ("disk", "Disk."),
+                ("net_in", "Network traffic received."),
+                ("net_out", "Network traffic sent."),
+                ("disk", "Disk usage."),
             )
         ),
         Column("pct", pa.list_(F32), "Percentiles of CPU within the window."),
@@ -503,7 +503,7 @@ ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 
 
 class SourceFile(Options):
-    """One file a trace was made from: ``name``, ``sha256`` and size in ``bytes``."""
+    """One file a trace was made from. ``name``: the file's name. ``sha256``: its checksum. ``bytes``: its size."""
 
     name: str
     sha256: str

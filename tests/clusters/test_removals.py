@@ -246,7 +246,7 @@ def test_a_drain_has_the_flags_and_warnings_of_the_pods_that_it_evicts(tmp_path)
 
 def test_an_unready_replica_is_not_said_to_run(tmp_path):
     dump = half_empty()
-    assert "Today, every replica runs" in repr(plan_of(dump, tmp_path))
+    assert "Currently, every replica runs" in repr(plan_of(dump, tmp_path))
     dump.items[-1]["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
     assert "1 unready pod" in repr(plan_of(dump, tmp_path))
 

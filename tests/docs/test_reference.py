@@ -51,8 +51,8 @@ traffic: {calls: [{caller: batch-00-0, called: service-43-2, rate: 1}]}
 _IS: dict[str, Callable[[pa.DataType], bool]] = {
     "integer": pa.types.is_integer,
     "number": pa.types.is_floating,
-    "text": lambda kind: pa.types.is_string(kind) or pa.types.is_dictionary(kind),
-    "yes or no": pa.types.is_boolean,
+    "string": lambda kind: pa.types.is_string(kind) or pa.types.is_dictionary(kind),
+    "boolean": pa.types.is_boolean,
     "list": pa.types.is_list,
 }
 

@@ -39,20 +39,21 @@ class ControllersConfig(Options):
     """Constants of kube-controller-manager.
 
     ``enabled``: whether it runs at all; without it only bare pods make sense. ``workers``: syncs of one controller
-    under way at once. ``garbage_collector_workers``: those of the garbage collector. ``base_delay``, ``max_delay``:
-    per-item retry back-off.
-    ``qps``, ``burst``: the retries of one controller together; `client` limits its requests. ``job_sync_batch``: how
-    long the Job controller waits after a pod event for more of them. ``job_backoff``, ``job_max_backoff``: wait after
-    failed pods of a Job. ``burst_replicas``: creations or deletions one ReplicaSet sync may make.
-    ``expectations_timeout``: after this long a controller stops waiting for events it expected. ``provisioning``: how
-    long it takes to make a volume. ``node_monitor_period``: how often it is looked at how nodes are;
-    ``node_monitor_grace_period``: a node that has not renewed its lease for so long is Unknown,
-    ``node_startup_grace_period``: one whose kubelet has never reported. ``node_eviction_rate``: of how many failing
-    nodes a second, in each zone, the pods are evicted; ``unhealthy_zone_threshold``: from this share of failing nodes
-    on, the rate is ``secondary_node_eviction_rate``, or 0 in zones of up to ``large_cluster_size_threshold`` nodes.
-    ``terminated_pods``: when more pods than this have ended the oldest are removed (0: never), which changes no result
-    and keeps memory small. ``client``: limit the requests of each controller, its events included, as upstream does; by
-    default there is no limit.
+    under way at once. ``garbage_collector_workers``: concurrent syncs of the garbage collector. ``base_delay``: initial
+    per-item retry back-off. ``max_delay``: maximum per-item retry back-off. ``qps``: a controller's retries per second;
+    ``client`` limits its requests. ``burst``: retries that a controller may make at once. ``job_sync_batch``: how long
+    the Job controller waits after a pod event for more of them. ``job_backoff``: a Job's initial back-off after failed
+    pods. ``job_max_backoff``: a Job's maximum back-off. ``burst_replicas``: creations or deletions one ReplicaSet sync
+    may make. ``expectations_timeout``: after this long a controller stops waiting for events it expected.
+    ``provisioning``: how long it takes to make a volume. ``node_monitor_period``: interval of node health checks.
+    ``node_monitor_grace_period``: a node that has not renewed its lease for so long is Unknown.
+    ``node_startup_grace_period``: a new node that has not reported for so long is Unknown. ``node_eviction_rate``:
+    failing nodes per second and zone whose pods are evicted. ``unhealthy_zone_threshold``: the share of failing nodes
+    that makes a zone unhealthy. ``secondary_node_eviction_rate``: replaces ``node_eviction_rate`` in an unhealthy zone.
+    ``large_cluster_size_threshold``: unhealthy zones with at most this many nodes evict nothing. ``terminated_pods``:
+    when more pods than this have ended the oldest are removed (0: never), which changes no result and keeps memory
+    small. ``client``: limit the requests of each controller, its events included, as upstream does; by default there is
+    no limit.
     """
 
     enabled: bool = True

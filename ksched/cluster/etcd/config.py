@@ -21,13 +21,14 @@ class EtcdConfig(Options):
     (``disk``) and the links between members (``peers``) of a majority, and a linearizable read for a round to a
     majority.
 
-    ``heartbeat`` is also the members' tick; an election starts one to two ``election`` after the last message from the
-    leader. ``snapshot_count``: entries applied between two snapshots (etcd 3.6; before, 100000), ``catch_up``:
-    entries kept behind one for slow followers. ``lease_check``: the interval of lease expiry checks.
-    ``max_request_bytes``, ``max_append_bytes`` (of entries in one message between members; a single entry may be
-    larger), ``min_lease_ttl`` (seconds).
+    ``heartbeat``: the leader's heartbeat interval, and the members' tick. ``election``: an election starts after one to
+    two times this long without a message from the leader. ``snapshot_count``: entries applied between two snapshots
+    (etcd 3.6; before, 100000). ``catch_up``: entries kept behind a snapshot for slow followers. ``lease_check``: the
+    interval of lease expiry checks. ``max_request_bytes``: the largest request. ``max_append_bytes``: the limit on
+    entries in one message between members; a single entry may be larger. ``min_lease_ttl``: the shortest lease, in
+    seconds.
 
-    ``stepped`` runs every heartbeat and the whole of Raft, also where they cannot change the outcome. Results are the
+    ``stepped``: run every heartbeat and the whole of Raft, also where they cannot change the outcome. Results are the
     same; tests compare them.
     """
 

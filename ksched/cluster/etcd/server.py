@@ -52,7 +52,7 @@ class MemberStatus(NamedTuple):
 
 
 class Etcd:
-    """One etcd cluster. All calls return at once and answer through ``then(response, error)``.
+    """One etcd cluster. All calls return at once and respond through ``then(response, error)``.
 
     A client talks to one member, the first, until that fails it, and then to the next. ``member`` names another
     one, and then there is no next. The methods from ``crash`` on are faults.
@@ -362,7 +362,7 @@ class Etcd:
         self._requests.send(self._connect_waiting)
 
     def pause(self, member: int) -> None:
-        """Stop a member's process, as SIGSTOP does, until it is resumed: no answers, no ticks."""
+        """Stop a member's process, as SIGSTOP does, until it is resumed: no responses, no ticks."""
         self._awake().member(member).pause()
         now = self._paused_at[member] = self._kernel.now
         self._kernel.call_background(now + _KEEPALIVE, self._give_up, member, now)

@@ -49,8 +49,8 @@ class KubeletConfig(Options):
 
     ``enabled``: whether nodes have one at all; without it pods stay Pending once they are bound and never end, as in
     upstream's scheduler_perf, where scheduling alone is of interest. ``initial_backoff``: wait before a container is
-    restarted, doubled each time. ``max_backoff``: the longest wait. ``backoff_reset``: after a container has run so
-    long its wait is ``initial_backoff`` again.
+    restarted, doubled each time. ``max_backoff``: the longest wait before a container is restarted. ``backoff_reset``:
+    after a container has run so long its wait is ``initial_backoff`` again.
     """
 
     enabled: bool = True
@@ -85,9 +85,10 @@ _MEASURED: Final = {
 class RuntimeConfig(Options):
     """The container runtime, and how long its calls take.
 
-    ``run_pod_sandbox``: once per pod. ``pull_image``, ``create_container`` and ``start_container``: once per container,
-    one after the other. ``stop_container``: how long a process takes to end after SIGTERM; when that exceeds the grace
-    period it is killed. ``sigterm_exit_code``: what it then exits with.
+    ``run_pod_sandbox``: the time to create a pod's sandbox. ``pull_image``, ``create_container`` and
+    ``start_container``: the duration of this call, made for each container in turn. ``stop_container``: how long a
+    process takes to end after SIGTERM; when that exceeds the grace period it is killed. ``sigterm_exit_code``: a
+    container's exit code after SIGTERM.
     """
 
     name: str = Field(
@@ -102,7 +103,9 @@ class RuntimeConfig(Options):
     create_container: Delay = Constant()
     start_container: Delay = Constant()
     stop_container: Delay = Constant()
-    stop_pod_sandbox: Delay = Field(Constant(), description="once per pod that is deleted, after its last container.")
+    stop_pod_sandbox: Delay = Field(
+        Constant(), description="the time to stop a deleted pod's sandbox, after its last container."
+    )
     sigterm_exit_code: int = 143
 
     @model_validator(mode="before")

@@ -18,11 +18,11 @@ class ProxyConfig(Options):
     """Options of kube-proxy on every node.
 
     ``enabled``: whether pods have addresses and Services route to them; a served cluster has that in any case.
-    ``mode``: iptables chooses a pod at random, ipvs by its ``scheduler``: rr (round robin), lc
+    ``mode``: iptables chooses a pod at random, ipvs by its scheduler. ``scheduler``: for ipvs, rr (round robin), lc
     (least connections), sh (by the client's address); wrr is rr, since kube-proxy gives all pods the same weight.
     ``min_sync_period``: the minimum time between two updates of the rules, in which connections still go to pods that
     are gone. ``sync_period``: the interval at which the rules are written again even if nothing has changed. ``sync``:
-    how long it takes to write them.
+    the time to write the rules.
     """
 
     enabled: bool = False

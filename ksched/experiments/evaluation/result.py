@@ -247,7 +247,7 @@ class Evaluation:
 
         Args:
             a: The label of one policy.
-            b: That of the other.
+            b: The label of the other policy.
             count: The number of decisions.
             **axes: The values of other axes that select the runs.
 

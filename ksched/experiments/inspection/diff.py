@@ -190,7 +190,7 @@ def diff(
     Args:
         a: The folder of a run; or, with ``results``, a run ID or axis -> value. Unspecified axes take the first values
             for which both runs are finished.
-        b: The other run, likewise.
+        b: The run to compare with, in the same form as ``a``.
         results: The result directory of both runs.
         count: How many differing decisions to explain, as by :func:`explain_run`.
         experiment: The experiment file, if it was moved.

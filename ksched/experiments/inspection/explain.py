@@ -153,7 +153,7 @@ def explain_run(
 ) -> Explanation:
     """Explain where a pod of a stored run was placed.
 
-    If re-simulation does not reproduce the decision, the answer comes from the stored tables, which hold the points of
+    If re-simulation does not reproduce the decision, the result comes from the stored tables, which hold the points of
     the best nodes and counts of rejections. The explanation's ``notes`` say so.
 
     Args:
@@ -168,7 +168,7 @@ def explain_run(
         **axes: Run selectors by axis. The seed defaults to the first.
 
     Returns:
-        The decision, with every node's verdict and scores.
+        The decision, with every node's filter status and scores.
 
     Raises:
         InputError: The run, pod or node is unknown, or a run that stored no decisions cannot be reproduced.

@@ -409,8 +409,8 @@ def start_trace(
 
     Args:
         trace: A workload, as for :func:`ksched.evaluate`.
-        nodes: The node table, likewise.
-        policy: One policy, likewise; by default kube-scheduler's profile.
+        nodes: The node table, if ``trace`` is a job table.
+        policy: One policy, as for :func:`ksched.evaluate`; by default kube-scheduler's profile.
         seed: The seed of all random draws.
         replay: The keys of ``replay`` in an experiment file.
         cluster: The keys of ``cluster`` in an experiment file.

@@ -200,7 +200,7 @@ class Fleet:
         others = [group for group in self.recorded if NODE_POOL_LABEL not in self.shapes[group].metadata.labels]
         today = with_other_groups(today, others, self._where("recorded"))
         if len(today) > 1 and not (is_described or scaler.pools):  # the other policies would have them as one pool
-            problem = f"the trace does not say what the NodePools {', '.join(today)} may buy today"
+            problem = f"the trace does not say what the NodePools {', '.join(today)} may currently buy"
             raise InputError(problem, where=self._policy, hint="give a price table, with --price FILE")
         ground = with_experiment(today, scaler.pools, nodes, self._where("scaler", "pools"))
         chosen = with_policy(ground, self._settings.get("pools", {}), self._policy)

@@ -68,13 +68,15 @@ class GroupOverrides(Options):
     """Settings of a recorded group that its history cannot show."""
 
     min: NonNegativeInt | None = Field(
-        None, le=limits.NODES.maximum, description="default: 0, unless the history shows a minimum"
+        None, le=limits.NODES.maximum, description="minimum number of nodes; default: 0, unless the history shows one"
     )
     max: NonNegativeInt | None = Field(
-        None, description="default: none, unless the history shows a maximum or no autoscaler"
+        None, description="maximum number of nodes; default: none, unless the history shows a maximum or no autoscaler"
     )
     price: NonNegativeFloat | None = Field(None, description="price per node-hour; default: that of its nodes, or 0")
-    start_up: Delay | None = Field(None, description="default: estimated from the waits of pods for its new nodes")
+    start_up: Delay | None = Field(
+        None, description="node provisioning delay; default: estimated from recorded pod waits"
+    )
 
     @model_validator(mode="after")
     def _consistent(self) -> GroupOverrides:
@@ -112,7 +114,9 @@ class AutoscalingOptions(Options):
         description="replace the pools that a cluster's history shows to be autoscaled, or else all pools of the "
         "trace, with groups; the autoscaler is the one that it shows, unless `scaler` is set",
     )
-    overrides: dict[str, GroupOverrides] = Field(default_factory=dict, description="settings of those groups, by name")
+    overrides: dict[str, GroupOverrides] = Field(
+        default_factory=dict, description="settings of the `recorded` groups, by name"
+    )
     on_eviction: Literal["restart", "resume"] | None = Field(
         None,
         description="whether a job that an autoscaler or the descheduler evicts starts again, or keeps its work and so "

@@ -3,7 +3,7 @@ recorded:
     row: "One row per pod that ran, in the order of `pods`: consecutive phases of its start-up latency, from creation to
       Running. Requires `cluster` with latencies."
     columns:
-      pod: [text, "Namespace and name."]
+      pod: [string, "Namespace and name."]
       row: [integer, "Its row in `pods`, from 0."]
       queue_us: [integer, "Waiting for the scheduler, failed attempts and back-off included.", us]
       schedule_us: [integer, "The scheduling cycle that found its node.", us]

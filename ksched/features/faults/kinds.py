@@ -191,7 +191,7 @@ class Partition(OfClients):
 class SlowNetwork(OfClients):
     """Extra latency between the api-server and nodes or a component."""
 
-    delay: Delay = Field(description="each way")
+    delay: Delay = Field(description="added one-way latency")
 
     def begin(self, cluster: Cluster, part: str) -> None:
         for user in self.users(cluster, part):

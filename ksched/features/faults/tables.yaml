@@ -4,8 +4,8 @@ recorded:
     columns:
       t_begin_us: [time, "When it began."]
       t_end_us: [time, "When it ended; null: still active at the end of the run."]
-      kind: [text, "Fault type: node_crash, etcd_crash, ..."]
-      target: [text, "What failed."]
+      kind: [string, "Fault type: node_crash, etcd_crash, ..."]
+      target: [string, "What failed."]
       nodes: [list, "The names of the nodes that failed, if any."]
 
   losses:
@@ -13,9 +13,9 @@ recorded:
       Requires `faults`."
     columns:
       t_us: [time, "When it was stopped."]
-      pod: [text, "Namespace and name."]
-      workload: [text, "As in `pods`."]
-      cause: [text, "node_crash, unreachable_node (evicted from an unresponsive node), preemption, eviction,
+      pod: [string, "Namespace and name."]
+      workload: [string, "As in `pods`."]
+      cause: [string, "node_crash, unreachable_node (evicted from an unresponsive node), preemption, eviction,
         node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, or Kubernetes' own
         reason."]
       run_s: [number, "Run time lost.", s]

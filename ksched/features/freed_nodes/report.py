@@ -52,8 +52,7 @@ def _freed(run: RunTables, column: str) -> float:
     recorded=lambda run: _freed(run, "recorded_replicas"),
 )
 def nodes_freed(run: RunTables) -> float:
-    """Nodes that end up with only DaemonSet and static pods, and that no rule keeps. Defined for a snapshot of a
-    Kubernetes cluster, as are the next four."""
+    """Nodes that end up with only DaemonSet and static pods, and that no rule keeps. Requires a cluster snapshot."""
     return _freed(run, "replicas")
 
 
@@ -78,7 +77,7 @@ def _cost_kept(run: RunTables, column: str) -> float:
     recorded=lambda run: _cost_kept(run, "recorded_replicas"),
 )
 def cost_kept(run: RunTables) -> float:
-    """The hourly price of the nodes that are not freed, in the currency of the prices."""
+    """The hourly price of a cluster snapshot's nodes that are not freed, in the currency of the prices."""
     return _cost_kept(run, "replicas")
 
 
@@ -92,7 +91,7 @@ def cost_kept(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def pending_replicas(run: RunTables) -> float:
-    """Pods without a node at the end of the run, including those that were preempted."""
+    """A cluster snapshot's pods without a node at the end, including those that were preempted."""
     if run.optional("node_replicas") is None:
         return math.nan
     return float((~run.held_node | run.pods["t_end_us"].notna() | (run.pods["outcome"] == "preempted")).sum())
@@ -125,7 +124,8 @@ def service_node_share(run: RunTables) -> float:
     recorded=lambda run: _share(run, "zone", "recorded_"),
 )
 def service_zone_share(run: RunTables) -> float:
-    """The same for its fullest zone; not defined with fewer than two zones."""
+    """The share of a service's placed replicas in its fullest zone, as a mean over the services with several. Requires
+    at least two zones."""
     return _share(run, "zone")
 
 
@@ -154,7 +154,7 @@ def services_on_one_node(run: RunTables) -> float:
     recorded=lambda run: _wholly(run, "zone", "recorded_"),
 )
 def services_in_one_zone(run: RunTables) -> float:
-    """The same for those in one zone; not defined with fewer than two zones."""
+    """Services with several placed replicas that are all in one zone. Requires at least two zones."""
     return _wholly(run, "zone")
 
 

@@ -2,7 +2,7 @@ recorded:
   groups:
     row: "One row per gang (`gang_min`) in a timed replay. Replacement pods are excluded."
     columns:
-      workload: [text, "As in `pods`."]
+      workload: [string, "As in `pods`."]
       gang_min: [integer, "Minimum number of pods that must start together.", pods]
       pods: [integer, "Number of pods.", pods]
       t_create_us: [time, "When its first pod was created."]
@@ -20,9 +20,9 @@ report:
   group_timelines:
     row: "One row per phase of the longest-waiting gangs in the first seed."
     columns:
-      workload: [text, "All other axes but the seed, joined."]
-      policy: [text, "The compared values of the run, joined."]
-      group: [text, "Its `workload` in `groups`."]
-      phase: [text, "The phase."]
+      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The compared values of the run, joined."]
+      group: [string, "Its `workload` in `groups`."]
+      phase: [string, "The phase."]
       begin_s: [number, "When it begins.", s of virtual time]
       end_s: [number, "When it ends.", s of virtual time]

@@ -48,17 +48,17 @@ class JobOverheads(Options):
     """Run time that pods spend on their nodes without progress. Unless ``on_preemption`` is set, this key also lets a
     job that a job policy stops keep all its work."""
 
-    start: Duration = Field(0, description="when a job starts without saved work, under any policy")
-    suspend: Duration = Field(0, description="when a suspended or preempted job resumes")
-    migrate: Duration = Field(0, description="when a job moves to other nodes")
-    resize: Duration = Field(0, description="when a job restarts at another size")
+    start: Duration = Field(0, description="overhead when a job starts without saved work, under any policy")
+    suspend: Duration = Field(0, description="overhead when a suspended or preempted job resumes")
+    migrate: Duration = Field(0, description="overhead when a job moves to other nodes")
+    resize: Duration = Field(0, description="overhead when a job restarts at another size")
 
 
 class JobPolicyFeature(Feature[JobOverheads | None]):
     """Takes part in timed replays with a job policy or with overheads."""
 
     key, options_type = "job_overheads", JobOverheads | None
-    description = "what it costs to start, suspend, migrate and resize a job"
+    description = "the time lost when a job starts, resumes, migrates or resizes"
 
     @property
     def is_enabled(self) -> bool:

@@ -15,19 +15,19 @@ _NEED = feature_need("job_policy", "a job policy", "compare a policy that has th
 
 @metric("job_suspensions", title="Suspensions", unit="", better="lower", needs=(_NEED,))
 def job_suspensions(run: RunTables) -> float:
-    """How often a job policy stopped a job. Defined for timed runs with a job policy, as are the next two."""
+    """How often a job policy stopped a job. Requires a timed replay."""
     return _count(run, "suspend")
 
 
 @metric("job_migrations", title="Migrations", unit="", better="lower", needs=(_NEED,))
 def job_migrations(run: RunTables) -> float:
-    """How often a job policy restarted a running job on other nodes."""
+    """How often a job policy restarted a running job on other nodes. Requires a timed replay."""
     return _count(run, "migrate")
 
 
 @metric("job_resizes", title="Resizes", unit="", better="lower", needs=(_NEED,))
 def job_resizes(run: RunTables) -> float:
-    """How often a job policy restarted a running job at another size."""
+    """How often a job policy restarted a running job at another size. Requires a timed replay."""
     return _count(run, "resize")
 
 

@@ -49,8 +49,8 @@ class RightSizingOptions(Options):
 
     after: Duration = Field(
         ge=0,
-        description="the time that only teaches the policy. Each workload is then sized once and its pods are "
-        "replaced; only the rest is measured, under every policy",
+        description="how long the policy only collects usage history. Each workload is then sized once and its pods "
+        "are replaced; only the rest is measured, under every policy",
     )
     warm_up: Duration | None = Field(
         None,
@@ -189,7 +189,7 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
         is_unasked = not any(sizer.counts.values())
         if self.options is None and (is_unasked or self._history.was_always_empty):
             remedy = "import a day of usage and leave out `replicates` or --draws, or set `right_sizing: {after: 1h}`"
-            return f"no pod was created once its service had a past; to roll out new requests, {remedy}"
+            return f"no pod was created once its service had a usage history; to roll out new requests, {remedy}"
         return ""
 
     def _unmatched_rows(self) -> Iterator[WarningRecord]:

@@ -193,9 +193,9 @@ def _matrix(policy: str, rows: list[dict[str, Any]]) -> Matrix:
     for row in rows[:_MAX_ROWS]:
         cells = [
             Cell(str(row["replicas"])),
-            Cell(row["cpu_request"], f"today {row['cpu_today']}"),
+            Cell(row["cpu_request"], f"current {row['cpu_today']}"),
             Cell(row["cpu_mean"], row["cpu_peak"] and f"peak {row['cpu_peak']}"),
-            Cell(row["memory_request"], f"today {row['memory_today']}"),
+            Cell(row["memory_request"], f"current {row['memory_today']}"),
             Cell(row["memory_peak"]),
             Cell(f"{row['unserved_cpu_percent']:g}%"),
             Cell(str(row["memory_evictions"])),

@@ -25,8 +25,8 @@ class Neighbours(Options):
         description="how much longer a pod takes beside neighbours that take the whole node: 0.5 is half as long "
         "again; in proportion where they take less"
     )
-    resource: str = Field("cpu", description="of what: `cpu`, `memory` or another resource of the node")
-    by: Literal["usage", "requests"] = Field("usage", description="what they use now, or what they request")
+    resource: str = Field("cpu", description="the contended resource: `cpu`, `memory` or another resource of the node")
+    by: Literal["usage", "requests"] = Field("usage", description="whether the neighbours' usage or requests count")
 
 
 class Pairs(Options):
@@ -83,7 +83,7 @@ class RunTimeOptions(Options):
         "gang down to its `gang_min`",
     )
     model: str | None = Field(None, description="a class of your own: `path/to/file.py:Class`")
-    args: dict[str, Any] = Field({}, description="arguments of that class")
+    args: dict[str, Any] = Field({}, description="arguments of the class in `model`")
     gangs: Literal["each", "lockstep"] = Field(
         "each", description="`lockstep`: all pods of a gang run as fast as the slowest of them"
     )

@@ -23,8 +23,8 @@ _NEED = feature_need("run_time", "a run-time model", "set the key `run_time` in 
     needs=(_NEED,),
 )
 def interference_mean(run: RunTables) -> float:
-    """Time that pods ran over the time they would have run alone on their node, mean over pods. Defined for runs with
-    `run_time`, as are the next two."""
+    """Time that pods ran over the time they would have run alone on their node, mean over pods. Requires
+    ``run_time``."""
     return _slowdown(run, "mean")
 
 
@@ -37,7 +37,7 @@ def interference_mean(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def interference_p99(run: RunTables) -> float:
-    """99th percentile of the slowdown by interference."""
+    """99th percentile of the slowdown by interference. Requires ``run_time``."""
     return _slowdown(run, "p99")
 
 
@@ -50,7 +50,7 @@ def interference_p99(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def run_time_factor(run: RunTables) -> float:
-    """Total run time over nominal run time, which reflects interference and node speed."""
+    """Total run time over nominal run time, which reflects interference and node speed. Requires ``run_time``."""
     rows = run.of_measured_jobs("run_times")
     return math.nan if rows is None or not rows["work_s"].sum() else float(rows["run_s"].sum() / rows["work_s"].sum())
 

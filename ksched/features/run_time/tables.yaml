@@ -4,9 +4,9 @@ recorded:
     columns:
       t_begin_us: [time, "When its first container started."]
       t_end_us: [time, "When its last container ended or was stopped."]
-      pod: [text, "Namespace and name."]
-      workload: [text, "As in `pods`."]
-      node: [text, "The node it ran on."]
+      pod: [string, "Namespace and name."]
+      workload: [string, "As in `pods`."]
+      node: [string, "The node it ran on."]
       run_s: [number, "How long it ran.", s of virtual time]
       alone_s: [number, "How long the same work would have taken on this node without neighbours, by the speed at its
         end.", s of virtual time]

@@ -18,7 +18,7 @@ _NEED = feature_need("topology", "topology levels", "set the key `topology` in a
 )
 def domains_spanned(run: RunTables) -> dict[str, float]:
     """Number of domains that hold the pods of a gang, by topology level, as a mean over the gangs that started. The
-    last attempt of each replica counts. Defined for runs with `topology` or a topology policy, as are the next two."""
+    last attempt of each replica counts. Requires ``topology`` or a topology policy."""
     return {level: float(counts.mean()) for level, counts in _spans(run).items()}
 
 
@@ -31,14 +31,15 @@ def domains_spanned(run: RunTables) -> dict[str, float]:
     needs=(_NEED,),
 )
 def gangs_in_one_domain(run: RunTables) -> dict[str, float]:
-    """Share of the gangs that started whose pods are all in one domain, by topology level."""
+    """Share of the gangs that started whose pods are all in one domain, by level of ``topology`` or a topology
+    policy."""
     return {level: 100 * float((counts == 1).mean()) for level, counts in _spans(run).items()}
 
 
 @metric("empty_domains", title="Empty domains, mean", unit="", term="empty domains", needs=(_NEED,))
 def empty_domains(run: RunTables) -> dict[str, float]:
-    """Time average of the number of domains that have nodes and no pods, by topology level. Jobs that wait also leave
-    domains empty, so read it together with the wait."""
+    """Time average of the number of domains that have nodes and no pods, by level of ``topology`` or a topology policy.
+    Jobs that wait also leave domains empty, so read it together with the wait."""
     begin, end = run.interval_us
     levels = _domains(run)
     if not levels or end <= begin:

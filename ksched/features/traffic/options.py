@@ -88,7 +88,7 @@ class RoundTrip(Options):
     """The round trip between two sites. It holds in both directions, unless the other is listed too."""
 
     source: str = Field(min_length=1, description="a node, a zone, a region or a site outside the cluster")
-    target: str = Field(min_length=1, description="another, or the same")
+    target: str = Field(min_length=1, description="the destination site, which may equal `source`")
     time: Duration = Field(description="the round trip")
 
 
@@ -115,9 +115,10 @@ class TrafficOptions(Options):
     latency: Latencies = Field(Latencies(), description="round-trip times between pods")
     round_trips: tuple[RoundTrip, ...] | str = Field(
         (),
-        description="between nodes, zones or regions, instead of `latency.far`: a list, a table of pairs or a square",
+        description="round-trip times between nodes, zones or regions, instead of `latency.far`: a list, a table of "
+        "pairs or a matrix",
     )
-    timeout: Duration = Field(1 * SECOND, description="request timeout; a later answer is lost")
+    timeout: Duration = Field(1 * SECOND, description="request timeout; a later response counts as lost")
     retries: NonNegativeInt = Field(0, description="number of retries before a request is lost")
     endpoints: Literal["current", "synced"] | None = Field(
         None,

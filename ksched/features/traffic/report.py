@@ -42,7 +42,7 @@ def _with_recorded(declared: Metric) -> Metric:
 @_with_recorded
 @metric("lost_requests", title="Lost requests", unit="%", better="lower", term="request loss", needs=(_NEED,))
 def lost_requests(run: RunTables) -> float:
-    """Share of the requests between workloads that no pod answered."""
+    """Share of the requests between workloads that got no response."""
     rows = _measured(run)
     if rows is None or not rows["requests"].sum():
         return math.nan
@@ -52,7 +52,7 @@ def lost_requests(run: RunTables) -> float:
 @_with_recorded
 @metric("request_latency_mean", title="Request latency, mean", unit="s", better="lower", needs=(_NEED,))
 def request_latency_mean(run: RunTables) -> float:
-    """Mean time from a request to its answer, over those that were answered."""
+    """Mean time from a request to its response, excluding lost requests."""
     rows = _answered(run)
     return math.nan if rows is None else float(np.average(rows["latency_us"], weights=rows["requests"])) / 1e6
 
@@ -60,7 +60,7 @@ def request_latency_mean(run: RunTables) -> float:
 @_with_recorded
 @metric("request_latency_p99", title="Request latency, p99", unit="s", better="lower", needs=(_NEED,))
 def request_latency_p99(run: RunTables) -> float:
-    """99th percentile of the latency of answered requests."""
+    """99th percentile of request latency, excluding lost requests."""
     rows = _answered(run)
     if rows is None:
         return math.nan
@@ -78,7 +78,7 @@ def request_latency_p99(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def traffic_between_nodes(run: RunTables) -> float:
-    """Bytes of requests and answers that left their node, those between zones included."""
+    """Bytes of requests and responses that left their node, those between zones included."""
     rows = _answered(run)
     return math.nan if rows is None else float(rows.loc[rows["reached"] != "node", "bytes"].sum()) / GIB
 
@@ -93,7 +93,7 @@ def traffic_between_nodes(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def traffic_between_zones(run: RunTables) -> float:
-    """Bytes of requests and answers that left their zone, which clouds charge for."""
+    """Bytes of requests and responses that left their zone, which clouds charge for."""
     rows = _answered(run)
     return math.nan if rows is None else float(rows.loc[rows["reached"] == "far", "bytes"].sum()) / GIB
 
@@ -136,8 +136,8 @@ def local_traffic(run: RunTables) -> float:
 @_with_recorded
 @_of_traffic("traffic_leaving_node", title="Traffic leaving its node")
 def traffic_leaving_node(run: RunTables) -> float:
-    """The rest of the traffic, including that of replicas which wait for a node. Calls count by their bytes if all have
-    a size, and otherwise by their rate."""
+    """Share of the traffic that leaves the caller's node, including that of replicas which wait for a node. Calls count
+    by their bytes if all have a size, and otherwise by their rate."""
     return 100 - _percent(run, "on_node")
 
 

@@ -36,8 +36,8 @@ _MENTION = re.compile(r"""^[^#\n]*\bkind["']?\s*:\s*["']?KubeSchedulerConfig|^cl
 
 
 class PluginEntry(CamelOptions):
-    """A plugin enabled or disabled at a point, by ``name``: of an installed plugin, ``module:Class`` or
-    ``path/to/file.py:Class``, relative to the profile. ``weight`` only matters where it scores, 0 means 1.
+    """A plugin enabled or disabled at a point. ``name``: an installed plugin, ``module:Class`` or
+    ``path/to/file.py:Class``, relative to the profile. ``weight``: multiplies the plugin's score; 0 means 1.
     """
 
     name: str
@@ -91,7 +91,7 @@ class Plugins(CamelOptions):
 
 
 class PluginConfig(CamelOptions):
-    """Arguments of one plugin: ``args`` as defined by its model, ``name`` the plugin's own, wherever its file is."""
+    """Arguments of one plugin. ``name``: the plugin's name, without its file. ``args``: the plugin's arguments."""
 
     name: str
     args: dict[str, Any] = Field(default={})
@@ -117,9 +117,8 @@ class ProfileSpec(CamelOptions):
 
 
 class ManagedResource(CamelOptions):
-    """An extended resource by ``name`` that only the extender knows about; with ``ignoredByScheduler``
-    NodeResourcesFit ignores it.
-    """
+    """An extended resource that the extender manages. ``name``: the resource's name. ``ignoredByScheduler``:
+    NodeResourcesFit ignores the resource."""
 
     name: str
     ignored_by_scheduler: bool = False
@@ -135,11 +134,11 @@ class ManagedResource(CamelOptions):
 class ExtenderSpec(CamelOptions):
     """A scheduler extender webhook (upstream: Extender in config/v1/types.go).
 
-    ``urlPrefix`` is ``http://host:port/path`` or ``python:module:function``. ``httpTimeout`` is a Go duration;
-    0 means 5 s. ``filterVerb``, ``prioritizeVerb``, ``preemptVerb`` and ``bindVerb`` are appended to the prefix; an
-    empty one is not called. ``weight`` multiplies its scores. ``nodeCacheCapable``: it receives node names instead of
-    nodes. ``ignorable``: a pod can be placed when it does not answer. ``managedResources``: it is called only for pods
-    that request one of them. ``enableHTTPS`` and ``tlsConfig`` are not supported.
+    ``urlPrefix``: ``http://host:port/path`` or ``python:module:function``. ``httpTimeout``: a Go duration;
+    0 means 5 s. ``filterVerb``, ``prioritizeVerb``, ``preemptVerb`` and ``bindVerb``: path under ``urlPrefix``; empty:
+    not called. ``weight``: multiplies the extender's scores. ``nodeCacheCapable``: it receives node names instead of
+    nodes. ``ignorable``: scheduling continues if the extender does not respond. ``managedResources``: it is called only
+    for pods that request one of them. ``enableHTTPS`` and ``tlsConfig``: not supported.
     """
 
     url_prefix: str
@@ -207,13 +206,13 @@ class ClientRateLimit(NamedTuple):
 class ConfigurationSpec(CamelOptions):
     """A KubeSchedulerConfiguration file.
 
-    ``apiVersion`` and ``kind`` must have their default values. ``percentageOfNodesToScore``: the search ends when that
+    ``apiVersion`` and ``kind``: must have the default value. ``percentageOfNodesToScore``: the search ends when that
     share of the nodes was found feasible; 0 is upstream's adaptive sampling, upstream's own default.
-    ``podInitialBackoffSeconds``, ``podMaxBackoffSeconds``: back-off of an unschedulable pod, doubled each time.
-    ``clientConnection``: its ``qps`` (default 50; negative: no limit) and ``burst`` (default 100) apply with the
-    cluster option ``scheduler.rate_limit``, which the preset ``realistic`` sets; upstream's other keys are ignored.
-    ``autoscaler``: ksched's own, with the settings that a policy gives its autoscaler.
-    ``parallelism``, ``leaderElection``, ``enableProfiling``, ``enableContentionProfiling``,
+    ``podInitialBackoffSeconds``: initial back-off of an unschedulable pod, doubled each time. ``podMaxBackoffSeconds``:
+    maximum back-off of an unschedulable pod. ``clientConnection``: its ``qps`` (default 50; negative: no limit) and
+    ``burst`` (default 100) apply with the cluster option ``scheduler.rate_limit``, which the preset ``realistic`` sets;
+    upstream's other keys are ignored. ``autoscaler``: ksched's own, with the settings that a policy gives its
+    autoscaler. ``parallelism``, ``leaderElection``, ``enableProfiling``, ``enableContentionProfiling``,
     ``delayCacheUntilActive``: accepted and ignored.
     """
 

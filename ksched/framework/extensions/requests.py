@@ -36,7 +36,7 @@ class RunningWorkload(Protocol):
 
     @property
     def pods(self) -> tuple[PodView, ...]:
-        """Those that have a node and are not being stopped, the oldest first."""
+        """The workload's pods that have a node and are not terminating, the oldest first."""
 
     @property
     def running_s(self) -> FloatArray:

@@ -38,7 +38,7 @@ class SchedulingQueue:
 
     ``sort_key(pod, queued_at)`` orders the active queue, ``pre_enqueue(pod)`` keeps gated pods out of it, and
     ``events`` maps plugin name -> the events that may help a pod it rejected. With ``order_changes`` keys may change
-    while pods wait: all are recomputed before each pop. ``shipped`` names the plugins that ksched ships.
+    while pods wait: all are recomputed before each pop. ``shipped`` names the built-in plugins.
     """
 
     def __init__(

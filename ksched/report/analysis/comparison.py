@@ -121,7 +121,7 @@ class Comparison:
         failed_metrics: The first failure of each omitted metric.
         primary: The (metric, part) that are tested.
         declared: Whether the experiment chose them.
-        question: The metrics that answer the comparison, as the experiment or else the workload chose them.
+        question: The primary metrics, as the experiment or else the workload chose them.
         cells: The axes of each (policy, workload), without the seed.
         refusals: Why a (policy, workload) placed no pod. Only its numbers of pods and jobs are compared.
         work: The work done, by (policy, workload) and seed.
@@ -249,7 +249,8 @@ class Comparison:
         return kinds.pop() if len(kinds) == 1 else "replicate"
 
     def shortfalls(self, policy: str, workload: str) -> dict[str, Gap]:
-        """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any bars a win."""
+        """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any entry disqualifies
+        it."""
         return gaps_to_others(policy, {name: self.work.get((name, workload), {}) for name in self.policies})
 
     def idling(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Gap]:

@@ -435,21 +435,21 @@ class Answer:
     """The summary of a comparison. ``str(answer)`` is its headline, followed by its warnings. It can be pickled.
 
     Attributes:
-        column: The metric that answers the question.
+        column: The primary metric.
         baseline: The policy that the others are compared with.
         workloads: The title of each workload, by its name.
         replicate_name: What a pair of runs is, such as "seed" or "period".
-        findings: One for each workload and each policy that the answer is about: those under study, or else the best.
+        findings: One for each workload and each policy in the summary: those under study, or else the best.
             A policy that is swept is represented by its best variant.
         is_baseline_best: Whether no policy is under study, and none has a better value than the baseline.
         obstacle: Why there are no findings, with its ``details``.
-        bars: The policies that did less work than another, or broke a rule.
+        bars: The disqualified policies, which did less work than another or broke a rule.
         refusals: Why a policy placed no pod, by (policy, workload).
         leading: The policies that lead by their mean rank over many workloads.
         assumptions: What the runs took for granted.
         compared: The axes whose values are compared, if these are not policies.
         columns: The metrics of the summary table, one for each row. ``key_columns`` is the same.
-        service_columns: The same metrics if services bear the risks, and otherwise none.
+        service_columns: Equal to ``columns`` if risks are measured per service; otherwise empty.
         warnings: What may make the result wrong, the most important first. Each has a ``kind`` and a ``text``.
         curves: The sweeps of a decision time, and the other sweeps that cross the baseline.
 

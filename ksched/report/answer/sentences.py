@@ -60,7 +60,7 @@ VERDICT_NAMES = {
 _MOST_NAMED = 3
 _DISAGREE = "no winner without prices"
 _OBSTACLES = {
-    Obstacle.NO_VALUE: "No answer: no run has a value of {details}.",
+    Obstacle.NO_VALUE: "No result: no run has a value of {details}.",
     Obstacle.ONE_POLICY: "Only {details} has finished runs, so there is nothing to compare it with.",
     Obstacle.NO_PAIRS: "No run can be paired with a finished run of {baseline}.",
     Obstacle.NO_DIFFERENCE: "No difference: every metric is equal under all policies.",
@@ -818,7 +818,7 @@ def _factors(cpu: float, memory: float) -> str:
 def _node_pools(answer: Answer) -> Iterator[Sentence]:
     assumptions = answer.assumptions
     if assumptions.guessed_pools:
-        guess = f"The trace lacks today's NodePools ({names(assumptions.guessed_pools)}), so they are guessed"
+        guess = f"The trace lacks the current NodePools ({names(assumptions.guessed_pools)}), so they are guessed"
         yield Advised(guess, "`--baseline FILE` gives the real ones")
     if assumptions.estimated_types:
         types = count(assumptions.estimated_types, "instance type")

@@ -83,7 +83,7 @@ def saving_of_patches(finding: Finding) -> Iterator[str]:
     shown = pair_scale(result.unit, result.value, result.other_value)
     value = shown.value(patches.value)
     if not math.isnan(patches.today):
-        value += f" against {shown.value(patches.today)} with today's requests"
+        value += f" against {shown.value(patches.today)} with the current requests"
     change = _change_by(patches, result)
     opening = "Its patch alone gives" if patches.offered == 1 else f"Its {patches.offered:,} patches alone give"
     if money := monthly(result, change):

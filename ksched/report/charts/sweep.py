@@ -238,7 +238,7 @@ def _figure(comparison: Comparison, axis: str, axis_unit: str) -> list[Figure]:
     if ringed:
         marked += " A ringed point did less work than another or exceeds a risk limit, and cannot be the best."
     if boxed:
-        marked += " A boxed point has no verdict because of an objection, which the table of all metrics states."
+        marked += " A boxed point has no verdict because its test is unreliable; the table of all metrics says why."
     caption = f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean. {marked}"
     return [Figure(f"sweep-{axis}", f"Sweep of {axis}", caption, spec)]
 

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 from ksched.common.documents import read_document
 
-ColumnType = Literal["integer", "number", "text", "yes or no", "list"]
+ColumnType = Literal["integer", "number", "string", "boolean", "list"]
 
 
 class ResultColumn(NamedTuple):

@@ -396,7 +396,7 @@ class RunTables:
 
     @cached_property
     def pods(self) -> pd.DataFrame:
-        """One row per attempt of a replica. Tables stored by earlier versions are corrected to today's schema."""
+        """One row per attempt of a replica. Tables stored by earlier versions are converted to the current schema."""
         return self._table("pods")
 
     @cached_property
@@ -587,7 +587,7 @@ class Results:
 
     @property
     def question(self) -> str:
-        """The question the experiment asks, in its author's words; may be empty."""
+        """The research question from the experiment file; may be empty."""
         return " ".join(str(self.experiment.get("question") or self.plan.get("question") or "").split())
 
     @property

@@ -5,8 +5,8 @@ recorded:
   pods:
     row: "One row per pod, in order of creation. A pod is one attempt of a replica."
     columns:
-      pod: [text, "Namespace and name."]
-      workload: [text, "Job, service or other owner that the trace names; if there is none, the pod."]
+      pod: [string, "Namespace and name."]
+      workload: [string, "Job, service or other owner that the trace names; if there is none, the pod."]
       index: [integer, "Index within its workload, from 0."]
       incarnation: [integer, "Number of earlier pods with this workload and index."]
       t_create_us: [time, "When it was created in the api-server."]
@@ -14,19 +14,19 @@ recorded:
       t_running_us: [time, "When its kubelet reported it running; null: never."]
       t_finished_us: [time, "When it completed; null: it did not, or was stopped or failed."]
       t_deleted_us: [time, "When it was removed from the api-server; null: it still existed at the end, or it had ended and was left to the garbage collector."]
-      node: [text, "The node it was bound to; null: none."]
-      outcome: [text, "scheduled; unschedulable (tried, no node); pending (not tried yet); gated; preempted; evicted;
+      node: [string, "The node it was bound to; null: none."]
+      outcome: [string, "scheduled; unschedulable (tried, no node); pending (not tried yet); gated; preempted; evicted;
         failed (bound, then its containers failed, the node refused it, or it was lost with the node)."]
-      reason: [text, "Why it is unschedulable, was evicted (such as Descheduled) or failed; else null."]
+      reason: [string, "Why it is unschedulable, was evicted (such as Descheduled) or failed; else null."]
       attempts: [integer, "Number of scheduling attempts."]
       cpu_milli: [integer, "CPU request.", millicores]
       memory_b: [integer, "Memory request.", bytes]
       gpu_milli: [integer, "GPU request, summed over devices.", thousandths of a device]
       gpu_count: [integer, "GPU devices it takes a share of.", devices]
       priority: [integer, "Numeric priority; higher goes first."]
-      censored: [yes or no, "Right-censored: still active at the end of a timed replay, or its run time in the trace is
+      censored: [boolean, "Right-censored: still active at the end of a timed replay, or its run time in the trace is
         incomplete."]
-      job: [text, "The job it belongs to, as in `jobs`."]
+      job: [string, "The job it belongs to, as in `jobs`."]
       replica: [integer, "The replica that it is an attempt of; -1: a controller created it in excess."]
       t_end_us: [time, "When it released its node or left the queue, for any reason; null: it had not. On a crashed
         node, this can be after its replacement started."]
@@ -34,12 +34,12 @@ recorded:
       useful_s: [number, "Work that this attempt contributed to its replica.", s at nominal speed]
       wasted_s: [number, "Work that was lost, and restart overhead.", s at nominal speed]
       disk_b: [integer, "Request of ephemeral storage.", bytes]
-      original_job: [text, "The name of its job in the trace or job table, also where a draw repeats the job."]
-      labels: [text, "Its labels, as in `app=web,tier=front`, without those by which controllers identify pods."]
-      is_daemon: [yes or no, "Whether it is a DaemonSet's pod or a static pod."]
+      original_job: [string, "The name of its job in the trace or job table, also where a draw repeats the job."]
+      labels: [string, "Its labels, as in `app=web,tier=front`, without those by which controllers identify pods."]
+      is_daemon: [boolean, "Whether it is a DaemonSet's pod or a static pod."]
       preferred_weight: [integer, "Sum of the weights of its preferred node affinity that its node matched when it was
         bound; null: it has no such affinity, or no node."]
-      best_weight: [integer, "The highest such sum of any node at that time, or at its creation if it was never bound;
+      best_weight: [integer, "The highest `preferred_weight` of any node when it was bound, or at its creation if it was never bound;
         null: it has no preferred node affinity."]
       untolerated_taints: [integer, "PreferNoSchedule taints that its node had when it was bound, and that it does not
         tolerate; null: it has no node, or no node of the run had such a taint. cluster-autoscaler's own does not count."]
@@ -47,24 +47,24 @@ recorded:
   nodes:
     row: "One row per lifetime of a node, in order of joining. A change of its capacity begins a new row."
     columns:
-      node: [text, "Name."]
+      node: [string, "Name."]
       t_add_us: [time, "When it joined."]
       t_remove_us: [time, "When it left; null: never."]
       cpu_milli: [integer, "Allocatable CPU.", millicores]
       memory_b: [integer, "Allocatable memory.", bytes]
       pods: [integer, "Pod slots.", pods]
       gpu_count: [integer, "GPU devices.", devices]
-      gpu_model: [text, "Model of its GPUs; empty: none or unknown."]
-      zone: [text, "Label topology.kubernetes.io/zone; empty: none."]
+      gpu_model: [string, "Model of its GPUs; empty: none or unknown."]
+      zone: [string, "Label topology.kubernetes.io/zone; empty: none."]
       final_cpu_milli: [integer, "CPU requested by its pods at the end.", millicores]
       final_memory_b: [integer, "Memory requested by its pods at the end.", bytes]
       final_pods: [integer, "Pods on it at the end.", pods]
       final_gpu_milli: [integer, "GPU requested by its pods at the end.", thousandths of a device]
       disk_b: [integer, "Allocatable ephemeral storage.", bytes]
-      labels: [text, "Its labels when the row begins, as in `disk=ssd,pool=a`."]
-      taints: [text, "Its taints at that time, as in `spare=true:PreferNoSchedule`, separated by commas."]
-      preferred_labels: [text, "Those of its labels that the preferred node affinity of some pod names."]
-      pool: [text, "Its pool, as `ksched capacity` names it; null: a node group's machine, which is in `node_costs`."]
+      labels: [string, "Its labels when the row begins, as in `disk=ssd,pool=a`."]
+      taints: [string, "Its taints when the row begins, as in `spare=true:PreferNoSchedule`, separated by commas."]
+      preferred_labels: [string, "Its labels that the preferred node affinity of some pod names."]
+      pool: [string, "Its pool, as `ksched capacity` names it; null: a node group's machine, which is in `node_costs`."]
       price: [number, "Its price; null: none was given, or it is in `node_costs`.", "currency per hour"]
 
   decisions:
@@ -74,18 +74,18 @@ recorded:
     columns:
       seq: [integer, "Number of the decision, from 0."]
       t_us: [time, "When it was made."]
-      pod: [text, "Namespace and name."]
-      workload: [text, "As in `pods`."]
+      pod: [string, "Namespace and name."]
+      workload: [string, "As in `pods`."]
       attempt: [integer, "Scheduling attempt of this pod, from 1."]
-      result: [text, "scheduled, unschedulable or error."]
-      node: [text, "The node chosen; null: none."]
+      result: [string, "scheduled, unschedulable or error."]
+      node: [string, "The node chosen; null: none."]
       evaluated: [integer, "Nodes evaluated by the filters.", nodes]
       feasible: [integer, "Nodes that passed every filter.", nodes]
       score: [integer, "Total of the chosen node; null where nothing was scored.", points]
       tied: [integer, "Nodes that shared the best total, the chosen one included.", nodes]
       top: [list, "The best nodes, each with `total` and `scores`: plugin to weighted points."]
       rejections: [list, "`plugin`, `reason` and number of `nodes` it was the first to reject. Nodes that preemption cannot help have entries of their own."]
-      nominated_node: [text, "The node nominated by preemption; null: none."]
+      nominated_node: [string, "The node nominated by preemption; null: none."]
       victims: [list, "Preemption victims (namespace and name)."]
 
   samples:
@@ -117,30 +117,30 @@ recorded:
         share of the cluster's capacity]
       stranded_gpu: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: GPU.", share
         of the cluster's capacity]
-      stranded_disk: [number, "Likewise for disk; null unless pods request it.", share of the cluster's capacity]
+      stranded_disk: [number, "Free disk on nodes where the trace's expected pod does not fit; null unless pods request disk.", share of the cluster's capacity]
 
   events:
     row: "One row per Kubernetes event, in order of first occurrence. With `replay: {decisions: none}` it has no rows."
     columns:
       t_us: [time, "When it first occurred."]
-      kind: [text, "Kind of the object, for example Pod."]
-      object: [text, "Namespace and name of the object."]
-      reason: [text, "For example FailedScheduling."]
-      message: [text, "kube-scheduler's sentence."]
+      kind: [string, "Kind of the object, for example Pod."]
+      object: [string, "Namespace and name of the object."]
+      reason: [string, "For example FailedScheduling."]
+      message: [string, "kube-scheduler's sentence."]
       count: [integer, "Number of occurrences."]
 
   jobs:
     row: "One row per submitted job (a pod, a gang or a workload with replicas), in order of submission."
     columns:
-      job: [text, "Its name in the trace."]
+      job: [string, "Its name in the trace."]
       replicas: [integer, "Pods it asked for.", pods]
       t_submit_us: [time, "When the trace submitted it, which is after the jobs it depends on have ended."]
       t_start_us: [time, "When its first replica started; null: never."]
       t_end_us: [time, "When its last replica ended; null: not before the run ended."]
-      state: [text, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
+      state: [string, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
         memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
         run ended); deleted (started, then deleted by the trace, as services are)."]
-      reason: [text, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
+      reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
       wait_s: [number, "Total wait, over all attempts, of the replica that waited longest.", s]
       jct_s: [number, "Job completion time: submission to end; null unless it completed.", s]
       nominal_s: [number, "Its JCT without waiting, at nominal speed; null: as in `replicas`.", s]
@@ -158,23 +158,23 @@ recorded:
     row: "One row per pod that a job asked for, over all its attempts. `workload` and `replica` identify it in every
       run."
     columns:
-      job: [text, "As in `jobs`."]
-      workload: [text, "As in `pods`."]
+      job: [string, "As in `jobs`."]
+      workload: [string, "As in `pods`."]
       replica: [integer, "Its number in the workload."]
       t_submit_us: [time, "When the trace submitted it."]
       t_create_us: [time, "When its first pod was created; null: never."]
       t_start_us: [time, "When it was first bound to a node that accepted it; null: never."]
       t_end_us: [time, "When it completed, was lost or was deleted; null: not before the run ended."]
-      state: [text, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
+      state: [string, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
         memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
         run ended); deleted (started, then deleted by the trace, as services are)."]
-      reason: [text, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
+      reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
       wait_s: [number, "Time without a node from submission to its end, or to the end of the run.", s]
       nominal_s: [number, "Run time according to the trace; null: unknown, or until deleted.", s]
       restarts: [integer, "Pods created after the first.", pods]
       preemptions: [integer, "Pods that were preempted.", pods]
-      useful_s: [number, "Sum over its pods; 0 if it was lost before its end.", s at nominal speed]
-      wasted_s: [number, "All other work of its pods.", s at nominal speed]
+      useful_s: [number, "Useful work of its pods; 0 if it was lost before its end.", s at nominal speed]
+      wasted_s: [number, "Work that was lost, and restart overhead.", s at nominal speed]
       cpu_milli: [integer, "CPU request.", millicores]
       memory_b: [integer, "Memory request.", bytes]
       gpu_milli: [integer, "GPU request, summed over devices.", thousandths of a device]
@@ -183,17 +183,17 @@ optional:
   submitters:
     row: "One row per workload in a timed replay, if the trace has submitters or deadlines."
     columns:
-      workload: [text, "As in `pods`."]
-      user: [text, "Who submitted it; null: unknown."]
-      tenant: [text, "Organisation of the user; null: unknown."]
-      queue: [text, "Queue it was submitted to; null: unknown."]
+      workload: [string, "As in `pods`."]
+      user: [string, "Who submitted it; null: unknown."]
+      tenant: [string, "Organisation of the user; null: unknown."]
+      queue: [string, "Queue it was submitted to; null: unknown."]
       t_deadline_us: [time, "When it should be done; null: it has no deadline."]
 
   recorded_nodes:
     row: "One row per lifetime of a node in the history of a cluster whose nodes come and go. Empty if the trace was
       edited or resampled."
     columns:
-      node: [text, "Name."]
+      node: [string, "Name."]
       t_from_us: [time, "When it joined, or the replay began."]
       t_to_us: [time, "When it left, or the history ended."]
 
@@ -201,11 +201,11 @@ optional:
     row: "One row per lifetime of a node in a cluster's history, and one per period in which it was in use. Absent if
       the trace was resampled, or edited other than by a window or prices."
     columns:
-      node: [text, "Name."]
-      in_use: [yes or no, "Whether this is a period in which it had a pod other than a DaemonSet's or a static one."]
+      node: [string, "Name."]
+      in_use: [boolean, "Whether this is a period in which it had a pod other than a DaemonSet's or a static one."]
       t_from_us: [time, "When the period began."]
       t_to_us: [time, "When it ended."]
-      pool: [text, "As in `nodes`."]
+      pool: [string, "As in `nodes`."]
       cpu_milli: [integer, "Allocatable CPU.", millicores]
       memory_b: [integer, "Allocatable memory.", bytes]
       gpu_count: [integer, "GPU devices.", devices]
@@ -215,77 +215,77 @@ optional:
     row: "One row per job that the trace deleted before it had started, if there are any. Timed replays submit and
       delete it likewise, but it does not count as work."
     columns:
-      job: [text, "As in `jobs`."]
+      job: [string, "As in `jobs`."]
 
   plugin_effects:
     row: "One row per filter and score of a profile, and one for the tie-break. They count the first and the successful
       attempt of a sample of the pods: one in 200, but about 32 at least and half at most."
     columns:
-      profile: [text, "The profile's `schedulerName`."]
-      plugin: [text, "The plugin, or `tie-break`."]
-      point: [text, "`filter`, which includes PreFilter; `score`; `tie-break`; or `requests`, and an autoscaler's `offeringScore` or `consolidation`, whose decisions are all counted."]
+      profile: [string, "The profile's `schedulerName`."]
+      plugin: [string, "The plugin, or `tie-break`."]
+      point: [string, "`filter`, which includes PreFilter; `score`; `tie-break`; or `requests`, and an autoscaler's `offeringScore` or `consolidation`, whose decisions are all counted."]
       decisions: [integer, "The sampled decisions; for a score and the tie-break, those with several feasible nodes."]
       rejected_some: [integer, "The filter rejected a node that the filters before it had kept."]
-      rejected_all: [integer, "It rejected all of these, so the pod found no node."]
+      rejected_all: [integer, "The filter rejected all remaining nodes, so the pod found no node."]
       tied: [integer, "The score gave all feasible nodes the same whole number, or skipped the pod."]
       decided: [integer, "Without the score, a node that lost could have won. For the tie-break: several nodes had the best total."]
       outvoted: [integer, "The score preferred another node to the chosen one."]
       truncated: [integer, "The chosen node would have lost if the score had not been cut to a whole number."]
       refused: [integer, "The rule refused a consolidation."]
       lowered: [integer, "The plugin lowered a request of the pod."]
-      raised: [integer, "It raised one."]
-      replaced: [integer, "Running pods that were evicted at its wish."]
+      raised: [integer, "The plugin raised a request of the pod."]
+      replaced: [integer, "Running pods that the plugin had evicted."]
 
   plugin_values:
     row: "One row per call of `record` by a plugin, if there was any. Each keyword adds a column, which is empty where a
       call left it out."
     columns:
       t_us: [time, "When it was called."]
-      plugin: [text, "The plugin; empty for `objects.record`."]
-      pod: [text, "Namespace and name of the cycle's pod; empty without a cycle."]
+      plugin: [string, "The plugin; empty for `objects.record`."]
+      pod: [string, "Namespace and name of the cycle's pod; empty without a cycle."]
 
   recorded:
     row: "One row per job whose real schedule is in the trace, unless edits changed the load or the nodes."
     columns:
-      job: [text, "As in `jobs`."]
+      job: [string, "As in `jobs`."]
       wait_s: [number, "Real wait of the replica that waited longest, over all its attempts; null: the job never started.", s]
       jct_s: [number, "Real job completion time; null: unknown.", s]
       restarts: [integer, "Real pods that were interrupted on a node and replaced; null unless the trace is a cluster's history."]
-      completed: [yes or no, "Whether the last attempt of every replica ran, however it ended. False for a service."]
+      completed: [boolean, "Whether the last attempt of every replica ran, however it ended. False for a service."]
       censored_wait_s: [number, "The wait so far, if a replica was waiting when it was deleted or the record ended; else null.", s]
 
 listings:
   runs:
     row: "One row per cell of the experiment's grid; joins the other tables under `tables/` by `run`."
     columns:
-      <axis>: [text, "The value's name on this axis."]
-      run: [text, "The run, as the partitions under `tables/` call it."]
-      run_id: [text, "The run's id: the name of its folder under `runs/`."]
-      status: [text, "done, failed or missing."]
+      <axis>: [string, "The value's name on this axis."]
+      run: [string, "The run, as the partitions under `tables/` call it."]
+      run_id: [string, "The run's id: the name of its folder under `runs/`."]
+      status: [string, "done, failed or missing."]
 
   ksched.results(DIR):
     row: "One row per run; also what `ksched results DIR` shows."
     columns:
-      <axis>: [text, "The value's name on this axis."]
-      run_id: [text, "The run's id."]
-      status: [text, "done, failed, missing, or stale (not in the current plan)."]
-      kubernetes: [text, "The version whose scheduler and api-server were modelled."]
+      <axis>: [string, "The value's name on this axis."]
+      run_id: [string, "The run's id."]
+      status: [string, "done, failed, missing, or stale (not in the current plan)."]
+      kubernetes: [string, "The version whose scheduler and api-server were modelled."]
       n_pods: [integer, "Rows of `pods`.", pods]
       n_decisions: [integer, "Rows of `decisions`; with `decisions: none`, attempts."]
       t_end_s: [number, "When the run ended.", s of virtual time]
       wall_s: [number, "Elapsed time.", s of wall clock]
       cpu_s: [number, "CPU time of its process.", s]
       max_rss_mib: [number, "Peak memory of its process.", MiB]
-      error: [text, "The error's first line if it failed."]
+      error: [string, "The error's first line if it failed."]
 
   ksched.timing(DIR):
     row: "One row per run, plugin and extension point of runs made with `--profile-plugins`."
     columns:
-      <axis>: [text, "The value's name on this axis."]
-      run_id: [text, "The run's id."]
-      profile: [text, "The profile's schedulerName."]
-      plugin: [text, "The plugin."]
-      point: [text, "Extension point, as KubeSchedulerConfiguration names it."]
+      <axis>: [string, "The value's name on this axis."]
+      run_id: [string, "The run's id."]
+      profile: [string, "The profile's schedulerName."]
+      plugin: [string, "The plugin."]
+      point: [string, "Extension point, as KubeSchedulerConfiguration names it."]
       calls: [integer, "Number of calls."]
       seconds: [number, "Time spent, excluding nested calls of other plugins.", s of wall clock]
       rows: [integer, "Nodes evaluated, summed over calls.", nodes]
@@ -297,21 +297,21 @@ report:
   comparison:
     row: "One row per policy, workload, metric and part: the policy against the baseline."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      metric: [text, "The metric's name."]
-      part: [text, "Resource or reason; empty for a metric without parts."]
-      title: [text, "The metric's title."]
-      unit: [text, "Unit of value, baseline, diff, lo and hi."]
-      better: [text, "higher, lower or none: which direction is an improvement."]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      metric: [string, "The metric's name."]
+      part: [string, "Resource or reason; empty for a metric without parts."]
+      title: [string, "The metric's title."]
+      unit: [string, "Unit of value, baseline, diff, lo and hi."]
+      better: [string, "higher, lower or none: which direction is an improvement."]
       value: [number, "The policy's mean over the pairs, over all windows, or on a resampled trace itself.", "`unit`"]
       baseline: [number, "The baseline's mean over the same pairs.", "`unit`"]
       diff: [number, "value minus baseline.", "`unit`"]
-      lo: [number, "Lower bound of its 95% confidence interval; NaN for windows and resampled traces.", "`unit`"]
-      hi: [number, "Upper bound of its 95% confidence interval.", "`unit`"]
+      lo: [number, "Lower 95% confidence limit of `diff`; NaN for windows and resampled traces.", "`unit`"]
+      hi: [number, "Upper 95% confidence limit of `diff`.", "`unit`"]
       relative: [number, "diff over the baseline's mean.", "%"]
-      relative_lo: [number, "Lower bound of its 95% confidence interval.", "%"]
-      relative_hi: [number, "Upper bound of its 95% confidence interval.", "%"]
+      relative_lo: [number, "Lower 95% confidence limit of `relative`.", "%"]
+      relative_hi: [number, "Upper 95% confidence limit of `relative`.", "%"]
       effect: [number, "Hedges' g of the paired differences.", standard deviations]
       rank_biserial: [number, "Matched-pairs rank-biserial correlation.", -1 to 1]
       p: [number, "p of the paired t test.", 0 to 1]
@@ -319,70 +319,70 @@ report:
       p_permutation: [number, "p of the sign-flip permutation test.", 0 to 1]
       p_holm: [number, "p_typical, Holm-adjusted over the primary metrics; NaN for others.", 0 to 1]
       n: [integer, "Pairs.", pairs]
-      method: [text, "Method of the interval of diff; `trace bootstrap` marks a resampled trace."]
-      family: [text, "primary (part of the tested family of metrics) or secondary."]
-      verdict: [text, "better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable."]
-      note: [text, "Caveats for this row."]
-      comparable: [yes or no, "False if it favours the side that did less work, or the rules differ."]
+      method: [string, "Method of the interval of diff; `trace bootstrap` marks a resampled trace."]
+      family: [string, "primary (part of the tested family of metrics) or secondary."]
+      verdict: [string, "The test result: better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable."]
+      note: [string, "Caveats for this row."]
+      comparable: [boolean, "False if it favours the side that did less work, or the rules differ."]
       typical: [number, "The typical change where replicates differ (Hodges-Lehmann), or a resampled trace's own.", "% or `unit`"]
-      typical_lo: [number, "Lower bound of its 95% confidence interval (Wilcoxon, or the trace bootstrap).", "% or `unit`"]
-      typical_hi: [number, "Upper bound of its 95% confidence interval.", "% or `unit`"]
-      typical_is_relative: [yes or no, "Whether these three are ratios, in percent, or differences."]
-      p_typical: [number, "p of the test that the interval inverts, and the verdict rests on.", 0 to 1]
+      typical_lo: [number, "Lower 95% confidence limit of `typical` (Wilcoxon, or the trace bootstrap).", "% or `unit`"]
+      typical_hi: [number, "Upper 95% confidence limit of `typical`.", "% or `unit`"]
+      typical_is_relative: [boolean, "Whether `typical` and its limits are in percent."]
+      p_typical: [number, "p of the test behind `verdict` and the limits of `typical`.", 0 to 1]
       n_better: [integer, "Replicates in which the policy is better; higher if no direction is better. No evidence on a resampled trace.", pairs]
       n_tied: [integer, "Replicates in which both are equal.", pairs]
-      n_worse: [integer, "The other replicates.", pairs]
+      n_worse: [integer, "Replicates in which the policy is worse; lower if no direction is better.", pairs]
       p_variants: [number, "p_typical of a primary metric, corrected for the number of variants; NaN with only one.", 0 to 1]
 
   summary:
     row: "One row per policy, workload, metric and part: each policy by itself, the baseline too."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      metric: [text, "The metric's name."]
-      part: [text, "Resource or reason; empty for a metric without parts."]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      metric: [string, "The metric's name."]
+      part: [string, "Resource or reason; empty for a metric without parts."]
       n: [integer, "Seeds, windows, periods or draws in which the metric is defined.", runs]
-      mean: [number, "Their mean; for a trace that is also measured as a whole, that value.", of the metric]
-      sd: [number, "Their standard deviation; null if `n` is 1.", of the metric]
+      mean: [number, "Mean over the replicates; for a trace that is also measured as a whole, that value.", of the metric]
+      sd: [number, "Standard deviation over the replicates; null if `n` is 1.", of the metric]
       min: [number, "The smallest of the values in `mean`.", of the metric]
-      max: [number, "The largest of them.", of the metric]
+      max: [number, "The largest of the values in `mean`.", of the metric]
       replicate_n: [integer, "The number of seeds, windows, periods or draws, as `n`.", runs]
-      replicate_mean: [number, "Their mean.", of the metric]
-      replicate_sd: [number, "Their standard deviation.", of the metric]
-      replicate_min: [number, "The smallest of them.", of the metric]
-      replicate_max: [number, "The largest of them.", of the metric]
+      replicate_mean: [number, "Mean over the replicates.", of the metric]
+      replicate_sd: [number, "Standard deviation over the replicates.", of the metric]
+      replicate_min: [number, "Minimum over the replicates.", of the metric]
+      replicate_max: [number, "Maximum over the replicates.", of the metric]
 
   pairs:
     row: "One row per pair of runs, metric and part."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      seed: [text, "The seed of the pair."]
-      metric: [text, "The metric's name."]
-      part: [text, "Resource or reason; empty for a metric without parts."]
-      value: [number, "The policy's.", of the metric]
-      baseline: [number, "The baseline's.", of the metric]
-      diff: [number, "Their difference.", of the metric]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      seed: [string, "The seed of the pair."]
+      metric: [string, "The metric's name."]
+      part: [string, "Resource or reason; empty for a metric without parts."]
+      value: [number, "The policy's value.", of the metric]
+      baseline: [number, "The baseline's value.", of the metric]
+      diff: [number, "`value` minus `baseline`.", of the metric]
 
   per_run:
     row: "One row per run, metric and part."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      seed: [text, "The seed of the pair."]
-      run_id: [text, "The run's id."]
-      metric: [text, "The metric's name."]
-      part: [text, "Resource or reason; empty for a metric without parts."]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      seed: [string, "The seed of the pair."]
+      run_id: [string, "The run's id."]
+      metric: [string, "The metric's name."]
+      part: [string, "Resource or reason; empty for a metric without parts."]
       value: [number, "The metric's value; null: not defined for this run.", of the metric]
 
   overlap:
     row: "One row per pair of runs: how differently they placed the replicas they share, by last attempt."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      seed: [text, "The seed of the pair."]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      seed: [string, "The seed of the pair."]
       common: [integer, "Pods scheduled in both runs.", pods]
-      moved: [integer, "Those that are on another node than under the baseline.", pods]
+      moved: [integer, "Pods on another node than under the baseline.", pods]
       scheduled_here_only: [integer, "Scheduled by the policy alone.", pods]
       scheduled_there_only: [integer, "Scheduled by the baseline alone.", pods]
       finished_here_only: [integer, "Finished under the policy alone.", pods]
@@ -392,114 +392,114 @@ report:
   censoring:
     row: "One row per run: its censored observations."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      seed: [text, "The seed of the pair."]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      seed: [string, "The seed of the pair."]
       created: [integer, "Replicas: a pod and its replacements count once.", pods]
       never_scheduled: [integer, "Pods that never got a node.", pods]
       unfinished: [integer, "Pods still active at the end.", pods]
       horizon_s: [number, "When the run ended.", s of virtual time]
       never_scheduled_cpu: [number, "Share of the CPU demand that never got a node.", 0 to 1]
-      never_scheduled_memory: [number, "The same for memory.", 0 to 1]
-      never_scheduled_gpu: [number, "The same for GPUs.", 0 to 1]
-      still_running: [integer, "Those of `unfinished` that had started.", pods]
+      never_scheduled_memory: [number, "Share of the memory demand that never got a node.", 0 to 1]
+      never_scheduled_gpu: [number, "Share of the GPU demand that never got a node.", 0 to 1]
+      still_running: [integer, "Unfinished pods that had started.", pods]
 
   runs:
     row: "One row per run, failed ones included."
     columns:
-      <axis>: [text, "The value's name on this axis."]
-      run_id: [text, "The run's id."]
-      status: [text, "finished or failed."]
-      trace_hash: [text, "sha256 of the trace's content."]
+      <axis>: [string, "The value's name on this axis."]
+      run_id: [string, "The run's id."]
+      status: [string, "finished or failed."]
+      trace_hash: [string, "sha256 of the trace's content."]
       t_end_s: [number, "When the run ended.", s of virtual time]
 
   shares:
     row: "One row per policy, span of time and owner (tenant, queue or user), of the first seed."
     columns:
-      workload: [text, "All other axes but the seed, joined."]
-      policy: [text, "The compared values of the run, joined."]
-      seed: [text, "The seed of the pair."]
+      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The compared values of the run, joined."]
+      seed: [string, "The seed of the pair."]
       time_s: [number, "Middle of the span.", s of virtual time]
-      owner: [text, "The owner; `all others` where there are many owners."]
-      share: [number, "Their dominant share of the cluster, mean over the span.", "%"]
+      owner: [string, "The owner; `all others` where there are many owners."]
+      share: [number, "The owner's dominant share of the cluster, mean over the span.", "%"]
 
   divergence:
     row: "One row per policy and workload: its first decision that differs from the baseline's."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      baseline: [text, "The baseline."]
-      workload: [text, "All other axes but the seed, joined."]
-      seed: [text, "The seed of the pair."]
+      policy: [string, "The compared values of the run, joined."]
+      baseline: [string, "The baseline."]
+      workload: [string, "All other axes but the seed, joined."]
+      seed: [string, "The seed of the pair."]
       decision: [integer, "Its `seq`; null: they never diverge."]
       time_s: [number, "When.", s of virtual time]
-      pod: [text, "The pod about which they differ."]
+      pod: [string, "The pod about which they differ."]
       attempt: [integer, "Scheduling attempt of this pod, from 1."]
-      node: [text, "The policy's choice; null: none."]
-      baseline_node: [text, "The baseline's choice; null: none."]
+      node: [string, "The policy's choice; null: none."]
+      baseline_node: [string, "The baseline's choice; null: none."]
 
   divergence_scores:
     row: "One row per node, evaluating policy and plugin at that decision."
     columns:
-      policy: [text, "The compared values of the run, joined."]
-      workload: [text, "All other axes but the seed, joined."]
-      node: [text, "The evaluated node."]
-      judge: [text, "The evaluating side: policy or baseline."]
-      plugin: [text, "The plugin; null where the node was rejected."]
+      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "All other axes but the seed, joined."]
+      node: [string, "The evaluated node."]
+      judge: [string, "The evaluating side: policy or baseline."]
+      plugin: [string, "The plugin; null where the node was rejected."]
       raw: [number, "The plugin's raw score."]
-      normalized: [integer, "The same after normalisation.", 0 to 100]
+      normalized: [integer, "The plugin's normalised score.", 0 to 100]
       weight: [integer, "Its weight."]
       points: [integer, "normalized times weight.", points]
       total: [integer, "Sum over plugins; null where the node was rejected.", points]
-      reason: [text, "Which filter rejected the node and why; empty if none did."]
+      reason: [string, "Which filter rejected the node and why; empty if none did."]
 
   causes:
     row: "One row per policy, metric, grouping and group of jobs. The parts of one grouping add up to the difference."
     columns:
-      workload: [text, "All other axes but the seed, joined."]
-      policy: [text, "The compared values of the run, joined."]
-      metric: [text, "job_wait_mean or job_completion_mean."]
-      by: [text, "The grouping: size, run time, period, and the first of user, tenant and queue that differs."]
-      group: [text, "The jobs."]
-      job_share: [number, "Their share of the jobs that have the time under both policies.", 0 to 1]
-      part_s: [number, "Their part of the difference from the baseline.", s]
+      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The compared values of the run, joined."]
+      metric: [string, "job_wait_mean or job_completion_mean."]
+      by: [string, "The grouping: size, run time, period, and the first of user, tenant and queue that differs."]
+      group: [string, "The jobs."]
+      job_share: [number, "The group's share of the jobs that have the time under both policies.", 0 to 1]
+      part_s: [number, "The group's part of the difference from the baseline.", s]
       difference_s: [number, "The mean difference of these jobs alone.", s]
-      largest_job_s: [number, "The largest part that one of them has, in the direction of part_s.", s]
+      largest_job_s: [number, "The largest part that one job has, in the direction of part_s.", s]
 
   plugin_shares:
     row: "One row per policy, plugin and point: the table `plugin_effects` of all its runs, as shares from 0 to 1."
     columns:
-      workload: [text, "The workload."]
-      policy: [text, "The policy."]
-      plugin: [text, "The plugin, or `tie-break`."]
-      point: [text, "`filter`, `score`, `tie-break`, `requests`, `offeringScore` or `consolidation`."]
+      workload: [string, "The workload."]
+      policy: [string, "The policy."]
+      plugin: [string, "The plugin, or `tie-break`."]
+      point: [string, "`filter`, `score`, `tie-break`, `requests`, `offeringScore` or `consolidation`."]
       decisions: [integer, "The sampled decisions."]
       rejected_some: [number, "The share in which the filter rejected a node."]
-      rejected_all: [number, "The share in which it left none."]
+      rejected_all: [number, "The share in which the filter rejected all nodes."]
       tied: [number, "The share in which the score tied all nodes."]
       decided: [number, "The share that the score or the tie-break decided."]
       outvoted: [number, "The share in which the score preferred another node."]
       truncated: [number, "The share in which its exact values would have chosen another node."]
       refused: [number, "The share of the proposed consolidations that the rule refused."]
       lowered: [number, "The share of the new pods of which the plugin lowered a request."]
-      raised: [number, "The share of which it raised one."]
-      replaced: [number, "The pods that were evicted at its wish, as a share of the new ones."]
+      raised: [number, "The share of the new pods of which the plugin raised a request."]
+      replaced: [number, "The pods that the plugin had evicted, as a share of the new ones."]
 
   sparse_nodes:
-    row: "One row per policy and group of pods, where the question is nodes in use."
+    row: "One row per policy and group of pods, if the primary metric is nodes in use."
     columns:
-      workload: [text, "The workload."]
-      policy: [text, "The policy."]
-      by: [text, "size or lifetime. The groups of each sum to the same total."]
-      group: [text, "The pods' dominant share of their node, or their time on it."]
+      workload: [string, "The workload."]
+      policy: [string, "The policy."]
+      by: [string, "size or lifetime. The groups of each sum to the same total."]
+      group: [string, "The pods' dominant share of their node, or their time on it."]
       nodes: [number, "Mean number of nodes in use with under 25% of each resource requested, as far as these pods keep
         them. The pods of a node share its time equally.", nodes]
 
   bounds:
     row: "One row per policy and metric that has a lower bound."
     columns:
-      workload: [text, "All other axes but the seed, joined."]
-      policy: [text, "The compared values of the run, joined."]
-      metric: [text, "Such as job_completion_mean, makespan, nodes_in_use_mean or cost_provisioned."]
+      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The compared values of the run, joined."]
+      metric: [string, "Such as job_completion_mean, makespan, nodes_in_use_mean or cost_provisioned."]
       value: [number, "The policy's value.", "that of the metric"]
       bound: [number, "The value that no policy can beat with the same work.", "that of the metric"]
       gap_closed: [number, "The share of the baseline's distance to the bound that the policy closes.", up to 1]

@@ -162,7 +162,7 @@ CAPACITY = (
         "lower",
         _count,
         recorded=_recorded_count,
-        meaning=f"Time-averaged number of {_PAID}. {_BATCH} Defined with node groups, as are the next three.",
+        meaning=f"Time-averaged number of {_PAID}. {_BATCH} Requires node groups.",
         parts=(),
         covers="arrivals",
         topic="cost",

@@ -31,7 +31,7 @@ def _count(name: str, title: str, counted: Sequence[str], better: Better, meanin
 
 
 JOB_COUNTS = (
-    _count("submitted", "Submitted jobs", states.ALL, "none", "All jobs of the run: the sum of the next five metrics."),
+    _count("submitted", "Submitted jobs", states.ALL, "none", "All jobs of the run, whatever their final state."),
     _count("completed", "Completed jobs", [states.COMPLETED], "higher", "Jobs whose replicas all ran to their end."),
     _count("lost", "Lost jobs", states.LOST, "lower", "Jobs that were killed or failed, and were not restarted."),
     _count(

@@ -74,7 +74,7 @@ def nodes_in_use_mean(run: RunTables) -> float:
     bound=Bound("the peak demand, rounded up to whole nodes", lambda run: _fewest(run)[1]),
 )
 def nodes_in_use_max(run: RunTables) -> float:
-    """Highest number of nodes in use in that window."""
+    """Highest number of nodes in use in the window of ``nodes_in_use_mean``."""
     return _in_use(run)[1]
 
 

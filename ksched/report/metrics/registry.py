@@ -210,17 +210,17 @@ def metric(
         covers: What the value describes: "jobs", or the state of the cluster as a mean or peak over the "run" or over
             the time of "arrivals", or as a "total" over the run. A policy cannot win the last three by idling.
         term: Its name in a sentence, in which ``{part}`` stands for the part. By default it is made from the title.
-        topic: The kind of question that it answers, which selects the baseline, the rival and the picture: "waits",
+        topic: The metric's category, which selects the baseline, the rival and the main figure: "waits",
             "fill", "placement", "cost", "snapshot", "overload" or "other".
         tested_by: The replicates that test it on a recorded trace. Choose "periods" or "separate_periods" only if
-            their rate of false verdicts has been measured for it.
+            their false positive rate has been measured for it.
         is_plural: Whether a share is of countable things, so that a policy has "fewer" of them.
         beside: Related metrics. If it is the primary metric, the summary table also has the first of them.
-        needs: What an experiment needs for it to have a value. Shipped metrics use this and the next three.
+        needs: What an experiment needs for it to have a value. Meant for built-in metrics.
         bound: A value that no policy can beat.
         recorded: The function that measures it in the cluster's own record.
-        allowance: For a risk: by how much a policy may exceed the baseline's run and still win.
-        by_service: For a risk whose allowance applies to each service: the values that are not zero.
+        allowance: The tolerance of a risk metric: how far a policy may exceed the baseline's run and still win.
+        by_service: For a risk metric whose tolerance applies to each service: the values that are not zero.
 
     Returns:
         A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.

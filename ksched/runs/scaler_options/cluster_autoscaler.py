@@ -44,7 +44,7 @@ OTHER_FLAGS = frozenset(
 class ClusterAutoscalerOptions(Options):
     """The cluster-autoscaler's flags, with ``_`` for ``-``."""
 
-    kind: Literal["cluster-autoscaler"] = Field("cluster-autoscaler", description="who scales")
+    kind: Literal["cluster-autoscaler"] = Field("cluster-autoscaler", description="the autoscaler")
     scan_interval: Duration = Field(10 * SECOND, gt=0, description="interval between scans")
     expander: tuple[Expander, ...] = Field(
         ("least-waste",), description="strategies for choosing the group to scale up, applied in order"
@@ -69,13 +69,15 @@ class ClusterAutoscalerOptions(Options):
         0.5, ge=0, le=1, description="maximum requested share of a node that allows its removal"
     )
     scale_down_gpu_utilization_threshold: float = Field(
-        0.5, ge=0, le=1, description="the same for a node with GPUs, of which only the GPUs count"
+        0.5, ge=0, le=1, description="maximum requested share of a GPU node's GPUs that allows its removal"
     )
     ignore_daemonsets_utilization: bool = Field(
         False, description="subtract the requests of DaemonSet pods from both a node's requests and its capacity"
     )
     scale_down_unneeded_time: Duration = Field(10 * MINUTE, description="time a node must be unneeded before removal")
-    scale_down_unready_time: Duration = Field(20 * MINUTE, description="the same for a node that is not ready")
+    scale_down_unready_time: Duration = Field(
+        20 * MINUTE, description="time an unready node must be unneeded before removal"
+    )
     scale_down_delay_after_add: Duration = Field(10 * MINUTE, description="scale-down delay after a scale-up")
     scale_down_delay_after_delete: Duration = Field(0, description="scale-down delay after a node removal")
     scale_down_delay_after_failure: Duration = Field(3 * MINUTE, description="scale-down delay after a failed drain")
@@ -96,7 +98,7 @@ class ClusterAutoscalerOptions(Options):
         True, description="kube-system pods without a PodDisruptionBudget block scale-down"
     )
     blocking_system_pod_distruption_timeout: Duration = Field(
-        60 * MINUTE, description="the age from which they no longer do; upstream spells it so"
+        60 * MINUTE, description="age at which kube-system pods stop blocking scale-down (upstream's spelling)"
     )
     skip_nodes_with_local_storage: bool = Field(
         True, description="pods with an emptyDir or hostPath volume block scale-down"

@@ -116,7 +116,9 @@ class Budget(Options):
     nodes: str = Field(default="10%", description="a number of nodes, or a share that is rounded up")
     reasons: tuple[Reason, ...] = Field(default=(), description="the disruptions that it limits; default: all")
     schedule: str | None = Field(default=None, description="when it begins to apply, as a crontab line in UTC")
-    duration: Duration | None = Field(default=None, description="for how long it then applies")
+    duration: Duration | None = Field(
+        default=None, description="how long the budget applies after each `schedule` time"
+    )
 
     @model_validator(mode="before")
     @classmethod
@@ -147,7 +149,8 @@ class NodePool(Options):
 
     groups: tuple[str, ...] = Field((), description="its node groups; default: all that no other pool names")
     requirements: tuple[Requirement, ...] | None = Field(
-        default=None, description="what it may buy, as in a manifest; default: as today's pool of this name"
+        default=None,
+        description="the machines it may launch, as in a manifest; default: as in the current NodePool of this name",
     )
     labels: dict[str, str] = Field(default_factory=dict, description="further labels of its nodes")
     taints: tuple[GroupTaint, ...] = Field(default=(), description="further taints of its nodes")
@@ -171,7 +174,8 @@ class NodePool(Options):
         None, description="longest drain, after which even protected pods are deleted; default: no limit"
     )
     is_manifest: bool = Field(
-        default=False, description="in a policy: keys that are left out have their defaults, and not today's values"
+        default=False,
+        description="in a policy: omitted keys take their defaults instead of the current NodePool's values",
     )
     unmodelled: tuple[str, ...] = Field(default=(), description="the ignored fields of its manifest, for the report")
 
@@ -228,7 +232,7 @@ _DEFAULT_POOL = NodePool()
 class KarpenterOptions(Options):
     """Karpenter's settings and its NodePools."""
 
-    kind: Literal["karpenter"] = Field("karpenter", description="who scales")
+    kind: Literal["karpenter"] = Field("karpenter", description="the autoscaler")
     batch_idle_duration: Duration = Field(
         1 * SECOND, description="a batch of pending pods closes after this time without a new pod"
     )

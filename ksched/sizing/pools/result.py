@@ -72,7 +72,7 @@ class PoolCapacity(Capacity):
         present: The pool of each node that the cluster has now.
         drain: Whether pods stay on the nodes that are kept.
         survive: "node" or "zone" if there is room for the worst such loss.
-        warnings: What could make the answers wrong.
+        warnings: What could make the results wrong.
         pending_now: The number of replicas that have no node in the snapshot.
         unready_now: The number of those that have one and are not ready.
         prices: The hourly price of each present or added node; empty without prices.
@@ -132,11 +132,13 @@ class PoolCapacity(Capacity):
         loss = f", also after the loss of any {self.survive}" if self.survive else ""
         lines = [f"Fewest nodes on which every replica runs{loss} ({how})"]
         if self.pending_now:
-            lines.append(f"Today, there is no node for {count(self.pending_now, 'replica', ',')}.")
+            lines.append(f"Currently, there is no node for {count(self.pending_now, 'replica', ',')}.")
         elif self.unready_now:
-            lines.append(f"Today, every replica has a node, including {count(self.unready_now, 'unready pod', ',')}.")
+            lines.append(
+                f"Currently, every replica has a node, including {count(self.unready_now, 'unready pod', ',')}."
+            )
         else:
-            lines.append(f"Today, every replica runs on the present {count(len(self.present), 'node', ',')}.")
+            lines.append(f"Currently, every replica runs on the present {count(len(self.present), 'node', ',')}.")
         for policy, answer in self.answers.items():
             # A sentence that holds for an earlier policy too is not repeated.
             repeated = {f"  {sentence}" for sentence in explain_reasons(answer.reasons, "--release")} & set(lines)

@@ -259,7 +259,7 @@ def _template_warnings(trace: Trace, cluster: SizedCluster, replaced: Sequence[R
         )
     changed = [replica.workload for replica in cluster.replicas if replica.replaced().pod.spec is not replica.pod.spec]
     if changed and not cluster.drain:
-        yield f"pods are placed as they are today, but their templates differ, which --drain counts: {named(changed)}"
+        yield f"pods keep their current specs, but their templates differ, which --drain counts: {named(changed)}"
 
 
 def _drain_warnings(evicted: Sequence[Replica]) -> Iterator[str]:

@@ -212,22 +212,22 @@ def zero_nodes(subject: Subject) -> Iterator[str]:
 
 
 def same_twice(subject: Subject) -> Iterator[str]:
-    """The same question gets the same answer: again, later, after other questions, and from a fresh instance."""
+    """The same input gives the same result: again, later, after other calls, and from a fresh instance."""
     probe, first = subject.probe(), {}
     for number, (_, table, pod) in enumerate(subject.questions()):
         first[number] = subject.answer(probe, table, pod)
         if first[number] != subject.answer(probe, table, pod):
-            yield f"asked about pod {pod.name} twice in a row it answers differently: {_UNSTABLE}"
+            yield f"asked about pod {pod.name} twice in a row it returns different results: {_UNSTABLE}"
     with _shifted_clocks():
         for label, other in (("later, after other pods,", probe), ("a fresh instance", subject.probe())):
             questions = list(enumerate(subject.questions()))
             for number, (_, table, pod) in reversed(questions):
                 if subject.answer(other, table, pod) != first[number]:
-                    yield f"{label} it answers differently about pod {pod.name}: {_UNSTABLE}"
+                    yield f"{label} it returns a different result for pod {pod.name}: {_UNSTABLE}"
 
 
 def permutation(subject: Subject) -> Iterator[str]:
-    """Permuting the nodes permutes the answer and nothing else."""
+    """Permuting the nodes permutes the result and nothing else."""
     for scenario, table, pod in subject.questions():
         names = list(scenario.world.nodes)
         permuted = scenario.world.table(names[len(names) // 2 :][::-1] + names[: len(names) // 2])
@@ -249,7 +249,7 @@ def _equal_but_for_rounding(first: Answer, second: Answer) -> bool:
 
 
 def subset(subject: Subject) -> Iterator[str]:
-    """Node-local: the answer about some rows is that part of the answer about all rows."""
+    """Node-local: a row's result does not depend on which other rows are evaluated."""
     if not subject.node_local:
         return
     for _, table, pod in subject.questions():
@@ -290,7 +290,7 @@ def cached(subject: Subject) -> Iterator[str]:
 
 
 def signature(subject: Subject) -> Iterator[str]:
-    """Node-local: pods of equal signature get equal answers."""
+    """Node-local: pods of equal signature get equal results."""
     if not subject.node_local:
         return
     probe = subject.probe()
@@ -350,7 +350,7 @@ def no_memory(subject: Subject) -> Iterator[str]:
 
 
 def added_and_removed(subject: Subject) -> Iterator[str]:
-    """After AddPod and RemovePod the answer is as if PreFilter had seen the cluster like that."""
+    """After AddPod and RemovePod the result is as if PreFilter had seen the cluster like that."""
     if not subject.probe().has("add_pod", "remove_pod"):
         return
     for scenario, table, pod in subject.questions():
@@ -423,7 +423,7 @@ def queueing(subject: Subject) -> Iterator[str]:
                 if has_nan(keys[-1]):
                     yield nan_rank_warning(type(probe.plugin), "queue_sort_key")
                 elif probe.record.call("queue_sort_key", pod, number) != keys[-1]:
-                    yield "queue_sort_key answers differently about the same pod"
+                    yield "queue_sort_key returns different keys for the same pod"
         sorted(keys)
     except KschedError as error:
         yield _without_hint(error)
@@ -445,7 +445,7 @@ def plans(subject: Subject) -> Iterator[str]:
                 yield _without_hint(error)
                 continue
             if answers[0] != answers[1]:
-                yield f"place answers differently about the same {size} pods: {_UNSTABLE}"
+                yield f"place returns different results for the same {size} pods: {_UNSTABLE}"
             if table_state(table) != nodes:
                 yield "place changes the nodes it is shown"
 
@@ -472,7 +472,7 @@ def arguments(subject: Subject) -> Iterator[str]:
 
 
 def pickling(subject: Subject) -> Iterator[str]:
-    """An instance travels to a worker process and answers the same there."""
+    """A pickled instance gives the same results in a worker process."""
     try:
         copy = Probe(pickle.loads(pickle.dumps(subject.probe().plugin)))
     except Exception as error:
@@ -480,7 +480,7 @@ def pickling(subject: Subject) -> Iterator[str]:
         return
     for _, table, pod in subject.questions():
         if subject.answer(copy, table, pod) != subject.answer(subject.probe(), table, pod):
-            yield "it answers differently after pickling"
+            yield "it returns different results after pickling"
 
 
 def job_plans(subject: Subject) -> Iterator[str]:
@@ -493,7 +493,7 @@ def job_plans(subject: Subject) -> Iterator[str]:
 
 
 def scaling(subject: Subject) -> Iterator[str]:
-    """An autoscaler's plugin gives both autoscalers valid answers, and the same ones when the run is repeated."""
+    """An autoscaler's plugin gives both autoscalers valid results, and the same ones when the run is repeated."""
     if not any(map(subject.found.record.implements, SCALING_POINTS)):
         return
     from ksched.testing.contract.scaling import scaling_decisions  # it imports the whole simulator
@@ -502,7 +502,7 @@ def scaling(subject: Subject) -> Iterator[str]:
 
 
 def requests(subject: Subject) -> Iterator[str]:
-    """A plugin that sets requests gives valid and repeatable answers, also for a workload without a past."""
+    """A plugin that sets requests gives valid and repeatable results, even without a usage history."""
     if subject.found.record.implements(REQUESTS):
         yield from _repeatable(subject, request_decisions, "pod, requests")
 
@@ -558,7 +558,7 @@ def _moves(scenario: Scenario) -> Iterator[tuple[PodView, str]]:
 
 def _difference(expected: Answer, got: Answer) -> str:
     if expected.pre_filter != got.pre_filter:
-        return "PreFilter answers differently"
+        return "PreFilter returns different results"
     for label, left, right in (("filter", expected.filter, got.filter), ("score", expected.raw, got.raw)):
         if left is None or right is None:
             if left is not right:
@@ -567,7 +567,7 @@ def _difference(expected: Answer, got: Answer) -> str:
         for name in left:
             if name not in right or left[name] != right[name]:
                 return f"{label} of node {name} is {left[name]!r} or {right.get(name)!r}"
-    return "the answers differ"
+    return "the results differ"
 
 
 def _without_hint(error: KschedError) -> str:

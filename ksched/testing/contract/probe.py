@@ -161,7 +161,7 @@ def ask(
         objects: Other objects of the cluster, such as claims, volumes and services.
 
     Returns:
-        The plugin's verdicts and raw scores by node name.
+        The plugin's filter statuses and raw scores by node name.
 
     Raises:
         PluginError: The plugin raised an exception or returned an invalid result.

@@ -123,7 +123,7 @@ class TraceEdits(Options):
         "`partition`, `zone`, `rack`, `platform`, `labels`",
     )
     mark_jobs: Annotated[tuple[JobMark, ...], _ONE_OR_SEVERAL] = Field(
-        (), description="the same for jobs: `{share: 10%, node_selector: disk=ssd}`"
+        (), description="labels or constraints for a share of the jobs: `{share: 10%, node_selector: disk=ssd}`"
     )
     prices: Prices = Field(
         default_factory=dict,

@@ -32,7 +32,7 @@ _SELECTION = {"share", "where"}
 
 
 class _Mark(Options):
-    share: str = Field("100%", description="how many of them, drawn by `seed`; larger shares contain smaller ones")
+    share: str = Field("100%", description="the share to mark, sampled by `seed`; larger shares contain smaller ones")
     labels: str | None = Field(None, description="labels to set: `disk=ssd,team=a`")
 
     @model_validator(mode="after")

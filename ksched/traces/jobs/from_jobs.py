@@ -81,7 +81,8 @@ def from_jobs(
     Args:
         jobs: A data frame, Arrow table, list of records, or the path of a CSV, Parquet, Excel or ``sacct`` file,
             or of a PBS, Grid Engine or HTCondor log. A column named like ``example.com/fpga`` is an extended resource.
-        nodes: The same, or ``sinfo`` output. By default, identical nodes that the jobs nearly fill.
+        nodes: A node table in one of the table formats of ``jobs``, or ``sinfo`` output. By default, identical nodes
+            that the jobs nearly fill.
         name: The trace's name; by default the file's.
         columns: Columns that are not recognized by name, such as ``{"cpu": "plan_cpu"}``; "" ignores a meaning.
         units: Units of columns, such as ``{"memory": "GiB"}``.

@@ -42,7 +42,7 @@ _CREDENTIALS = (
     "and Amazon's service a proxy that signs requests"
 )
 _LATER = "try again later: the same command resumes"
-_LIMIT_OR_OUTAGE = f"{_LATER}; if the answer names a limit, raise it, or choose one cluster with --select"
+_LIMIT_OR_OUTAGE = f"{_LATER}; if the response names a limit, raise it, or choose one cluster with --select"
 _SHORTEST_SECRET = 3
 
 
@@ -213,7 +213,7 @@ class Client:
             hint = "check that it serves https; give its authority with --ca-cert, and a client's with --cert and --key"
             raise self._error(InputError, f"the TLS connection failed: {_cause(error)}", hint) from None
         except requests.ReadTimeout:
-            timeout = self._error(QueryFailed, f"gave no answer within {_READ_TIMEOUT_S} s", _LIMIT_OR_OUTAGE)
+            timeout = self._error(QueryFailed, f"did not respond within {_READ_TIMEOUT_S} s", _LIMIT_OR_OUTAGE)
             timeout.retries = _FEW_RETRIES
             raise timeout from None
         except (requests.exceptions.ChunkedEncodingError, requests.exceptions.ContentDecodingError):

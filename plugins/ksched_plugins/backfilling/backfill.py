@@ -25,7 +25,7 @@ from ksched_plugins.plugin_args import PluginArgs
 
 class BackfillArgs(PluginArgs):
     """``reservations``: how many of the jobs that have to wait keep a reservation. 1 is EASY; null is conservative
-    backfilling, where all have one. ``batchSize`` applies only to subclasses that override ``place``."""
+    backfilling, where all have one. ``batchSize``: pods per batch, only for subclasses that override ``place``."""
 
     reservations: int | None = Field(default=1, ge=0)
     batch_size: int = Field(default=1000, gt=0)

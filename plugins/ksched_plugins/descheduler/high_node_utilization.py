@@ -11,10 +11,11 @@ from ksched_plugins.descheduler.utilization import Utilization, UtilizationArgs
 
 
 class HighNodeUtilizationArgs(UtilizationArgs):
-    """A node at or below all ``thresholds`` (percentages of allocatable, by resource) is underutilized.
+    """``thresholds``: percent of allocatable, by resource; a node at or below all is underutilized.
 
-    ``numberOfNodes``: act only if more nodes than this are underutilized. ``evictableNamespaces``: those to
-    ``exclude``. ``evictionModes``: ``OnlyThresholdingResources`` spares pods that request none of the resources.
+    ``numberOfNodes``: act only if more nodes than this are underutilized. ``evictableNamespaces``: ``exclude`` lists
+    the namespaces whose pods stay. ``evictionModes``: ``OnlyThresholdingResources`` spares pods that request none of
+    the resources.
     """
 
     eviction_modes: tuple[Literal["OnlyThresholdingResources"], ...] = ()

@@ -22,11 +22,13 @@ class EvictionLimits(PluginArgs):
 
 
 class LowNodeUtilizationArgs(UtilizationArgs):
-    """Percentages of allocatable, by resource: a node at or below all ``thresholds`` is underutilized, one above
-    any of ``targetThresholds`` overutilized. ``numberOfNodes``: nothing is done unless more nodes are underutilized.
+    """``thresholds``: percent of allocatable, by resource; a node at or below all is underutilized.
+    ``targetThresholds``: percent of allocatable, by resource; a node above any is overutilized. ``numberOfNodes``:
+    nothing is done unless more nodes are underutilized.
 
-    ``useDeviationThresholds``: both are percentage points below and above the nodes' mean. ``evictableNamespaces``:
-    those to ``exclude``. ``metricsUtilization``: thresholds apply to measured usage instead of requests.
+    ``useDeviationThresholds``: ``thresholds`` and ``targetThresholds`` are percentage points below and above the nodes'
+    mean. ``evictableNamespaces``: ``exclude`` lists the namespaces whose pods stay. ``metricsUtilization``: thresholds
+    apply to measured usage instead of requests.
     """
 
     target_thresholds: dict[str, float]

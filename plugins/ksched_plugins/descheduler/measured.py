@@ -26,7 +26,7 @@ class MetricsUtilization(PluginArgs):
     """Where measured usage comes from."""
 
     source: Literal["KubernetesMetrics"] | None = Field(None, description="metrics-server; `Prometheus` is refused")
-    metrics_server: bool = Field(False, description="the deprecated form of that source")
+    metrics_server: bool = Field(False, description="deprecated form of `source: KubernetesMetrics`")
 
     @model_validator(mode="before")
     @classmethod

@@ -12,7 +12,8 @@ from ksched_plugins.descheduler.selection import SelectingArgs
 
 
 class NodeTaintsArgs(SelectingArgs):
-    """Taints count by ``key`` or ``key=value``: all but ``excludedTaints``, or only ``includedTaints``.
+    """``excludedTaints``: taints to ignore, as ``key`` or ``key=value``. ``includedTaints``: the only taints that
+    count, as ``key`` or ``key=value``.
 
     ``includePreferNoSchedule``: also count PreferNoSchedule taints.
     """

@@ -24,7 +24,9 @@ State = Literal[
 
 
 class ConditionFilter(PluginArgs):
-    """Matches a pod condition that has all the values given."""
+    """Matches a pod condition that has all the values given. ``type``: the condition's type, such as Ready. ``status``:
+    True, False or Unknown. ``reason``: the condition's reason. ``minTimeSinceLastTransitionSeconds``: the minimum time
+    since the condition changed."""
 
     type: str = ""
     status: str = ""
@@ -49,8 +51,11 @@ class ConditionFilter(PluginArgs):
 
 
 class PodLifeTimeArgs(SelectingArgs):
-    """A pod must meet every criterion given: older than ``maxPodLifeTimeSeconds``, and one each of ``states``,
-    ``conditions`` and ``exitCodes``. ``ownerKinds``: those to ``include`` or to ``exclude``."""
+    """A pod must meet every criterion given. ``maxPodLifeTimeSeconds``: only older pods are evicted. ``states``: phases
+    or reasons, of which one must match. ``conditions``: pod conditions, of which one must match. ``exitCodes``:
+    container exit codes, of which one must match. ``ownerKinds``: selects pods by their owner's kind, such as Job.
+    ``includingInitContainers``: also check init containers. ``includingEphemeralContainers``: also check the states of
+    ephemeral containers."""
 
     max_pod_life_time_seconds: int | None = None
     states: tuple[State, ...] = ()

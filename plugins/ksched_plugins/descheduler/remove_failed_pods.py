@@ -10,9 +10,9 @@ from ksched_plugins.descheduler.selection import SelectingArgs, container_status
 
 
 class RemoveFailedPodsArgs(SelectingArgs):
-    """``reasons``, ``exitCodes``: only pods with one of them in their own or a container's status, which
-    ``includingInitContainers`` extends. ``excludeOwnerKinds``: not those of these controllers.
-    ``minPodLifetimeSeconds``: only older ones."""
+    """``reasons``: pod or container status reasons, of which one must match. ``exitCodes``: container exit codes, of
+    which one must match. ``includingInitContainers``: also check init containers. ``excludeOwnerKinds``: pods with
+    these kinds of owner stay. ``minPodLifetimeSeconds``: the minimum age of a pod to remove."""
 
     reasons: tuple[str, ...] = ()
     exit_codes: tuple[int, ...] = ()

@@ -33,7 +33,7 @@ class Names(PluginArgs):
 
 
 class NamespacedArgs(PluginArgs, StrategyArgs):
-    """``namespaces``: those to ``include`` or to ``exclude``."""
+    """``namespaces``: selects pods by namespace."""
 
     namespaces: Names = Names()
 
@@ -43,7 +43,7 @@ class NamespacedArgs(PluginArgs, StrategyArgs):
 
 
 class SelectingArgs(NamespacedArgs):
-    """Only pods in ``namespaces`` (``include`` or ``exclude``) that match ``labelSelector`` are considered."""
+    """``labelSelector``: selects pods by label."""
 
     label_selector: Selector | None = None
 

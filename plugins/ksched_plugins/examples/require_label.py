@@ -11,7 +11,7 @@ from ksched_plugins.plugin_args import PluginArgs
 
 
 class RequireLabelArgs(PluginArgs):
-    """Nodes need label ``key``, and with a ``value`` exactly that one."""
+    """``key``: the required node label. ``value``: the label's required value, if any."""
 
     key: str = "disktype"
     value: str | None = "ssd"

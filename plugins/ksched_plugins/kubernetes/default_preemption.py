@@ -51,7 +51,8 @@ _NO_VICTIMS = Status.unschedulable("No preemption victims found for incoming pod
 class DefaultPreemptionArgs(PluginArgs):
     """The minimum number of candidates; the larger of the two values applies.
 
-    ``minCandidateNodesPercentage``: of the nodes where eviction might help. ``minCandidateNodesAbsolute``: a number.
+    ``minCandidateNodesPercentage``: candidates to find, in percent of the nodes where preemption might help.
+    ``minCandidateNodesAbsolute``: candidates to find, in nodes.
     """
 
     min_candidate_nodes_percentage: int = Field(default=10, ge=0, le=100)

@@ -76,7 +76,8 @@ class _State:
 
 
 class DynamicResourcesArgs(PluginArgs):
-    """``filterTimeout`` and ``bindingTimeout`` have no effect: searches take no virtual time, drivers none to bind."""
+    """``filterTimeout``: ignored, since searches take no virtual time. ``bindingTimeout``: ignored, since drivers bind
+    at once."""
 
     filter_timeout: str = "10s"
     binding_timeout: str = "10m0s"

@@ -42,7 +42,7 @@ REASON_CONFLICT = "pod affinity terms conflict"
 
 
 class NodeAffinityArgs(PluginArgs):
-    """``addedAffinity`` is ANDed to what every pod of the profile asks for itself."""
+    """``addedAffinity``: node affinity that every pod of the profile gets besides its own."""
 
     added_affinity: NodeAffinityRules | None = None
 

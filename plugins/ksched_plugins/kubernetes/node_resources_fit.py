@@ -41,7 +41,7 @@ Points = Callable[[Int64Array, Int64Array], Int64Array]
 
 
 class ShapePoint(PluginArgs):
-    """A corner of the curve: ``score`` (0 to 10) at ``utilization`` (percent)."""
+    """A point of the curve. ``utilization``: utilisation in percent. ``score``: the point's score, 0 to 10."""
 
     utilization: int = Field(ge=0, le=100)
     score: int = Field(ge=0, le=10)
@@ -62,7 +62,7 @@ class RequestedToCapacityRatioParam(PluginArgs):
 
 
 class ScoringStrategy(PluginArgs):
-    """The scoring strategy, selected by ``type``. Empty ``resources`` means cpu and memory."""
+    """``type``: the scoring strategy. ``resources``: the scored resources; empty means cpu and memory."""
 
     type: Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"] = "LeastAllocated"
     resources: tuple[ResourceSpec, ...] = _CPU_AND_MEMORY
@@ -81,7 +81,8 @@ class ScoringStrategy(PluginArgs):
 
 
 class NodeResourcesFitArgs(PluginArgs):
-    """``ignoredResources`` and ``ignoredResourceGroups`` name extended resources the filter ignores."""
+    """``ignoredResources``: extended resources that the filter ignores. ``ignoredResourceGroups``: resource prefixes,
+    such as ``example.com``, that the filter ignores."""
 
     ignored_resources: tuple[str, ...] = ()
     ignored_resource_groups: tuple[str, ...] = ()

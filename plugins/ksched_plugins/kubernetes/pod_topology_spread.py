@@ -45,9 +45,9 @@ _HARD_EFFECTS = ("NoSchedule", "NoExecute")
 
 
 class PodTopologySpreadArgs(PluginArgs):
-    """``defaultConstraints`` apply to pods without any, with the selector of their services and owner.
+    """``defaultConstraints``: spread constraints for pods without any, with the selector of their services and owner.
 
-    ``defaultingType`` System: the built-in soft ones; List: exactly ``defaultConstraints``.
+    ``defaultingType``: System uses the built-in soft constraints, and List exactly ``defaultConstraints``.
     """
 
     default_constraints: tuple[TopologySpreadConstraint, ...] = ()

@@ -26,7 +26,7 @@ _EXACT = 1 << 46
 
 
 class ResourceSpec(PluginArgs):
-    """A resource by ``name`` that takes part in scoring, with its ``weight`` (1 to 100; 0 means 1, as upstream)."""
+    """A scored resource. ``name``: the resource's name. ``weight``: its weight, 1 to 100; 0 means 1, as upstream."""
 
     name: str
     weight: int = 1

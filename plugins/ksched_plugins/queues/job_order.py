@@ -15,7 +15,7 @@ from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, IntArray
 from ksched_plugins.plugin_args import PluginArgs
 
-PREEMPT = "running jobs make room for a waiting one that comes before them"
+PREEMPT = "a waiting job may preempt running jobs that rank below it"
 
 
 class OrderArgs(PluginArgs):

@@ -24,7 +24,7 @@ class KRRArgs(PluginArgs):
     """The arguments of KRR, which are named after its flags."""
 
     cpu_percentile: float = Field(95, gt=0, le=100, description="the percentile of each pod's CPU usage")
-    memory_buffer_percentage: float = Field(15, ge=0, description="what is added to the highest memory usage")
+    memory_buffer_percentage: float = Field(15, ge=0, description="margin above peak memory usage, in percent")
     history_duration: float = Field(336, gt=0, le=24 * MOST_DAYS, description="the hours of history")
     points_required: int = Field(100, ge=1, description="with fewer points of 75 s over all pods, requests stay")
     cpu_min: int = Field(10, ge=0, description="the smallest request, in millicores")
@@ -34,7 +34,7 @@ class KRRArgs(PluginArgs):
 class KRR:
     """Request the highest 95th percentile of CPU among a workload's pods, and their peak of memory plus 15%.
 
-    KRR also advises limits, which stay as they are here. A history from Prometheus has its points of 75 s.
+    KRR also recommends limits, which stay as they are here. A history from Prometheus has its points of 75 s.
     Elsewhere, they are estimated from the mean and the peak of every five minutes.
 
     Source: Robusta KRR, `krr simple`

@@ -13,7 +13,9 @@ class OvercommitArgs(PluginArgs):
     """The arguments of Overcommit."""
 
     ratio: float = Field(2, gt=0, allow_inf_nan=False, description="2 lets a node hold twice the given requests")
-    memory_ratio: float | None = Field(None, gt=0, allow_inf_nan=False, description="for memory; default: `ratio`")
+    memory_ratio: float | None = Field(
+        None, gt=0, allow_inf_nan=False, description="the overcommit ratio of memory; default: `ratio`"
+    )
 
 
 class Overcommit:

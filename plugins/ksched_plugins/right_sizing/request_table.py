@@ -16,12 +16,12 @@ from ksched_plugins.plugin_args import PluginArgs
 class RequestRow(PluginArgs):
     """The requests of a container. An empty namespace, kind or container matches any."""
 
-    namespace: str = Field("", description="of the workload")
-    kind: str = Field("", description="such as `Deployment`")
-    name: str = Field(description="of the workload; outside a Kubernetes cluster, the job")
+    namespace: str = Field("", description="the workload's namespace")
+    kind: str = Field("", description="the workload's kind, such as `Deployment`")
+    name: str = Field(description="the workload's name; outside a Kubernetes cluster, the job's")
     container: str = Field("", description="its name")
-    cpu: NonNegativeInt | None = Field(None, description="in millicores; null keeps the request")
-    memory: NonNegativeInt | None = Field(None, description="in bytes; likewise")
+    cpu: NonNegativeInt | None = Field(None, description="CPU request in millicores; null keeps the current one")
+    memory: NonNegativeInt | None = Field(None, description="memory request in bytes; null keeps the current one")
 
     def matches(self, namespace: str, kind: str, container: str) -> bool:
         """Return whether the row is about a container of a workload with its name."""

@@ -25,23 +25,23 @@ _SIZE_STEP = 1.2
 class SummedPeakArgs(PluginArgs):
     """The arguments of SummedPeak."""
 
-    days: float = Field(7, ge=1, le=MOST_DAYS, description="the length of the past")
+    days: float = Field(7, ge=1, le=MOST_DAYS, description="days of usage history")
     cpu_headroom: float = Field(0, gt=-1, description="the fraction that is added to a node's peak of CPU")
-    memory_headroom: float = Field(0.1, gt=-1, description="likewise for memory")
+    memory_headroom: float = Field(0.1, gt=-1, description="the fraction that is added to a node's peak of memory")
     newcomer_percentile: float | None = Field(
         75,
         ge=0,
         le=100,
-        description="a workload without a past requests this percentile of the others' peaks, as shares of their "
-        "given requests; null keeps its requests",
+        description="a workload without usage history requests this percentile of the others' peaks, as shares of "
+        "their given requests; null keeps its requests",
     )
 
 
 class SummedPeak:
-    """Request a workload's mean usage, and take the fullest node that would have held the summed past of its pods.
+    """Request a workload's mean usage, and take the fullest node that fits its pods' summed usage history.
 
     The peak of a sum is at most the sum of the peaks, so this packs tighter than requests that cover each pod's peak.
-    Where a workload's past is unknown, its request stands in for it.
+    For a workload without a usage history, its request is used.
 
     Source: ksched, after the peak predictors of Bashir et al., "Take it to the limit", EuroSys 2021
     Measured: experiments/usage

@@ -29,8 +29,12 @@ class VerticalPodAutoscalerArgs(PluginArgs):
     mode: Literal["Initial", "Recreate"] = Field(
         "Recreate", description="`Initial` sizes only new pods; `Recreate` also evicts those that are far off"
     )
-    target_cpu_percentile: float = Field(0.9, gt=0, le=1, description="of all samples, with a half-life of a day")
-    target_memory_percentile: float = Field(0.9, gt=0, le=1, description="of each pod's daily peaks, likewise")
+    target_cpu_percentile: float = Field(
+        0.9, gt=0, le=1, description="target quantile of CPU samples, with a half-life of a day"
+    )
+    target_memory_percentile: float = Field(
+        0.9, gt=0, le=1, description="target quantile of each pod's daily memory peaks, with a half-life of a day"
+    )
     margin: float = Field(0.15, ge=0, description="the fraction that is added to a percentile")
     min_replicas: int = Field(2, ge=1, description="no pod of a workload with fewer replicas is evicted")
     eviction_tolerance: float = Field(0.5, ge=0, le=1, description="the share of the replicas that may be missing")

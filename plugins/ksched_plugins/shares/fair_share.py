@@ -24,19 +24,21 @@ _UNITS = {"cpu": 1000, "memory": 1 << 30, GPU_MILLI: 1000}
 class BillingWeights(PluginArgs):
     """The weight of each resource in usage."""
 
-    cpu: float = Field(1.0, ge=0, description="a second of a core")
-    memory: float = Field(0.0, ge=0, description="a second of a GiB")
-    gpu: float = Field(0.0, ge=0, description="a second of a GPU")
+    cpu: float = Field(1.0, ge=0, description="weight of a core-second")
+    memory: float = Field(0.0, ge=0, description="weight of a GiB-second")
+    gpu: float = Field(0.0, ge=0, description="weight of a GPU-second")
 
 
 class FairShareArgs(OwnerArgs):
     """As in slurm.conf, with times in seconds."""
 
-    priority_decay_half_life: float = Field(7 * 86400, gt=0, description="in which past usage comes to count half (s)")
-    priority_max_age: float = Field(7 * 86400, gt=0, description="after which waiting adds nothing more (s)")
-    priority_weight_fairshare: float = Field(1.0, ge=0, description="of the fair-share factor, 0 to 1")
-    priority_weight_age: float = Field(0.0, ge=0, description="of the time waited, 0 to 1 at the maximum age")
-    priority_weight_job_size: float = Field(0.0, ge=0, description="of the CPUs requested, 0 to 1 for the cluster's")
+    priority_decay_half_life: float = Field(7 * 86400, gt=0, description="half-life of recorded usage, in seconds")
+    priority_max_age: float = Field(7 * 86400, gt=0, description="the wait at which the age factor peaks, in seconds")
+    priority_weight_fairshare: float = Field(1.0, ge=0, description="weight of the fair-share factor, which is 0 to 1")
+    priority_weight_age: float = Field(0.0, ge=0, description="weight of the wait, as a fraction of `priorityMaxAge`")
+    priority_weight_job_size: float = Field(
+        0.0, ge=0, description="weight of the requested fraction of the cluster's CPUs"
+    )
     fair_share_dampening_factor: float = Field(1.0, gt=0, description="the larger, the less usage beyond a share costs")
     tres_billing_weights: BillingWeights = Field(BillingWeights(), description="what counts as usage")
 

@@ -53,7 +53,7 @@ class KueueSpec(PluginArgs):
 class ResourceQuota(PluginArgs):
     """A queue's quota for one resource."""
 
-    name: str = Field(description="as pods request it")
+    name: str = Field(description="the resource's name")
     nominal_quota: Amount = Field(description="what the queue is entitled to")
     borrowing_limit: Amount | None = Field(None, description="how much it may borrow at most; null: what there is")
     lending_limit: Amount | None = Field(None, description="how much it lends at most; null: all it does not use")
@@ -69,14 +69,14 @@ class ResourceQuota(PluginArgs):
 class FlavorQuotas(PluginArgs):
     """The quotas of one flavor."""
 
-    name: str = Field("default", description="of the ResourceFlavor")
+    name: str = Field("default", description="the ResourceFlavor's name")
     resources: tuple[ResourceQuota, ...] = Field(description="quotas by resource")
 
 
 class ResourceGroup(PluginArgs):
     """Resources that come from the same flavors."""
 
-    covered_resources: tuple[str, ...] = Field((), description="their names; the quotas say so, too")
+    covered_resources: tuple[str, ...] = Field((), description="the names of the group's resources")
     flavors: tuple[FlavorQuotas, ...] = Field(min_length=1, description="tried in this order")
 
     @model_validator(mode="after")
@@ -95,21 +95,21 @@ class ResourceGroup(PluginArgs):
 class BorrowWithinCohort(PluginArgs):
     """The policy and priority limit for preempting in other queues while borrowing."""
 
-    policy: Literal["Never", "LowerPriority"] = Field("Never", description="of which priority they may be")
-    max_priority_threshold: int | None = Field(None, description="and at most this")
+    policy: Literal["Never", "LowerPriority"] = Field("Never", description="which workloads may be preempted")
+    max_priority_threshold: int | None = Field(None, description="the highest priority that may be preempted")
 
 
 class Preemption(PluginArgs):
     """The policies for preempting within the queue and from borrowers in its cohort."""
 
     within_cluster_queue: Literal["Never", "LowerPriority", "LowerOrNewerEqualPriority"] = Field(
-        "Never", description="which of its own"
+        "Never", description="which of the queue's own workloads may be preempted"
     )
     reclaim_within_cohort: Literal["Never", "LowerPriority", "Any"] = Field(
-        "Never", description="which of others that borrow, while it does not"
+        "Never", description="which workloads of borrowing queues may be preempted to reclaim nominal quota"
     )
     borrow_within_cohort: BorrowWithinCohort = Field(
-        BorrowWithinCohort(), description="which of others that borrow, while it does so itself"
+        BorrowWithinCohort(), description="which workloads of borrowing queues may be preempted in order to borrow"
     )
 
 
@@ -151,7 +151,7 @@ class ClusterQueueSpec(KueueSpec):
 
     resource_groups: tuple[ResourceGroup, ...] = Field(min_length=1, description="its quotas")
     cohort_name: str | None = Field(None, description="queues of one cohort lend each other what is idle")
-    cohort: str | None = Field(None, description="the same in v1beta1")
+    cohort: str | None = Field(None, description="v1beta1's name for `cohortName`")
     queueing_strategy: Literal["BestEffortFIFO", "StrictFIFO"] = Field(
         "BestEffortFIFO", description="whether newer workloads may go before one that does not fit"
     )
@@ -210,16 +210,16 @@ def _by_name(given: Any) -> Any:
 
 class KueueArgs(PluginArgs):
     """``file``: a file with manifests of ClusterQueue, LocalQueue, ResourceFlavor, WorkloadPriorityClass and Cohort.
-    ``manifests``: a list of them.
+    ``manifests``: Kueue manifests, given inline.
     ``clusterQueues``: name -> spec, or a list of manifests. ``localQueues``: the trace's queue, tenant or user ->
     the ClusterQueue it belongs to; "*" stands for all others; without an entry the ClusterQueue of that name is meant.
-    ``localQueueFrom``: which of the three it is, by default the first that a pod names. ``fairSharing``: absent as in
-    Kueue means off, ``{}`` on. ``quotaCheckStrategy``: whether resources without a quota keep a workload out
-    (BlockUndeclared, Kueue's default) or do not count (IgnoreUndeclared). ``nominalQuotas``: ClusterQueue, or
-    ``queue/flavor`` -> resource -> an amount that replaces its nominalQuota; ``gpu`` stands for any vendor's.
-    ``localQueueDefaulting``: whether a LocalQueue named default gets the workloads that name no queue. On a cluster's
-    history, the recorded objects are the default ``manifests``. ``handoverSeconds``: the time from the end of a
-    trace's pod until a waiting workload gets its quota; on a history, the recorded median."""
+    ``localQueueFrom``: the trace column that names the LocalQueue, by default the first that a pod names.
+    ``fairSharing``: absent as in Kueue means off, ``{}`` on. ``quotaCheckStrategy``: whether resources without a quota
+    keep a workload out (BlockUndeclared, Kueue's default) or do not count (IgnoreUndeclared). ``nominalQuotas``:
+    ClusterQueue, or ``queue/flavor`` -> resource -> an amount that replaces its nominalQuota; ``gpu`` stands for any
+    vendor's. ``localQueueDefaulting``: whether a LocalQueue named default gets the workloads that name no queue. On a
+    cluster's history, the recorded objects are the default ``manifests``. ``handoverSeconds``: the time from the end of
+    a trace's pod until a waiting workload gets its quota; on a history, the recorded median."""
 
     cluster_queues: Annotated[dict[str, ClusterQueueSpec], BeforeValidator(_by_name)] = Field(default_factory=dict)
     file: InputFile = ""

@@ -22,9 +22,11 @@ UNKNOWN = ""
 class OwnerArgs(PluginArgs):
     """The kind of owner and each owner's entitlement."""
 
-    by: By | None = Field(None, description="by default the first of queue, tenant and user that a pod names")
+    by: By | None = Field(
+        None, description="the kind of owner; default: the first of queue, tenant and user that a pod names"
+    )
     weights: dict[str, Annotated[float, Field(gt=0)]] = Field(
-        default_factory=dict, description="owner -> how many times the share of others it is entitled to (1)"
+        default_factory=dict, description="owner -> its relative share; default: 1"
     )
 
     @property

@@ -67,11 +67,11 @@ class TopologyAwareArgs(LevelArgs):
         description="node labels, or columns such as `zone` and `rack`, largest domain first; `node` is the host",
     )
     file: InputFile = Field("", description="instead of `levels`: manifests with a Topology of Kueue")
-    topology: str | None = Field(None, description="its name, if the file has several")
+    topology: str | None = Field(None, description="the Topology's name, if `file` has several")
     rules: tuple[Rule, ...] = Field((), description="levels for gangs by their labels and size")
     mode: Mode = Field("BestFit", description="how domains are chosen for gangs with a required or preferred level")
     unconstrained_mode: Literal["BestFit", "LeastFreeCapacity"] = Field(
-        "LeastFreeCapacity", description="the same for the other gangs"
+        "LeastFreeCapacity", description="how domains are chosen for gangs without a level"
     )
 
     @model_validator(mode="after")

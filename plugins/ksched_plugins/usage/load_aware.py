@@ -38,13 +38,13 @@ _PositivePercent = Annotated[int, Field(gt=0, le=100)]
 
 
 class LoadAwareArgs(PluginArgs):
-    """Those of upstream's LoadAwareSchedulingArgs that concern the mean usage of whole nodes."""
+    """The fields of upstream's LoadAwareSchedulingArgs that concern the mean usage of whole nodes."""
 
     usage_thresholds: dict[_Resource, _Percent] = Field(
         {}, description="the most usage with the pod, in percent of allocatable; 0 is none. Default: cpu 65, memory 95"
     )
     resource_weights: dict[_Resource, _PositivePercent] = Field(
-        {}, description="weights in the score; 1 each if neither this nor the next is set"
+        {}, description="weights in the score; 1 each if neither this nor `dominantResourceWeight` is set"
     )
     dominant_resource_weight: _Percent = Field(0, description="a further weight for the most used resource")
     estimated_scaling_factors: dict[_Resource, _PositivePercent] = Field(
@@ -53,7 +53,9 @@ class LoadAwareArgs(PluginArgs):
     estimated_seconds_after_pod_scheduled: int = Field(0, ge=0, description="how long a pod is new, if over 60 s")
     node_metric_expiration_seconds: int = Field(180, gt=0, description="the age at which a node's report expires")
     filter_expired_node_metrics: bool = Field(True, description="if false, the filter still uses an expired report")
-    enable_schedule_when_node_metrics_expired: bool = Field(False, description="lets a node with one pass the filter")
+    enable_schedule_when_node_metrics_expired: bool = Field(
+        False, description="nodes with an expired report pass the filter"
+    )
 
 
 class LoadAware:

@@ -17,7 +17,9 @@ from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
 
 
 class LoadVariationRiskBalancingArgs(TrimaranArgs):
-    """The risk of a node is mean + ``safeVarianceMargin`` * deviation ** (1 / ``safeVarianceSensitivity``)."""
+    """The risk of a node is mean + ``safeVarianceMargin`` * deviation ** (1 / ``safeVarianceSensitivity``).
+    ``safeVarianceMargin``: the weight of the usage deviation. ``safeVarianceSensitivity``: the root that is taken of
+    the usage deviation."""
 
     safe_variance_margin: float = Field(default=1.0, ge=0)
     safe_variance_sensitivity: float = Field(default=1.0, ge=0)

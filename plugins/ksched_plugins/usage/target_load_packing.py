@@ -25,8 +25,9 @@ _REPORTED = 60 * SECOND
 
 
 class TargetLoadPackingArgs(TrimaranArgs):
-    """``targetUtilization``: percent of a node's CPU capacity. A container without a limit is expected to use
-    ``defaultRequestsMultiplier`` times its request, one without either ``defaultRequests``."""
+    """``targetUtilization``: the target CPU usage, in percent of a node's capacity. ``defaultRequestsMultiplier``:
+    expected usage of a container without a limit, relative to its request. ``defaultRequests``: expected usage of a
+    container with neither request nor limit."""
 
     target_utilization: int = Field(default=40, gt=0, lt=100)
     default_requests: dict[str, str] = Field(default={"cpu": "1000m"})

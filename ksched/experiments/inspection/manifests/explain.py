@@ -89,7 +89,7 @@ def explain_objects(
         kubernetes: The version, such as "1.36"; by default that of the nodes' kubelets.
 
     Returns:
-        The decision, with every node's verdict and scores.
+        The decision, with every node's filter status and scores.
 
     Raises:
         InputError: An object is invalid, or the pod, a node or the pod's profile does not exist.

@@ -168,7 +168,7 @@ def _rival_names(
 
     if request.is_survey:
         names = _shipped_policies(request, question)
-        reason = "no policy is under study, so shipped ones are compared"
+        reason = "no policy is under study, so built-in ones are compared"
     else:
         schedulers = [policy for policy in request.schedulers if not policy.only_scales]
         names = [_rival_of(policy, request, facts, question, baseline) for policy in schedulers]

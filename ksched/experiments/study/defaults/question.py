@@ -102,7 +102,7 @@ def _reason_of(workload: Workload) -> str:
         return "nodes are paid for while they exist"
     if workload.is_snapshot:
         return "the pods of one moment are placed again"
-    return "the workload is made for this question"
+    return "the workload is designed for this metric"
 
 
 def stops(request: Request, facts: Facts) -> Stops:
@@ -125,8 +125,8 @@ def choose_primary(request: Request, asked: Asked) -> Iterator[Step]:
     if asked.is_unexpected:
         name, _, part = metrics[0].partition(".")
         other = advice(request.given, f"--metric {MEAN_WAIT}", f"primary: [{MEAN_WAIT}]")
-        choice = f"{asked.reason}, so the question is {request.metrics.known[name].noun(part)}"
-        yield choice if asked.reason == _OVERFULL else f"{choice}; {other} asks about waits"
+        choice = f"{asked.reason}, so the primary metric is {request.metrics.known[name].noun(part)}"
+        yield choice if asked.reason == _OVERFULL else f"{choice}; {other} compares waits"
     if request.keys.get("primary") or not metrics:
         return
     if request.given.tune is not None:

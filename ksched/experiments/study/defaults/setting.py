@@ -207,7 +207,7 @@ def choose_estimates(request: Request) -> tuple[str, str]:
         return "run-time", "a policy is an oracle"
     if all(valid(given.trace.workloads, "requested_runtime_us").all() for given in request.traces):
         return "requested", "every job has a time limit"
-    return "run-time", "some jobs have no time limit; the answer names a policy that reads the true times"
+    return "run-time", "some jobs have no time limit; the summary names any policy that reads the true times"
 
 
 def draws_order(request: Request, given: GivenTrace, asked: Asked) -> bool:

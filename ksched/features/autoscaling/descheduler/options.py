@@ -37,7 +37,9 @@ class EvictorOptions(Options):
     )
     protected_storage_classes: tuple[str, ...] = Field((), description="limits `PodsWithPVC` to these classes")
     priority_threshold: int | None = Field(None, description="pods at or above this priority are not evicted")
-    priority_threshold_class: str | None = Field(None, description="the same, as the name of a PriorityClass")
+    priority_threshold_class: str | None = Field(
+        None, description="pods at or above this PriorityClass are not evicted"
+    )
     label_selector: Selector | None = Field(None, description="only pods with these labels are evicted")
     namespace_label_selector: Selector | None = Field(None, description="only pods in such namespaces are evicted")
     node_fit: bool = Field(False, description="only pods that fit on another node are evicted")

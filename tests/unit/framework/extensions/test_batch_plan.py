@@ -211,5 +211,5 @@ def test_the_contract_can_be_checked():
         def place(self, cycle, pods, nodes):
             return np.random.default_rng().integers(-1, len(nodes), len(pods))
 
-    with pytest.raises(PluginContractError, match="place answers differently"):
+    with pytest.raises(PluginContractError, match="place returns different results"):
         check_plugin(Luck)
