@@ -38,7 +38,12 @@ def phases(run: RunTables) -> pd.DataFrame | None:
 
 
 def phases_of_any_run(run: RunTables) -> pd.DataFrame | None:
-    """Return the seconds of each pod that ran, with a column for each phase; None if there is no such pod."""
+    """Return the seconds of each replica that ran in each phase, summed over its starts; None if none ran."""
+    seconds = _phases_of_pods(run)
+    return None if seconds is None else seconds.groupby("replica")[list(PHASE_NAMES)].sum()
+
+
+def _phases_of_pods(run: RunTables) -> pd.DataFrame | None:
     if not run.run.pending_time_meaningful:
         return None
     # A comparison may have left out the pods that never ran, whose time counts for their successors.
@@ -53,10 +58,11 @@ def _times(rows: pd.DataFrame, name: str) -> Floats:
 
 @once_a_run
 def _phases_of_all_pods(run: RunTables) -> pd.DataFrame:
+    """Return the seconds of each pod that ran in each phase, its own ``total`` since creation, and its ``replica``."""
     created = _times(run.pods, "t_create_us")
     ran = ~np.isnan(_times(run.pods, "t_running_us"))
-    needed, first_created = _beginnings(run, created, ran)
-    us = pd.DataFrame({"create": first_created - needed, "rejected": created - first_created})
+    needed, first_created, stuck = _beginnings(run, created, ran)
+    us = pd.DataFrame({"create": first_created - needed, "rejected": created - first_created - stuck})
     startup = run.optional("startup")
     if startup is None:
         us["queue"] = _times(run.pods, "t_running_us") - created
@@ -64,11 +70,20 @@ def _phases_of_all_pods(run: RunTables) -> pd.DataFrame:
     else:
         recorded = {phase: _times(startup, f"{phase}_us") for phase in AFTER_CREATION}
         us = us.iloc[startup["row"].to_numpy(dtype=np.int64)].assign(**recorded)
-    return us.reindex(columns=list(PHASE_NAMES), fill_value=0.0) / 1e6
+    seconds = us.reindex(columns=list(PHASE_NAMES), fill_value=0.0) / 1e6
+    rows = seconds.index.to_numpy()
+    seconds["total"] = seconds[AFTER_CREATION].sum(axis=1)
+    seconds["start"] += stuck[rows] / 1e6
+    replica = run.replica_rows[rows]
+    seconds["replica"] = np.where(replica < 0, -1 - rows, replica)  # each surplus pod counts as one
+    return seconds
 
 
-def _beginnings(run: RunTables, created: Floats, ran: np.ndarray) -> tuple[Floats, Floats]:
-    """Return for each pod since when its replica has needed one, and when the first pod since then was created (us)."""
+def _beginnings(run: RunTables, created: Floats, ran: np.ndarray) -> tuple[Floats, Floats, Floats]:
+    """Return for each pod since when its replica has needed one, and when the first pod since then was created (us).
+
+    The third array says how long the pods in between held a node without running, as on a crashed node.
+    """
     order = np.argsort(run.replica_rows, kind="stable")
     replica = run.replica_rows[order]
     earlier = np.roll(order, 1)
@@ -80,16 +95,20 @@ def _beginnings(run: RunTables, created: Floats, ran: np.ndarray) -> tuple[Float
     # The attempts that never ran belong to the next one that does.
     begins = is_first | ran[earlier]
     leader = np.maximum.accumulate(np.where(begins, np.arange(len(order)), 0))
-    by_pod = leader[np.argsort(order)]
-    return since[by_pod], created[order][by_pod]
+    is_after_stuck = ~begins & run.held_node[earlier]
+    stuck = np.fmax(since - _times(run.pods, "t_scheduled_us")[earlier], 0.0)
+    stuck = np.cumsum(np.where(is_after_stuck, stuck, 0.0))
+    position = np.argsort(order)
+    by_pod = leader[position]
+    return since[by_pod], created[order][by_pod], stuck[position] - stuck[by_pod]
 
 
 def _of_starts(statistic: str) -> Metric:
     word, reduce = REDUCED[statistic]
 
     def function(run: RunTables) -> float:
-        seconds = phases(run)
-        return math.nan if seconds is None else reduce(seconds[AFTER_CREATION].sum(axis=1).to_numpy())
+        seconds = _phases_of_pods(run) if "startup" in run.run.counts else None
+        return math.nan if seconds is None else reduce(seconds["total"].to_numpy())
 
     return Metric(
         f"startup_{statistic}", f"Start-up time, {statistic}", "s", "lower", function, common="t_running_us",
@@ -108,7 +127,7 @@ def _of_phases(statistic: str) -> Metric:
 
     return Metric(
         f"startup_phase_{statistic}", f"Start-up phase, {statistic}", "s", "lower", function, common="t_running_us",
-        meaning=f"{word} of the seconds in each phase from submission to start, over the pods that ran: waiting for "
+        meaning=f"{word} of the seconds that a replica spent in each phase, summed over its starts: waiting for "
         "the controller (`create`), earlier pods that never ran and the back-off after them (`rejected`), the "
         "scheduler's `queue`, its decision (`schedule`), `bind`, image `pull` and container `start`.",
         parts=tuple(PHASE_NAMES), needs=(NEEDS_LATENCIES,),

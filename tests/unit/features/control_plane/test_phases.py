@@ -64,6 +64,22 @@ def test_phases_add_up_to_the_wait_despite_conflicts():
     assert values[WAITING].sum() == pytest.approx(values["job_wait_mean"])
 
 
+@pytest.mark.parametrize(
+    ("jobs", "keys"),
+    [
+        (burst(6, cpu=64, submit=range(0, 60, 10), priority=range(6)), {}),
+        (burst(8), {"faults": {"schedule": [{"at": "2s", "for": "20m", "node_crash": {"node": "a"}}]}}),
+    ],
+    ids=["preemption", "crash"],
+)
+def test_phases_add_up_to_the_wait_despite_restarts(jobs, keys):
+    nodes = pd.DataFrame({"name": ["a", "b"], "cpu": 64, "mem_gb": 256})
+    result = replay(jobs, {"scheduler": {"decision": "1s"}}, nodes=nodes, **keys)
+    assert len(result.table("pods")) > len(jobs)
+    waited = result.table("replicas")["wait_s"].mean()
+    assert measured(result, "startup_phase_mean")[WAITING].sum() == pytest.approx(waited)
+
+
 @pytest.mark.parametrize(("percentage", "examined"), [(100, 300), (40, 120)])
 def test_decision_time_grows_with_the_nodes_examined(percentage, examined):
     policy = {"configuration": {"percentageOfNodesToScore": percentage}}
