@@ -44,7 +44,7 @@ class LiveNetwork(Network):
         self._pods: dict[JobKey, dict[str, Pod]] = {}
         """The pods that are not terminating, by job and name."""
         self._controllers: dict[JobKey, Any] = {}
-        self._versions = dict.fromkeys(_SCALED_KINDS, -1)
+        self._versions: list[int] = []
         self._resolved_for: object = None
         self._informer = cast("Informer[Pod]", scheduler.pods)
         self._informer.add_handler(self._add, self._update, self._remove)
@@ -81,7 +81,7 @@ class LiveNetwork(Network):
             self._resolved_for = None
 
     def _read_controllers(self) -> None:
-        versions = {kind: self._objects.version(kind) for kind in _SCALED_KINDS}
+        versions = [self._objects.version(kind) for kind in _SCALED_KINDS]
         if versions == self._versions:
             return
         self._versions = versions
@@ -129,7 +129,7 @@ class LiveNetwork(Network):
 
     def _links_of(self, pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:
         self._resolve()
-        return self._graph.links((pod.namespace, pod.job), 0, self._topology)
+        return self._graph.links((pod.namespace, pod.job), 0, self._topology, self._wanted)
 
     def _wanted(self, jobs: Sequence[JobKey]) -> int:
         replicas = 0

@@ -283,8 +283,11 @@ class LiveScheduler:
             scheduler.jobs.evictions.on_stopped.extend(recorder.stopped for recorder in self._recorders)
 
         def forget(pod: Pod) -> None:
-            for holder in (*self._recorders, *_frameworks(scheduler)):
-                holder.forget(pod.metadata.uid or "")
+            uid = pod.metadata.uid or ""
+            for recorder in self._recorders:
+                recorder.forget(uid)
+            for framework in _frameworks(scheduler):
+                framework.forget(uid)
 
         cast("Informer[Pod]", scheduler.pods).add_handler(on_delete=forget)
         return scheduler

@@ -767,8 +767,9 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         )
     if assumptions.traffic_units:
         yield f"Traffic means {' or '.join(assumptions.traffic_units)}."
-    if answer.assumptions.routing:
-        yield f"kube-proxy sends requests to {', or to '.join(answer.assumptions.routing)} (`traffic.service`)."
+    if assumptions.routing:
+        condition = "Depending on the Service, " if len(assumptions.routing) > 1 else ""
+        yield f"{condition}kube-proxy sends requests to {'; or to '.join(assumptions.routing)} (`traffic.service`)."
     yield from _traces(answer)
     yield from _guessed_bounds(answer)
     yield from _node_pools(answer)
