@@ -303,10 +303,11 @@ def _span_s(rows: Rows, time: Taken) -> float:
     cells = pd.Series(rows.text(time.column).unique().to_pylist())
     numbers = pd.to_numeric(cells, errors="coerce")
     if numbers.notna().all():
-        seconds = numbers.to_numpy() * UNITS["duration"].get(time.unit or "", 0)
+        elapsed = numbers * UNITS["duration"].get(time.unit or "", 0)
     else:
         dates = pd.to_datetime(cells, errors="coerce", format="ISO8601", utc=True)
-        seconds = (dates - pd.Timestamp(0, tz="UTC")).dt.total_seconds().to_numpy(dtype=np.float64)
+        elapsed = (dates - pd.Timestamp(0, tz="UTC")).dt.total_seconds()
+    seconds = elapsed.to_numpy(dtype=np.float64)
     if len(seconds) < 2 or not np.isfinite(seconds).all():
         return 0.0
     return float(np.ptp(seconds) + np.median(np.diff(np.sort(seconds))))

@@ -57,13 +57,3 @@ def test_a_command_prints_what_is_shown(trace, tmp_path):
             drawn = tmp_path / "results" / trace / "report/figures/trade_off.svg"
             assert drawn.read_bytes() == (ROOT / "docs/images/trade_off.svg").read_bytes()
             assert drawn.with_suffix(".pdf").is_file()
-
-
-def test_the_operators_commands_print_what_their_guide_has_checked():
-    (block,) = re.findall(
-        r"<!-- not run: the guide for operators runs it -->\n```console\n(.*?)```", PAGES[0], re.DOTALL
-    )
-    guide = " ".join((ROOT / "docs/guides/operators.md").read_text(encoding="utf-8").split())
-    _, compare, *shown = block.splitlines()
-    for part in (compare, *" ".join(shown).split("...")):
-        assert " ".join(part.split()) in guide

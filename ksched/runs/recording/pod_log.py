@@ -27,6 +27,7 @@ from ksched.objects.wellknown import (
     MAX_PER_NODE_LABEL,
     ONE_PER_NODE_LABEL,
     RUNNING,
+    STATEFUL_POD_NAME_LABEL,
     TEMPLATE_HASH_LABEL,
     WORKLOAD_ANNOTATION,
 )
@@ -56,7 +57,7 @@ _GENERATED_LABELS = frozenset(
         TEMPLATE_HASH_LABEL,
         "controller-revision-hash",
         "pod-template-generation",
-        "statefulset.kubernetes.io/pod-name",
+        STATEFUL_POD_NAME_LABEL,
         "apps.kubernetes.io/pod-index",
         WORKLOAD_ANNOTATION,
         ONE_PER_NODE_LABEL,

@@ -9,7 +9,7 @@ from typing import Any
 
 from ksched.objects import PriorityClass
 from ksched.objects.kueue_labels import QUEUE_NAME
-from ksched.objects.wellknown import RECORDED, TEMPLATE_HASH_LABEL
+from ksched.objects.wellknown import RECORDED, STATEFUL_POD_NAME_LABEL, TEMPLATE_HASH_LABEL
 from ksched.traces.kubernetes.node_pool_history import NodePoolHistory
 from ksched.traces.kubernetes.queue_configuration import QueueConfiguration
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, NODE_POOL, GroupKind
@@ -18,7 +18,7 @@ from ksched.traces.kubernetes.reduction import KINDS, Json, at, controller_of, n
 SERVICE_OWNERS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "ReplicationController": "v1"}
 """The controllers whose pods run until they are deleted and are spread by default, with their API versions."""
 _CLUSTER_SCOPED = ("Namespace", "PriorityClass", "PersistentVolume", "StorageClass", "CSINode", "CSIDriver")
-_PER_POD_LABELS = ("controller-revision-hash", "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
+_PER_POD_LABELS = ("controller-revision-hash", STATEFUL_POD_NAME_LABEL, "apps.kubernetes.io/pod-index")
 EXPORT = (
     "use `ksched snapshot`, or: kubectl get nodes,pods,namespaces,services,replicasets,statefulsets,daemonsets,"
     "poddisruptionbudgets,priorityclasses,persistentvolumeclaims,persistentvolumes,storageclasses,csinodes,"

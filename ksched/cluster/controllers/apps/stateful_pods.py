@@ -18,8 +18,8 @@ from ksched.objects.core.pod import Pod, PodTemplateSpec
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.core.volumes import PersistentVolumeClaimVolumeSource, Volume
 from ksched.objects.machinery.meta import KubeObject, LabelSelector, OwnerReference
+from ksched.objects.wellknown import STATEFUL_POD_NAME_LABEL
 
-_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 _INDEX_LABEL = "apps.kubernetes.io/pod-index"
 _ORDINAL = re.compile(r"(.*)-([0-9]+)")
 
@@ -78,7 +78,7 @@ def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision_name:
 
 def corrected(stateful_set: StatefulSet, pod: Pod) -> Pod:
     """Return the pod with the labels and volumes that the set gives it; the same object if it has them."""
-    if pod.metadata.labels.get(_NAME_LABEL) != pod.name:
+    if pod.metadata.labels.get(STATEFUL_POD_NAME_LABEL) != pod.name:
         labels = pod.metadata.labels | _identity(pod.name, ordinal(pod))
         pod = pod.replaced(metadata=pod.metadata.replaced(labels=labels))
     mounted = {volume.name: volume.persistent_volume_claim for volume in pod.spec.volumes}
@@ -90,7 +90,7 @@ def corrected(stateful_set: StatefulSet, pod: Pod) -> Pod:
 
 
 def _identity(name: str, number: int) -> dict[str, str]:
-    return {_NAME_LABEL: name, _INDEX_LABEL: str(number)}
+    return {STATEFUL_POD_NAME_LABEL: name, _INDEX_LABEL: str(number)}
 
 
 def _volumes(stateful_set: StatefulSet, pod: Pod) -> tuple[Volume, ...]:

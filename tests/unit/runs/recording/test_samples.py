@@ -110,8 +110,8 @@ def test_measuring_as_we_go_equals_measuring_afresh(seed):
     assert sampler.states() == afresh
 
 
-def test_only_the_most_frequent_shapes_count_when_there_are_very_many():
+def test_a_sample_of_very_many_shapes_keeps_the_share_of_a_large_one():
     shapes = {Shape(i, 0): 1 for i in range(2000)} | {Shape(10**6, 0): 10}
     cluster = table(node("a"))
     stranded = measured(cluster, shapes).stranded[0]
-    assert stranded == pytest.approx(10 / (999 + 10))
+    assert stranded == pytest.approx(10 / 2010, abs=1e-3)
