@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
 from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.objects import KubeObject, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.traces.replaying.replay import Arrival
+
+if TYPE_CHECKING:
+    from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
 
 
 class WorkloadClient(PersistentClient):

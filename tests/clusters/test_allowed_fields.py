@@ -129,7 +129,7 @@ RollingUpdateStatefulSetStrategy maxUnavailable
 Scheduling nodeSelector
 ScopedResourceSelectorRequirement operator scopeName values
 ServicePort name protocol targetPort
-ServiceSpec ipFamilies selector
+ServiceSpec externalTrafficPolicy internalTrafficPolicy ipFamilies selector trafficDistribution type
 StatefulSetCondition reason status type
 StatefulSetSpec podManagementPolicy serviceName
 StatefulSetStatus currentRevision updateRevision

@@ -102,7 +102,10 @@ BUGS = {
         "tables", "", "ksched.common.accounting.arrays.Groups.following", lambda original, *args: original(*args) * 0
     ),
     "allocation is sampled": Bug(
-        "metrics", "", "ksched.report.metrics.outcomes._states_with", lambda original, run, column: run.samples
+        "metrics",
+        "",
+        "ksched.report.metrics.outcomes.state_series",
+        lambda original, run, column: (run.samples["t_us"].to_numpy(), run.samples[column].to_numpy(dtype="float64")),
     ),
     "pairs include unmatched jobs": Bug(
         "paired_differences",

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
-from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.nodes.lifecycle import NodeLifecycleController
@@ -27,6 +26,7 @@ from ksched.sim.kernel import MILLISECOND, Kernel
 
 if TYPE_CHECKING:
     from ksched.cluster.controllers.apps.scaling import UsageSource
+    from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
 
 _POLL = MILLISECOND
 
@@ -91,9 +91,8 @@ class ControllerManager:
         context = Context(kernel, clock, api.client("kube-controller-manager"), config)
         if workloads:
             self._start_workload_controllers(context)
-        self.ttl = TTLController(
-            context.with_own_client()
-        )  # annotates nodes before the next controller reads their taints
+        # This annotates nodes before the next controller reads their taints.
+        self.ttl = TTLController(context.with_own_client())
         self.node_lifecycle = NodeLifecycleController(context.with_own_client())
         self.taint_eviction = TaintEvictionController(context.with_own_client())
         if context.is_full_control_plane:
@@ -104,6 +103,7 @@ class ControllerManager:
     def _start_workload_controllers(self, context: Context) -> None:
         from ksched.cluster.controllers.apps.deployment import DeploymentController
         from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
+        from ksched.cluster.controllers.apps.trace_replicas import TraceReplicas
         from ksched.cluster.controllers.jobs.job import JobController
         from ksched.cluster.controllers.jobs.ttl_after_finished import TTLAfterFinishedController
         from ksched.cluster.controllers.lifecycle.disruption import DisruptionController

@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from ksched.cluster.controllers.services.topology_hints import is_auto
-from ksched.objects.core.networking import Service
+from ksched.objects.core.networking import Service, has_auto_topology
 from ksched.objects.wellknown import ROUTING_FIELDS, TOPOLOGY_ANNOTATIONS
 
 
@@ -48,7 +47,7 @@ class ServiceRules(NamedTuple):
     @classmethod
     def of_service(cls, service: Service) -> ServiceRules:
         """Read a Service's own rules."""
-        return (cls.of_spec(service.spec.to_dict()) or cls())._replace(has_hints=is_auto(service))
+        return (cls.of_spec(service.spec.to_dict()) or cls())._replace(has_hints=has_auto_topology(service))
 
     def spec(self, *, is_exposed: bool) -> dict[str, str]:
         """Return the fields of a Service with these rules. Only an exposed one may have an external policy."""

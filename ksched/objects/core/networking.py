@@ -19,6 +19,7 @@ from ksched.objects.machinery.kind import CHANGE, METADATA, METADATA_CHANGE, RUL
 from ksched.objects.machinery.meta import Condition, KubeObject, ObjectReference
 from ksched.objects.validation import names
 from ksched.objects.validation.services import check_endpoint_slice, check_service, check_service_update
+from ksched.objects.wellknown import TOPOLOGY_ANNOTATIONS
 
 
 class ServicePort(KubeModel):
@@ -181,3 +182,10 @@ ENDPOINT_SLICE = Kind(
     update_order=(METADATA, RULES, CHANGE),
     generation=("address_type", "endpoints", "ports", "metadata.labels"),
 )
+
+
+def has_auto_topology(service: Service) -> bool:
+    """Return whether endpoints are divided by zone."""
+    annotations = service.metadata.annotations
+    chosen = next((annotations[name] for name in TOPOLOGY_ANNOTATIONS if name in annotations), "")
+    return chosen in ("Auto", "auto")

@@ -24,7 +24,7 @@ from ksched.cluster.controllers.services.service_pods import (
     port_of,
     target_of,
 )
-from ksched.cluster.controllers.services.topology_hints import TopologyHints, is_auto
+from ksched.cluster.controllers.services.topology_hints import TopologyHints
 from ksched.objects.core.networking import (
     Endpoint,
     EndpointConditions,
@@ -33,6 +33,7 @@ from ksched.objects.core.networking import (
     EndpointSlice,
     ForZone,
     Service,
+    has_auto_topology,
 )
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
@@ -81,7 +82,7 @@ class EndpointSliceController(Controller):
         service = self._pods.services.get(*key)
         if service is None:
             self._offers.pop(key, None)
-        if service is None or not is_auto(service):
+        if service is None or not has_auto_topology(service):
             self._hints.forget(key)
         if service is None or service.spec.type == "ExternalName" or not service.spec.selector:
             return
@@ -96,7 +97,7 @@ class EndpointSliceController(Controller):
         for family in families:
             existing = [one for one in slices if one.address_type == family]
             changed, surplus = self._reconcile(service, pods, family, existing)
-            if is_auto(service):
+            if has_auto_topology(service):
                 touched = {one.name for one in (*changed, *surplus)}
                 unchanged = [one for one in existing if one.name not in touched]
                 changed = self._hints.divide(key, family, changed, unchanged)
@@ -113,7 +114,11 @@ class EndpointSliceController(Controller):
         labels = _labels(service)
         desired: dict[str, tuple[tuple[EndpointPort, ...], _Desired]] = {}
         # Zone-distributed endpoints keep their hints here; TopologyHints may override them.
-        divided = {_identity(end): end.hints for one in existing for end in one.endpoints} if is_auto(service) else {}
+        divided = (
+            {_identity(end): end.hints for one in existing for end in one.endpoints}
+            if has_auto_topology(service)
+            else {}
+        )
         of_service = self._offers.setdefault((service.namespace, service.name), {})
         known = of_service.get(family, {})
         offers: dict[str, _Offer] = {}
@@ -234,7 +239,7 @@ def _endpoint(service: Service, pod: Pod, node: Node | None, addresses: tuple[st
     ready = bool(service.spec.publish_not_ready_addresses) or (serving and not terminating)
     zone = node.metadata.labels.get(ZONE_LABEL) if node is not None else None
     hints: dict[str, Any] = {}
-    if ready and service.spec.traffic_distribution in _NEAR and not is_auto(service):
+    if ready and service.spec.traffic_distribution in _NEAR and not has_auto_topology(service):
         if zone:
             hints["for_zones"] = (ForZone(name=zone),)
         if service.spec.traffic_distribution == "PreferSameNode":

@@ -14,9 +14,9 @@ from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.nodes.taints import ready_status
 from ksched.cluster.controllers.services.service_pods import Key
 from ksched.objects import CPU
-from ksched.objects.core.networking import Endpoint, EndpointHints, EndpointSlice, ForZone, Service
+from ksched.objects.core.networking import Endpoint, EndpointHints, EndpointSlice, ForZone
 from ksched.objects.core.node import Node
-from ksched.objects.wellknown import TOPOLOGY_ANNOTATIONS, ZONE_LABEL
+from ksched.objects.wellknown import ZONE_LABEL
 
 MOST_OVERLOAD = 0.2
 """Maximum relative overload of an endpoint."""
@@ -28,13 +28,6 @@ class Allocation(NamedTuple):
 
     desired: float
     most: int
-
-
-def is_auto(service: Service) -> bool:
-    """Return whether endpoints are divided by zone."""
-    annotations = service.metadata.annotations
-    chosen = next((annotations[name] for name in TOPOLOGY_ANNOTATIONS if name in annotations), "")
-    return chosen in ("Auto", "auto")
 
 
 class TopologyHints:
