@@ -36,7 +36,9 @@ JOBS = [
 _POD_LEVEL = ("filter", "score", "reserve", "permit")
 _ESTIMATES = {"replay": {"estimates": "run-time"}}
 _MACHINES = {f"like-n{number}": {"like": f"n{number}", "max": 6, "price": 0.2 + 0.1 * number} for number in range(3)}
-_KARPENTER = {"autoscaling": {"groups": _MACHINES, "scaler": "karpenter", "fixed_order": True}}
+_KARPENTER = {
+    "autoscaling": {"groups": _MACHINES, "scaler": "karpenter", "fixed_order": True, "former_disruption": True}
+}
 """Up to 0.10, Karpenter drew no order of nodes, which understated the noise."""
 _MEASURED = {
     "trace": Path(__file__).parent / "0.11.0/usage/trace",

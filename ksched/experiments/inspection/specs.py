@@ -180,9 +180,8 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     if _release(facts) < (0, 12) and (recorded["cluster"].get("traffic") or {}).get("calls"):
         # Traffic always ran kube-proxies, and the names drawn for EndpointSlices shift those of the pods.
         recorded = merge(recorded, {"cluster": {"proxy": {"enabled": True}}})
-    if _release(facts) < (0, 13):  # the preset did not limit the controllers
-        controllers = {"client": None, **recorded["cluster"].get("controllers", {})}
-        recorded = recorded | {"cluster": recorded["cluster"] | {"controllers": controllers}}
+    if _release(facts) < (0, 13):
+        recorded = _with_former_controllers(recorded)
     if _release(facts) < (0, 11):
         recorded = _with_former_autoscaling(recorded)
         if json.loads(planned.trace_edits or "{}").get("prices"):
@@ -211,6 +210,16 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
 def _release(facts: Mapping[str, Any]) -> tuple[int, int]:
     major, minor, *_ = facts["ksched"]["version"].split(".")
     return int(major), int(minor)
+
+
+def _with_former_controllers(config: dict[str, Any]) -> dict[str, Any]:
+    """State what releases up to 0.12 implied: controllers had no rate limit, and Karpenter had other rules."""
+    config = deepcopy(config)
+    config["cluster"].setdefault("controllers", {}).setdefault("client", None)
+    options = config["cluster"].get("autoscaling") or {}
+    if options.get("scaler") or options.get("recorded"):
+        options["former_disruption"] = True
+    return config
 
 
 def _with_former_autoscaling(config: dict[str, Any]) -> dict[str, Any]:

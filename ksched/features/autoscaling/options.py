@@ -128,6 +128,11 @@ class AutoscalingOptions(Options):
         description="Karpenter tries nodes in the order in which they joined and takes the first of equal zones, "
         "instead of drawing both; results of 0.10 and earlier are explained this way",
     )
+    former_disruption: bool = Field(
+        False,
+        description="Karpenter's consolidation follows the less accurate rules of ksched 0.12; results of that and "
+        "earlier releases are explained this way",
+    )
 
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -135,7 +140,7 @@ class AutoscalingOptions(Options):
         return {
             key: value
             for key, value in dump(self).items()
-            if value or key not in ("recorded", "overrides", "on_eviction", "fixed_order")
+            if value or key not in ("recorded", "overrides", "on_eviction", "fixed_order", "former_disruption")
         }
 
     @property

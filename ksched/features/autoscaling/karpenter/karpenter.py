@@ -48,6 +48,8 @@ _RECHECK = 300 * SECOND
 class Karpenter:
     """``node_pools`` of the options over the node groups of the cloud."""
 
+    _consolidation_class = Consolidation
+
     def __init__(
         self,
         clock: Clock,
@@ -75,7 +77,9 @@ class Karpenter:
         """The batch's idle deadline and maximum deadline."""
         self._termination = Termination(clock, port, snapshot, cloud)
         self._going = self._termination.going
-        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins, self._going)
+        self._consolidation = self._consolidation_class(
+            clock, snapshot, cloud, options, self._offerings, self.plugins, self._going
+        )
         self.kept = self._consolidation.kept
         self.cycles = Cycles(snapshot, cloud, self._going)
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
@@ -273,9 +277,12 @@ class Karpenter:
         elif proposed.method is not Method.SINGLE:
             self._propose(Method(proposed.method + 1))
         if self._proposed is None:
-            self._rounds.restart()  # the polling period begins when a search ends
+            self._pause()
         else:
             self._rounds.changed()
+
+    def _pause(self) -> None:
+        self._rounds.restart()  # the polling period begins when a search ends
 
     def _execute(self, command: Command) -> None:
         for name in command.nodes:
