@@ -58,7 +58,7 @@ NO_EXECUTE = {"taints": [{"key": "a", "value": "", "effect": "NoExecute"}]}
     ("replay", "cluster", "node", "reason"),
     [
         (TIMED, {"runtime": {"sigterm_exit_code": 0}}, {}, "runtime.sigterm_exit_code"),
-        (TIMED, {"scheduler": {"decision": "1ms"}}, {}, "latencies"),
+        (TIMED, {"apiserver": {"request": "1ms"}}, {}, "apiserver.request"),
         ({"mode": "snapshot"}, {"usage": {}}, {}, "usage"),
         ({"mode": "snapshot"}, {}, NO_EXECUTE, "NoExecute"),
     ],
