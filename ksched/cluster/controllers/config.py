@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
-from pydantic import (
-    Field,
-    NonNegativeFloat,
-    NonNegativeInt,
-    PositiveInt,
-    SerializerFunctionWrapHandler,
-    model_serializer,
-)
+from pydantic import Field, NonNegativeFloat, NonNegativeInt, PositiveInt
 
 from ksched.common.options import Options
 from ksched.sim.delays import Duration
@@ -77,9 +70,5 @@ class ControllersConfig(Options):
     unhealthy_zone_threshold: NonNegativeFloat = 0.55
     large_cluster_size_threshold: NonNegativeInt = 50
     terminated_pods: NonNegativeInt = 12_500
-    client: ClientLimit | None = None
-
-    @model_serializer(mode="wrap")
-    def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Omit a later addition that is unset, so that it leaves stored configurations unchanged."""
-        return {key: value for key, value in dump(self).items() if value or key != "client"}
+    # Omitted if unset, so that stored configurations stay unchanged.
+    client: ClientLimit | None = Field(default=None, exclude_if=lambda limit: limit is None)

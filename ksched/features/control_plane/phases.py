@@ -8,6 +8,7 @@ from collections.abc import Mapping
 import numpy as np
 import pandas as pd
 
+from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, feature_need
 from ksched.report.metrics.registry import REDUCED, Metric, metric
@@ -52,23 +53,20 @@ def _phases_of_pods(run: RunTables) -> pd.DataFrame | None:
     return seconds if len(seconds) else None
 
 
-def _times(rows: pd.DataFrame, name: str) -> Floats:
-    return np.asarray(rows[name].to_numpy(dtype="float64", na_value=np.nan))
-
-
 @once_a_run
 def _phases_of_all_pods(run: RunTables) -> pd.DataFrame:
     """Return the seconds of each pod that ran in each phase, its own ``total`` since creation, and its ``replica``."""
-    created = _times(run.pods, "t_create_us")
-    ran = ~np.isnan(_times(run.pods, "t_running_us"))
+    pods = columns_of(run, "pods")
+    created = pods.floats("t_create_us")
+    ran = pods.is_known("t_running_us")
     needed, first_created, stuck = _beginnings(run, created, ran)
     us = pd.DataFrame({"create": first_created - needed, "rejected": created - first_created - stuck})
     startup = run.optional("startup")
     if startup is None:
-        us["queue"] = _times(run.pods, "t_running_us") - created
+        us["queue"] = pods.floats("t_running_us") - created
         us = us[ran]
     else:
-        recorded = {phase: _times(startup, f"{phase}_us") for phase in AFTER_CREATION}
+        recorded = {phase: ColumnArrays(startup).floats(f"{phase}_us") for phase in AFTER_CREATION}
         us = us.iloc[startup["row"].to_numpy(dtype=np.int64)].assign(**recorded)
     seconds = us.reindex(columns=list(PHASE_NAMES), fill_value=0.0) / 1e6
     rows = seconds.index.to_numpy()
@@ -84,19 +82,21 @@ def _beginnings(run: RunTables, created: Floats, ran: np.ndarray) -> tuple[Float
 
     The third array says how long the pods in between held a node without running, as on a crashed node.
     """
+    pods = columns_of(run, "pods")
     order = np.argsort(run.replica_rows, kind="stable")
     replica = run.replica_rows[order]
     earlier = np.roll(order, 1)
     is_first = (np.diff(replica, prepend=-1) != 0) | (replica < 0)
-    submitted = np.append(_times(run.replicas, "t_submit_us"), np.nan)[replica]  # surplus pods have no replica
-    since = np.where(is_first, submitted, _times(run.pods, "t_end_us")[earlier])
+    replicas = columns_of(run, "replicas")
+    submitted = np.append(replicas.floats("t_submit_us"), np.nan)[replica]  # surplus pods have no replica
+    since = np.where(is_first, submitted, pods.floats("t_end_us")[earlier])
     since = np.fmin(since, created[order])  # a replacement may exist before its predecessor has ended
 
     # The attempts that never ran belong to the next one that does.
     begins = is_first | ran[earlier]
     leader = np.maximum.accumulate(np.where(begins, np.arange(len(order)), 0))
     is_after_stuck = ~begins & run.held_node[earlier]
-    stuck = np.fmax(since - _times(run.pods, "t_scheduled_us")[earlier], 0.0)
+    stuck = np.fmax(since - pods.floats("t_scheduled_us")[earlier], 0.0)
     stuck = np.cumsum(np.where(is_after_stuck, stuck, 0.0))
     position = np.argsort(order)
     by_pod = leader[position]
@@ -145,8 +145,9 @@ def scheduling_throughput(run: RunTables) -> float:
     if "startup" not in run.run.counts or not run.run.pending_time_meaningful:
         return math.nan
     placed = run.replicas[run.replicas["t_start_us"].notna()].sort_values("t_submit_us")
-    submitted = _times(placed, "t_submit_us")
-    busy_until = np.maximum.accumulate(_times(placed, "t_start_us"))
+    times = ColumnArrays(placed)
+    submitted = times.floats("t_submit_us")
+    busy_until = np.maximum.accumulate(times.floats("t_start_us"))
     busy_from = np.maximum(submitted, np.append(0.0, busy_until)[:-1])
     busy_us = float((busy_until - busy_from).sum())
     return len(placed) / busy_us * 1e6 if busy_us else math.nan
