@@ -152,6 +152,8 @@ def change_text(change: Change, shown: Scale) -> str:
     """Format a change: "−72.2% [−80.3, −61.0]". If it is absolute, it has the unit of ``shown``."""
     diff, low, high, relative = change
     chosen = Scale(1.0, 1, "%") if relative else shown
+    # No number of decimals shows these, so they must not add any.
+    diff, low, high = (0.0 if round(value / chosen.factor, 6) == 0 else value for value in (diff, low, high))
     # A number printed as 0 would hide its sign. Decimals are shared, unless the smallest number needs several more.
     smallest, middle, _ = sorted(abs(diff if math.isnan(value) else value) for value in (diff, low, high))
     chosen = _resolving(_resolving(chosen, smallest, chosen.digits + 1), middle, 6)

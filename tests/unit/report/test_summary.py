@@ -64,6 +64,7 @@ CHANGES = [
     ("80% lower", "−80.0%", fact(*WAIT, 2, 10, NAN, NAN, "undecided", typical=-95)),
     ("1.1% higher", "+1.07% [+0.00003, +5.91]", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
     ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
+    ("under 0.01%", "0.0%", fact(*SPAN, 100 + 1e-8, 100, NAN, NAN, "untested", n=1)),
 ]
 
 

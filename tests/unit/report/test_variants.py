@@ -23,6 +23,7 @@ from ksched.report.charts.trade_off import main_cost, trade_off
 from ksched.report.export.latex import main_table
 from ksched.report.metrics.registry import all_metrics
 from ksched.report.page.screen import one_screen
+from ksched.report.page.sections.explanation import best_variants
 from ksched.report.page.sections.times import jct_section
 from ksched.report.page.tables import metric_cell
 from ksched.report.statistics.trace_bootstrap import trace_change
@@ -219,3 +220,12 @@ def test_a_sweep_reads_the_same_in_every_form():
     table = main_table(comparison)
     assert len(re.search(r"\\caption.*", table)[0].split()) < 50
     assert "--autoscale" in str(result.answer) and "autoscale" not in table and "Empty nodes count" in table
+
+
+@pytest.mark.parametrize(("factor", "expected"), [(1 + 1e-8, "have equal"), (1.1, "is best with weight 1 (")])
+def test_variants_that_differ_negligibly_have_no_best(factor, expected):
+    comparison = compared({"base": BASE, "one": BASE / 2, "two": factor * BASE / 2})
+    axes = {"base": {"policy": "base"}, "one": {"policy": "a", "weight": "1"}, "two": {"policy": "a", "weight": "2"}}
+    cells = {(policy, "demo"): values for policy, values in axes.items()}
+    (sentence,) = best_variants(replace(comparison, cells=cells, variants=("weight",)))
+    assert expected in sentence

@@ -31,6 +31,8 @@ _LEAST_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
 _MOST_OFFSET = 0.1
 """If parts in the other direction exceed this share of a difference, shares of it mislead."""
+_TIE = 1e-6
+"""The relative difference below which two variants are equal."""
 
 
 def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
@@ -175,7 +177,8 @@ def best_variants(comparison: Comparison) -> Iterator[str]:
     for workload in comparison.workloads[:MOST_NAMED]:
         place = f" on {workload}" if len(comparison.workloads) > 1 else ""
         for family, losses in list(_variants(comparison, workload).items())[:MOST_NAMED]:
-            best = [policy for policy, loss in losses.items() if loss == min(losses.values())]
+            least = min(losses.values())
+            best = [policy for policy, loss in losses.items() if math.isclose(loss, least, rel_tol=_TIE)]
             chosen = best_of(comparison, list(losses), column, [workload])
             if overtakers(comparison, workload, column, best[0], losses):
                 yield f"The measured jobs and all jobs disagree on the best variant of {family}{place}."
