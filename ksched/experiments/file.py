@@ -13,13 +13,10 @@
       seed: {range: [42, 51]}
     trace: {path: ../../traces/quickstart, replay: {mode: timestamp}}
 
-The axes ``policy``, ``trace``, ``cluster``, ``seed`` and ``kubernetes`` (versions, such as "1.36") have a built-in
-meaning, and so do ``faults``, ``traffic`` and ``autoscaling``, which are keys of the cluster; each may also be given at
-the top level as one value. Any other axis is either used by a placeholder ``${axis}`` inside a fragment or carries
+``policy``, ``trace``, ``cluster``, ``seed``, ``kubernetes`` and the keys from ``faults`` on are either axes, or have
+one value at the top level. Any other axis is either used by a placeholder ``${axis}`` inside a fragment or carries
 ``target:`` and ``values:``, fragments that are merged into every policy, trace, cluster or replay, or versions of
-Kubernetes. ``metrics:`` lists custom metrics for the report, each ``module:function`` or ``path/to/file.py:function``.
-``probes`` names further measures to record (:mod:`ksched.runs.recording.probes`), ``exports`` files that ``ksched run``
-writes beside the results.
+Kubernetes.
 """
 
 from __future__ import annotations
@@ -137,8 +134,7 @@ class Experiment:
 def with_feature_keys(model: type[_Model]) -> type[_Model]:
     """Add each feature's key to the top-level keys of a file."""
     fields: dict[str, Any] = {
-        key: (Any, Field(None, description=f"{feature.description}, unless `{key}` is an axis"))
-        for key, feature in FEATURE_KEYS.items()
+        key: (Any, Field(None, description=feature.description)) for key, feature in FEATURE_KEYS.items()
     }
     return create_model(model.__name__, __base__=model, __doc__=model.__doc__, __module__=model.__module__, **fields)
 
@@ -191,16 +187,14 @@ class ExperimentKeys(Options):
         description="the primary metrics, such as `pending_p99` or `file.py:function`; the report "
         "tests them as one family",
     )
-    policy: Any = Field(None, description="a policy fragment, unless `policy` is an axis; default: the default profile")
+    policy: Any = Field(None, description="a policy fragment; default: the default profile")
     trace: Any = Field(
         None,
-        description="`path`, `name` or `generate`, with `edit`, `replicates` and `replay`, unless `trace` is an axis",
+        description="`path`, `name` or `generate`, with `edit`, `replicates` and `replay`",
     )
-    cluster: Any = Field(None, description="cluster options, unless `cluster` is an axis")
-    seed: Any = Field(None, description="an integer, unless `seed` is an axis; default: 42, or one per replicate")
-    kubernetes: Any = Field(
-        None, description="the Kubernetes version to model (`1.36`), unless `kubernetes` is an axis"
-    )
+    cluster: Any = Field(None, description="cluster options")
+    seed: Any = Field(None, description="the random seed; default: 42, or one per replicate")
+    kubernetes: Any = Field(None, description="the Kubernetes version to model (`1.36`)")
     energy: EnergyOptions | None = Field(None, description="the power model for the report: `true`, or options")
     tune: TuneKeys | None = Field(None, description="arguments of a policy that `ksched tune` searches")
 

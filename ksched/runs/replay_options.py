@@ -46,10 +46,10 @@ class ReplayOptions(Options):
         "trace begin on their recorded nodes (recorded)",
     )
     ratio: float | None = Field(
-        None, gt=0, le=10, description="inflate: demand at the end, as a multiple of capacity (1.3)"
+        None, gt=0, le=10, description="inflate: demand at the end, as a multiple of capacity; default: 1.3"
     )
     resource: Literal["cpu", "memory", "gpu"] | None = Field(
-        None, description="inflate: the resource whose demand is measured (gpu)"
+        None, description="inflate: the resource whose demand is measured; default: `gpu`"
     )
     order: Literal["given", "shuffle", "fgd-atc23"] | None = Field(
         None,
@@ -59,7 +59,7 @@ class ReplayOptions(Options):
     )
     batch: PositiveInt | None = Field(
         None,
-        description="inflate: pods created per batch (1). They are still scheduled one by one, so with equal "
+        description="inflate: pods created per batch; default: 1. They are still scheduled one by one, so with equal "
         "priorities a larger batch only speeds up the run",
     )
     estimates: Estimates | None = Field(

@@ -25,11 +25,9 @@ _PRUNE_ABOVE = 1024
 
 
 class Timer:
-    """A pending call. ``cancel()`` before it has run makes sure it never does; afterwards it does nothing.
+    """A pending call. Cancelling it after it has run does nothing."""
 
-    :meth:`Kernel.call_at` fills it in, which costs half of what an ``__init__`` would.
-    """
-
+    # Kernel.call_at sets these, which is faster than an __init__.
     __slots__ = ("_kernel", "args", "background", "fn", "sequence", "time")
 
     _kernel: Kernel
@@ -119,10 +117,8 @@ class Kernel:
         return len(self._soon) + len(self._heap) - self._cancelled - self._background
 
     def drain(self, until: int | None = None, most: int = -1) -> int:
-        """Run calls, housekeeping too, until none is left by ``until``, :meth:`stop`, or ``most`` have run; how many.
-
-        The loop everything happens in, and so without a call of its own for each.
-        """
+        """Run calls, housekeeping too, up to time ``until``, :meth:`stop` or ``most`` calls. Return their number."""
+        # This is the hottest loop, so it calls no helper.
         heap, soon = self._heap, self._soon
         self._stopped = False
         left = most

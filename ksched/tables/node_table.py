@@ -135,7 +135,7 @@ class Metrics(Protocol):
         """Return the latest usage as known at one or more times, float64[n, times]."""
 
     def pod_samples(self, resource: str, pods: Sequence[PodView], times: Int64Array) -> FloatArray:
-        """Return the same for some pods, float64[pods, times]."""
+        """Return the usage of some pods at recent times, float64[pods, times]."""
 
 
 class NodeTable:

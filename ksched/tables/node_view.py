@@ -435,7 +435,10 @@ class NodeView:
     def pod_usage_samples(
         self, pods: Sequence[PodView], resource: str, times: Sequence[int] | Int64Array
     ) -> FloatArray:
-        """Return the same for some pods, float64[pods, times]: NaN until their second scrape, and in a real cluster."""
+        """Return the usage of some pods at recent times, float64[pods, times].
+
+        It is NaN until their second scrape, and in a real cluster.
+        """
         metrics = self._metrics_of(resource)
         if metrics is None or not len(times):
             return np.full((len(pods), len(times)), np.nan)

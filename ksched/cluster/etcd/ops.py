@@ -66,6 +66,8 @@ class SortOrder(Enum):
 
 
 class Put(NamedTuple):
+    """A write of one key, like etcd's PutRequest."""
+
     key: bytes
     value: Any = None
     lease: int = 0
@@ -96,6 +98,8 @@ class DeleteIf(NamedTuple):
 
 
 class Range(NamedTuple):
+    """A read of one key or a range, like etcd's RangeRequest."""
+
     key: bytes
     range_end: bytes | None = None
     limit: int = 0

@@ -90,7 +90,7 @@ class Etcd:
 
     @property
     def is_instant(self) -> bool:
-        """Whether every request is answered and every watch told within the call."""
+        """Whether responses and watch events are delivered within the call."""
         return self._instant and self._group is None
 
     @property
@@ -155,7 +155,7 @@ class Etcd:
         self.submit(LeaseGrant(lease_id, max(ttl, self.config.min_lease_ttl)), then)
 
     def lease_keep_alive(self, lease_id: int, then: Then) -> None:
-        """Renew a lease; an unknown one answers with a ttl of 0, a cluster without leader with an error."""
+        """Renew a lease; an unknown one gets a TTL of 0, and a cluster without a leader returns an error."""
         self._requests.send(self._renew, lease_id, then)
 
     def lease_revoke(self, lease_id: int, then: Then) -> None:
@@ -349,7 +349,7 @@ class Etcd:
         return endpoint(self.group.member(member).id)
 
     def crash(self, member: int, *, power_loss: bool = True) -> None:
-        """A member dies; with ``power_loss`` its disk loses what was not synced, in whole or in part."""
+        """Crash a member; with ``power_loss`` its disk loses what was not synced, in whole or in part."""
         group = self._awake()
         group.clock.stop(member)
         group.member(member).crash(power_loss=power_loss)
@@ -368,7 +368,7 @@ class Etcd:
         self._kernel.call_background(now + _KEEPALIVE, self._give_up, member, now)
 
     def resume(self, member: int) -> None:
-        """Let a member go on after a pause."""
+        """Resume a paused member."""
         self._paused_at.pop(member, None)
         self._given_up.discard(member)
         self.group.member(member).resume()
@@ -399,7 +399,7 @@ class Etcd:
                 group.network.open(*map(endpoint, link))
 
     def slow_disk(self, member: int, sync: Delay | None) -> None:
-        """Have each sync of a member's disk take so long from now on; None: as configured."""
+        """Set the duration of a member's disk syncs; None: as configured."""
         self._awake().member(member).disk.set_sync(sync)
 
     def cut(self, source: int, target: int) -> None:
@@ -407,13 +407,13 @@ class Etcd:
         self._awake().network.cut(self._address(source), self._address(target))
 
     def disturb(self, quality: LinkQuality) -> None:
-        """Let all links between members be of this quality."""
+        """Set the quality of all links between members."""
         group = self._awake()
         for source, target in permutations(group.members, 2):
             group.network.set_quality(endpoint(source), endpoint(target), quality)
 
     def heal(self) -> None:
-        """Open all links and make them of the configured quality; members that are down stay down."""
+        """Restore all links to the configured quality; members that are down stay down."""
         self._awake().network.heal()
 
     # -- membership -------------------------------------------------------------------------------------------
@@ -441,7 +441,7 @@ class Etcd:
         return new.id
 
     def remove_member(self, member: int, then: Then) -> None:
-        """Have a member removed; it stops when it learns of it."""
+        """Remove a member; it stops once it is notified."""
         from ksched.cluster.etcd.raft import ConfChange, ConfChangeSingle, ConfChangeType
 
         self._become_group()
@@ -454,13 +454,13 @@ class Etcd:
             server.change_membership(ConfChange((ConfChangeSingle(ConfChangeType.REMOVE_NODE, member),)), then)
 
     def status(self, member: int) -> MemberStatus:
-        """What a member says of itself."""
+        """Return a member's status."""
         asked = self._become_group().member(member)
         term = asked.node.raft.term if asked.up else 0
         return MemberStatus(member, asked.up, asked.leader, term, asked.applied, asked.store.revision)
 
     def leader(self) -> int:
-        """The id of the member that leads, 0 when none does."""
+        """Return the leader's id; 0 without a leader."""
         leader = self._become_group().leader()
         return 0 if leader is None else leader.id
 

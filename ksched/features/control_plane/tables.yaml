@@ -21,8 +21,7 @@ recorded:
       scheduler_requests: [integer, "Requests of the scheduler to the api-server."]
       controller_requests: [integer, "Requests of controllers to the api-server."]
       kubelet_requests: [integer, "Requests of kubelets to the api-server."]
-      other_requests: [integer, "Requests of other clients, such as the one that submits the workloads to the
-        api-server."]
+      other_requests: [integer, "Requests to the api-server from other clients, such as the submitter of workloads."]
       watch_events: [integer, "Events sent to watching clients."]
       etcd_writes: [integer, "Objects written to etcd, or deleted there."]
       etcd_write_mean_us: [number, "Mean etcd write latency; null without writes.", us]

@@ -14,7 +14,7 @@ recorded:
     columns:
       t_us: [time, "When it was stopped."]
       pod: [string, "Namespace and name."]
-      workload: [string, "As in `pods`."]
+      workload: [string, "The workload's name."]
       cause: [string, "node_crash, unreachable_node (evicted from an unresponsive node), preemption, eviction,
         node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, or Kubernetes' own
         reason."]

@@ -2,7 +2,7 @@ recorded:
   groups:
     row: "One row per gang (`gang_min`) in a timed replay. Replacement pods are excluded."
     columns:
-      workload: [string, "As in `pods`."]
+      workload: [string, "The workload's name."]
       gang_min: [integer, "Minimum number of pods that must start together.", pods]
       pods: [integer, "Number of pods.", pods]
       t_create_us: [time, "When its first pod was created."]
@@ -20,8 +20,8 @@ report:
   group_timelines:
     row: "One row per phase of the longest-waiting gangs in the first seed."
     columns:
-      workload: [string, "All other axes but the seed, joined."]
-      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       group: [string, "Its `workload` in `groups`."]
       phase: [string, "The phase."]
       begin_s: [number, "When it begins.", s of virtual time]

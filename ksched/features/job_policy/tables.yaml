@@ -3,7 +3,7 @@ recorded:
     row: "One row for each decision of a job policy, in timed runs. A waiting job has one row for each reason."
     columns:
       t_us: [time, "When it was decided."]
-      job: [string, "As in `jobs`."]
+      job: [string, "The job's name."]
       pod: [string, "The first pod concerned, which tells apart the replicas of a job that is no gang."]
       action: [string, "`wait`, `start`, `suspend`, `migrate` or `resize`; a `start` follows the last two."]
       size: [integer, "The job's size afterwards.", pods]

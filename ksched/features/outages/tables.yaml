@@ -12,8 +12,8 @@ report:
   service_outages:
     row: "One row per workload, policy and service, as a mean over the seeds. Requires a service that lacked a replica."
     columns:
-      workload: [string, "The workload."]
-      policy: [string, "The policy."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       job: [string, "The service."]
       wanted_s: [number, "The time in which it wanted replicas, from its first ready one on.", s]
       outage_s: [number, "Time without a ready replica.", s]
@@ -21,8 +21,8 @@ report:
   harms:
     row: "One row per policy, service and risk in which the service is worse off than under the baseline."
     columns:
-      workload: [string, "The workload."]
-      policy: [string, "The policy."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       service: [string, "The service."]
       metric: [string, "The risk metric."]
       value: [number, "The service's mean over the replicates.", of the metric]

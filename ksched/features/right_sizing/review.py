@@ -117,7 +117,7 @@ def _review_in_rounds(advice: list[Advice], replays: _Replays) -> Review:
         if revised := [own for own in cleared if own.containers[0].get("had_other_resources")]:
             today = replays.of_all_seeds(_TODAY, _policy_keys(revised, todays_requests))
         return Review(advice, [run.run for run in trial.runs], today=today)
-    return Review(advice, refusal=f"each of {_MAX_ROUNDS} replays harmed further services")
+    return Review(advice, refusal=f"each of {_MAX_ROUNDS} replays showed regressions of further services")
 
 
 def _screen(advice: Sequence[Advice], trials: Sequence[Trial]) -> bool:

@@ -70,7 +70,7 @@ def against_patch(trace: Trace, template: Template, sizes: Sizes) -> Iterator[Ob
     if was_guaranteed and qos_class(with_requests(template.spec, sizes)) != "Guaranteed":
         yield Objection("loses-guaranteed", Effect.NOTE, "no longer Guaranteed")
     if owner.resized_pods:
-        yield Objection("resized", Effect.NOTE, "resized in place, which overstates today's request")
+        yield Objection("resized", Effect.NOTE, "resized in place, which overstates the current request")
 
 
 def _against_rollout(trace: Trace, template: Template) -> Objection | None:

@@ -112,7 +112,7 @@ def _upgrade(row: dict[str, Any]) -> list[Objection]:
         "loses_guaranteed": "no longer Guaranteed",
         "capped": f"usage capped by the limit of {row['capped']}",
         "recorded_oom_kills": "usage capped by an OOM kill",
-        "resized_in_place": "resized in place, which overstates today's request",
+        "resized_in_place": "resized in place, which overstates the current request",
     }
     objections = [Objection(key, Effect.NOTE, text, row["container"]) for key, text in texts.items() if row[key]]
     effect = Effect.CHECK if row["kind"] in ("Deployment", "StatefulSet", "DaemonSet") else Effect.NO_PATCH

@@ -24,5 +24,5 @@ recorded:
   job_queues:
     row: "One row for each job that needs quota. Requires `Kueue`, or a timed history with its queues."
     columns:
-      job: [string, "As in `jobs`."]
+      job: [string, "The job's name."]
       queue: [string, "Its ClusterQueue."]

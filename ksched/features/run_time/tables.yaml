@@ -5,7 +5,7 @@ recorded:
       t_begin_us: [time, "When its first container started."]
       t_end_us: [time, "When its last container ended or was stopped."]
       pod: [string, "Namespace and name."]
-      workload: [string, "As in `pods`."]
+      workload: [string, "The workload's name."]
       node: [string, "The node it ran on."]
       run_s: [number, "How long it ran.", s of virtual time]
       alone_s: [number, "How long the same work would have taken on this node without neighbours, by the speed at its

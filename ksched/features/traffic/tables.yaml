@@ -17,7 +17,7 @@ recorded:
       t_us: [time, "When the interval began."]
       from_zone: [string, "The caller's zone, or else its region; null without one, and for lost requests."]
       to_zone: [string, "The responding pod's zone, or else its region; null without one, and for lost requests."]
-      reached: [string, "As in `traffic`."]
+      reached: [string, "Distance to the responding pod: `node`, `zone` or `far`; null: the requests were lost."]
       requests: [number, "Requests on this route.", requests]
   locality:
     row: "One row per interval and callee, from where the pods ran. Requires `traffic`."

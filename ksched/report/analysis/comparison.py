@@ -93,24 +93,8 @@ _COMMON_NOTE = {
 class Comparison:
     """The comparison of one experiment, as returned by :func:`compare`.
 
-    ``frame`` has one row per policy, workload, metric and part, without rows for the baseline:
-
-    | columns | meaning |
-    |---|---|
-    | ``value``, ``baseline`` | means over the pairs |
-    | ``diff``, ``lo``, ``hi`` | the mean paired difference and its 95% confidence interval |
-    | ``relative*`` | the same in percent of the baseline's mean, with its own interval |
-    | ``effect``, ``rank_biserial`` | Hedges' g of the paired differences, and its counterpart on ranks |
-    | ``p``, ``p_wilcoxon``, ``p_permutation`` | p-values of the t test and of two alternatives |
-    | ``typical*``, ``p_typical`` | the typical change per replicate, its 95% interval and the verdict's test |
-    | ``n_better``, ``n_tied``, ``n_worse`` | the replicates; for a descriptive metric, higher counts as better |
-    | ``family``, ``p_holm`` | primary or secondary; ``p_typical`` corrected over the policy's primary metrics |
-    | ``p_variants`` | ``p_typical`` corrected over the variants, if there are several; a verdict needs both |
-    | ``comparable`` | false if the verdict is incomparable |
-
-    A significant ``verdict`` is better or worse, or higher or lower for a descriptive metric. The others are
-    undecided, equal (in every pair), untested (too few independent replicates), exploratory (a secondary metric) and
-    incomparable (significant, but the favoured side did less work or ran under different rules).
+    ``frame`` has one row per policy, workload, metric and part, without rows for the baseline. Its columns are
+    those of the report's table ``comparison`` (see "Result tables" in the manual).
 
     Attributes:
         pairs: The pairs behind ``frame``, one row each.

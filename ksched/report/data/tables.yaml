@@ -75,7 +75,7 @@ recorded:
       seq: [integer, "Number of the decision, from 0."]
       t_us: [time, "When it was made."]
       pod: [string, "Namespace and name."]
-      workload: [string, "As in `pods`."]
+      workload: [string, "The workload's name."]
       attempt: [integer, "Scheduling attempt of this pod, from 1."]
       result: [string, "scheduled, unschedulable or error."]
       node: [string, "The node chosen; null: none."]
@@ -99,24 +99,22 @@ recorded:
       running_pods: [integer, "Pods that have a node and have not ended.", pods]
       scheduled_pods: [integer, "Pods that ever got a node.", pods]
       failed_pods: [integer, "Pods dropped after a failed attempt (mode inflate).", pods]
-      arrived_cpu: [number, "Demand that has arrived so far: CPU.", share of the cluster's capacity]
-      arrived_memory: [number, "Demand that has arrived so far: memory.", share of the cluster's capacity]
-      arrived_gpu: [number, "Demand that has arrived so far: GPU.", share of the cluster's capacity]
-      allocated_cpu: [number, "Demand of the pods that have a node: CPU.", share of the cluster's capacity]
-      allocated_memory: [number, "Demand of the pods that have a node: memory.", share of the cluster's capacity]
-      allocated_gpu: [number, "Demand of the pods that have a node: GPU.", share of the cluster's capacity]
-      imbalance_cpu: [number, "Standard deviation over nodes of their allocated share: CPU.", share of the cluster's
-        capacity]
-      imbalance_memory: [number, "Standard deviation over nodes of their allocated share: memory.", share of the
-        cluster's capacity]
-      imbalance_gpu: [number, "Standard deviation over nodes of their allocated share: GPU.", share of the cluster's
-        capacity]
-      stranded_cpu: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: CPU.", share
-        of the cluster's capacity]
-      stranded_memory: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: memory.",
+      arrived_cpu: &arrived [number, "Demand for the resource that has arrived so far.",
         share of the cluster's capacity]
-      stranded_gpu: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: GPU.", share
-        of the cluster's capacity]
+      arrived_memory: *arrived
+      arrived_gpu: *arrived
+      allocated_cpu: &allocated [number, "Demand of the pods that have a node.",
+        share of the cluster's capacity]
+      allocated_memory: *allocated
+      allocated_gpu: *allocated
+      imbalance_cpu: &imbalance [number, "Standard deviation over nodes of their allocated share.",
+        share of the cluster's capacity]
+      imbalance_memory: *imbalance
+      imbalance_gpu: *imbalance
+      stranded_cpu: &stranded [number, "Capacity that is free on nodes where the trace's expected pod does not fit.",
+        share of the cluster's capacity]
+      stranded_memory: *stranded
+      stranded_gpu: *stranded
       stranded_disk: [number, "Free disk on nodes where the trace's expected pod does not fit; null unless pods request disk.", share of the cluster's capacity]
 
   events:
@@ -126,7 +124,7 @@ recorded:
       kind: [string, "Kind of the object, for example Pod."]
       object: [string, "Namespace and name of the object."]
       reason: [string, "For example FailedScheduling."]
-      message: [string, "kube-scheduler's sentence."]
+      message: [string, "kube-scheduler's message."]
       count: [integer, "Number of occurrences."]
 
   jobs:
@@ -143,7 +141,7 @@ recorded:
       reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
       wait_s: [number, "Total wait, over all attempts, of the replica that waited longest.", s]
       jct_s: [number, "Job completion time: submission to end; null unless it completed.", s]
-      nominal_s: [number, "Its JCT without waiting, at nominal speed; null: as in `replicas`.", s]
+      nominal_s: [number, "Its JCT without waiting, at nominal speed; null: unknown, or until deleted.", s]
       restarts: [integer, "Pods created to replace others.", pods]
       preemptions: [integer, "Pods that were preempted.", pods]
       cpu_milli: [integer, "CPU request of all replicas.", millicores]
@@ -158,8 +156,8 @@ recorded:
     row: "One row per pod that a job asked for, over all its attempts. `workload` and `replica` identify it in every
       run."
     columns:
-      job: [string, "As in `jobs`."]
-      workload: [string, "As in `pods`."]
+      job: [string, "The job's name."]
+      workload: [string, "The workload's name."]
       replica: [integer, "Its number in the workload."]
       t_submit_us: [time, "When the trace submitted it."]
       t_create_us: [time, "When its first pod was created; null: never."]
@@ -183,7 +181,7 @@ optional:
   submitters:
     row: "One row per workload in a timed replay, if the trace has submitters or deadlines."
     columns:
-      workload: [string, "As in `pods`."]
+      workload: [string, "The workload's name."]
       user: [string, "Who submitted it; null: unknown."]
       tenant: [string, "Organisation of the user; null: unknown."]
       queue: [string, "Queue it was submitted to; null: unknown."]
@@ -205,17 +203,16 @@ optional:
       in_use: [boolean, "Whether this is a period in which it had a pod other than a DaemonSet's or a static one."]
       t_from_us: [time, "When the period began."]
       t_to_us: [time, "When it ended."]
-      pool: [string, "As in `nodes`."]
+      pool: [string, "The node's pool."]
       cpu_milli: [integer, "Allocatable CPU.", millicores]
       memory_b: [integer, "Allocatable memory.", bytes]
       gpu_count: [integer, "GPU devices.", devices]
-      price: [number, "As in `nodes`.", "currency per hour"]
+      price: [number, "The node's price; null: unknown.", "currency per hour"]
 
   never_ran:
-    row: "One row per job that the trace deleted before it had started, if there are any. Timed replays submit and
-      delete it likewise, but it does not count as work."
+    row: "One row per job that the trace deleted before it had started, if there are any. Timed replays submit and delete it too, but it does not count as work."
     columns:
-      job: [string, "As in `jobs`."]
+      job: [string, "The job's name."]
 
   plugin_effects:
     row: "One row per filter and score of a profile, and one for the tie-break. They count the first and the successful
@@ -247,7 +244,7 @@ optional:
   recorded:
     row: "One row per job whose real schedule is in the trace, unless edits changed the load or the nodes."
     columns:
-      job: [string, "As in `jobs`."]
+      job: [string, "The job's name."]
       wait_s: [number, "Real wait of the replica that waited longest, over all its attempts; null: the job never started.", s]
       jct_s: [number, "Real job completion time; null: unknown.", s]
       restarts: [integer, "Real pods that were interrupted on a node and replaced; null unless the trace is a cluster's history."]
@@ -297,8 +294,8 @@ report:
   comparison:
     row: "One row per policy, workload, metric and part: the policy against the baseline."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       metric: [string, "The metric's name."]
       part: [string, "Resource or reason; empty for a metric without parts."]
       title: [string, "The metric's title."]
@@ -337,8 +334,8 @@ report:
   summary:
     row: "One row per policy, workload, metric and part: each policy by itself, the baseline too."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       metric: [string, "The metric's name."]
       part: [string, "Resource or reason; empty for a metric without parts."]
       n: [integer, "Seeds, windows, periods or draws in which the metric is defined.", runs]
@@ -355,8 +352,8 @@ report:
   pairs:
     row: "One row per pair of runs, metric and part."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       seed: [string, "The seed of the pair."]
       metric: [string, "The metric's name."]
       part: [string, "Resource or reason; empty for a metric without parts."]
@@ -367,8 +364,8 @@ report:
   per_run:
     row: "One row per run, metric and part."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       seed: [string, "The seed of the pair."]
       run_id: [string, "The run's id."]
       metric: [string, "The metric's name."]
@@ -378,8 +375,8 @@ report:
   overlap:
     row: "One row per pair of runs: how differently they placed the replicas they share, by last attempt."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       seed: [string, "The seed of the pair."]
       common: [integer, "Pods scheduled in both runs.", pods]
       moved: [integer, "Pods on another node than under the baseline.", pods]
@@ -392,16 +389,16 @@ report:
   censoring:
     row: "One row per run: its censored observations."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       seed: [string, "The seed of the pair."]
       created: [integer, "Replicas: a pod and its replacements count once.", pods]
       never_scheduled: [integer, "Pods that never got a node.", pods]
       unfinished: [integer, "Pods still active at the end.", pods]
       horizon_s: [number, "When the run ended.", s of virtual time]
-      never_scheduled_cpu: [number, "Share of the CPU demand that never got a node.", 0 to 1]
-      never_scheduled_memory: [number, "Share of the memory demand that never got a node.", 0 to 1]
-      never_scheduled_gpu: [number, "Share of the GPU demand that never got a node.", 0 to 1]
+      never_scheduled_cpu: &unplaced [number, "Share of the demand for the resource that never got a node.", 0 to 1]
+      never_scheduled_memory: *unplaced
+      never_scheduled_gpu: *unplaced
       still_running: [integer, "Unfinished pods that had started.", pods]
 
   runs:
@@ -416,8 +413,8 @@ report:
   shares:
     row: "One row per policy, span of time and owner (tenant, queue or user), of the first seed."
     columns:
-      workload: [string, "All other axes but the seed, joined."]
-      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       seed: [string, "The seed of the pair."]
       time_s: [number, "Middle of the span.", s of virtual time]
       owner: [string, "The owner; `all others` where there are many owners."]
@@ -426,12 +423,12 @@ report:
   divergence:
     row: "One row per policy and workload: its first decision that differs from the baseline's."
     columns:
-      policy: [string, "The compared values of the run, joined."]
+      policy: [string, "The values of the compared axes."]
       baseline: [string, "The baseline."]
-      workload: [string, "All other axes but the seed, joined."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       seed: [string, "The seed of the pair."]
       decision: [integer, "Its `seq`; null: they never diverge."]
-      time_s: [number, "When.", s of virtual time]
+      time_s: [number, "When the decision was made.", s of virtual time]
       pod: [string, "The pod about which they differ."]
       attempt: [integer, "Scheduling attempt of this pod, from 1."]
       node: [string, "The policy's choice; null: none."]
@@ -440,8 +437,8 @@ report:
   divergence_scores:
     row: "One row per node, evaluating policy and plugin at that decision."
     columns:
-      policy: [string, "The compared values of the run, joined."]
-      workload: [string, "All other axes but the seed, joined."]
+      policy: [string, "The values of the compared axes."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
       node: [string, "The evaluated node."]
       judge: [string, "The evaluating side: policy or baseline."]
       plugin: [string, "The plugin; null where the node was rejected."]
@@ -455,8 +452,8 @@ report:
   causes:
     row: "One row per policy, metric, grouping and group of jobs. The parts of one grouping add up to the difference."
     columns:
-      workload: [string, "All other axes but the seed, joined."]
-      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       metric: [string, "job_wait_mean or job_completion_mean."]
       by: [string, "The grouping: size, run time, period, and the first of user, tenant and queue that differs."]
       group: [string, "The jobs."]
@@ -468,8 +465,8 @@ report:
   plugin_shares:
     row: "One row per policy, plugin and point: the table `plugin_effects` of all its runs, as shares from 0 to 1."
     columns:
-      workload: [string, "The workload."]
-      policy: [string, "The policy."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       plugin: [string, "The plugin, or `tie-break`."]
       point: [string, "`filter`, `score`, `tie-break`, `requests`, `offeringScore` or `consolidation`."]
       decisions: [integer, "The sampled decisions."]
@@ -487,8 +484,8 @@ report:
   sparse_nodes:
     row: "One row per policy and group of pods, if the primary metric is nodes in use."
     columns:
-      workload: [string, "The workload."]
-      policy: [string, "The policy."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       by: [string, "size or lifetime. The groups of each sum to the same total."]
       group: [string, "The pods' dominant share of their node, or their time on it."]
       nodes: [number, "Mean number of nodes in use with under 25% of each resource requested, as far as these pods keep
@@ -497,8 +494,8 @@ report:
   bounds:
     row: "One row per policy and metric that has a lower bound."
     columns:
-      workload: [string, "All other axes but the seed, joined."]
-      policy: [string, "The compared values of the run, joined."]
+      workload: [string, "The values of the axes that are not compared, except the seed."]
+      policy: [string, "The values of the compared axes."]
       metric: [string, "Such as job_completion_mean, makespan, nodes_in_use_mean or cost_provisioned."]
       value: [number, "The policy's value.", "that of the metric"]
       bound: [number, "The value that no policy can beat with the same work.", "that of the metric"]

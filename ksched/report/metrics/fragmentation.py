@@ -28,32 +28,32 @@ def _idle_column(bucket: str, meaning: str) -> ResultColumn:
 
 FRAGMENTATION = Table(
     "fragmentation",
-    "One row an arrival (in other modes: a sample), where the experiment asks for `probes: [fragmentation]`. The idle "
-    "GPU of the cluster by what the workload's usual pods find it to be, weighted by how usual they are.",
+    "One row per arrival (in other modes: per sample): the idle GPU capacity, by the reason that the workload's "
+    "typical pods cannot use it, weighted by their frequency. Requires `probes: [fragmentation]`.",
     (
         ResultColumn("seq", "integer", "Number of the row, from 0."),
         ResultColumn(
             "arrived_pods",
             "integer",
-            "Pods created so far; where times mean nothing (inflate, snapshot) those the scheduler tried to place.",
+            "Pods created so far; in untimed replays (inflate, snapshot) those the scheduler tried to place.",
             "pods",
         ),
         ResultColumn(
             "arrived_gpu_milli", "integer", "Their GPU requests, failed ones included.", "thousandths of a device"
         ),
         ResultColumn("used", "number", "GPU allocated.", "thousandths of a device"),
-        _idle_column("q1_lack_both", "Neither enough GPU nor enough cpu for the usual pod."),
+        _idle_column("q1_lack_both", "Neither enough GPU nor enough cpu for the typical pod."),
         _idle_column("q2_lack_gpu", "Enough cpu, but devices too full for it."),
         _idle_column("q4_lack_cpu", "Enough GPU, but not enough cpu."),
         _idle_column("xl_satisfied", "Beside a pod without GPUs that fits."),
         _idle_column("xr_lack_cpu", "Beside a pod without GPUs that does not fit."),
-        _idle_column("no_access", "Of a model the usual pod may not use."),
+        _idle_column("no_access", "Of a model the typical pod may not use."),
         _idle_column("q3_satisfied", "Usable: no fragment."),
     ),
 )
 
 BUCKETS = tuple(FRAGMENTATION.names[FRAGMENTATION.names.index("used") + 1 :])
-"""Columns of the table ``fragmentation``: idle GPU by what usual pods find it to be; all but the last are fragments."""
+"""Columns of the table ``fragmentation``: idle GPU by its use to typical pods; all but the last are fragments."""
 
 
 def _idle_gpu(run: RunTables) -> tuple[pd.Series[float], float] | None:

@@ -77,13 +77,12 @@ class Guardrail(NamedTuple):
 class Metric:
     """A named function of one run, with descriptive metadata.
 
-    ``better`` is the direction of improvement ("none": descriptive only). ``parts_default`` is the value of a part that
-    a run does not mention: 0 for counts by reason, NaN for a resource the cluster lacks. ``common`` names a nullable
-    time column of ``pods``: two policies are then compared on the replicas that have that time under both, since means
-    over different sets are not comparable. With ``whole_jobs`` they are compared on the jobs whose every replica has
-    it, and ``common`` may also be a column that only ``jobs`` has. ``meaning`` is the function's docstring as one
-    paragraph. ``parts`` lists all parts that the function can return, if they are known before a run.
-    ``part_units`` are the units of parts that differ in them. The other attributes are described at :func:`metric`.
+    Its attributes are the arguments of :func:`metric`, and those below.
+
+    Attributes:
+        function: The function that computes it.
+        meaning: That function's docstring, as one paragraph.
+        part_units: The unit of each part, if the parts differ in their units.
 
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
@@ -203,9 +202,10 @@ def metric(
         title: Its name in reports.
         unit: The unit of its values.
         better: "higher", "lower", or "none" for a descriptive metric.
-        parts_default: The value of a part that the function does not return for a run.
+        parts_default: The value of a part that the function does not return for a run, such as 0 for a count.
         common: A time column of ``pods``. Two policies are compared on the replicas that have it under both.
-        whole_jobs: Whether to compare only jobs whose every replica has that time.
+        whole_jobs: Whether to compare only jobs whose every replica has that time. ``common`` may then also be a
+            column of ``jobs``.
         parts: All parts that the function can return. A request for another one is then refused before any run.
         covers: What the value describes: "jobs", or the state of the cluster as a mean or peak over the "run" or over
             the time of "arrivals", or as a "total" over the run. A policy cannot win the last three by idling.

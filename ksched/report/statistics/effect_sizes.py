@@ -101,7 +101,7 @@ def relative_difference(
 
     Args:
         values: The policy's value in each pair.
-        baseline: The baseline's.
+        baseline: The baseline's values.
         confidence: The confidence level.
 
     Returns:

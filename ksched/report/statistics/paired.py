@@ -64,7 +64,7 @@ def matched(values: Mapping[Key, float], baseline: Mapping[Key, float]) -> tuple
 
     Args:
         values: The policy's value by pair key, such as the seed.
-        baseline: The baseline's.
+        baseline: The baseline's values.
 
     Returns:
         Two equally long arrays.
@@ -91,7 +91,7 @@ def paired_difference(
 
     Args:
         values: The policy's value in each pair.
-        baseline: The baseline's.
+        baseline: The baseline's values.
         key: The name of the comparison. It alone seeds the resampling.
         confidence: The confidence level.
         resamples: The number of bootstrap resamples.

@@ -190,7 +190,7 @@ def power_note(
 
     Args:
         values: The policy's value in each pair.
-        baseline: The baseline's.
+        baseline: The baseline's values.
         percent: The difference to detect, in percent of the baseline's mean.
         target: The power.
         alpha: The significance level; ``alpha / m`` for m tests with Holm's correction.

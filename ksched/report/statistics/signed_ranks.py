@@ -57,7 +57,7 @@ def typical_change(
 
     Args:
         values: The policy's value in each replicate.
-        baseline: The baseline's.
+        baseline: The baseline's values.
         relative: Whether to use ratios. Differences are used anyway unless all values are positive.
         offset: What is added to both values of a pair that has a zero, up to 1% of the other value.
         confidence: The confidence level.

@@ -48,7 +48,7 @@ def trace_change(
     Args:
         on_trace: The policy's value on the trace itself, and the baseline's.
         values: The policy's value in each draw.
-        baseline: The baseline's.
+        baseline: The baseline's values.
         relative: Whether to use log ratios. Differences are used anyway unless all values are positive.
 
     Returns:

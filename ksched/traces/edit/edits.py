@@ -82,7 +82,7 @@ class TraceEdits(Options):
     start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
     multiplier. ``requests``: the factor of CPU and memory requests.
     ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
-    single kinds. ``mark_jobs``: labels, selectors, preferences and tolerations. ``prices``: those of the nodes.
+    single kinds. ``mark_jobs``: labels, selectors, preferences and tolerations. ``prices``: node prices.
     ``cell``: a share of the jobs and nodes. ``draw``: a workload resampled from the result.
     """
 

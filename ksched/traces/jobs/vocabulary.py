@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import enum
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from ksched.common.csv_files import column_key
@@ -211,7 +211,7 @@ JOB_COLUMNS = (
     _meaning("model", "text", "program or network that runs", "model_name"),
     _meaning("priority", "number", "higher goes first; or words such as low and high", "prio priority_value",
              ("priority [job level]",)),
-    _meaning("preemptible", "text", "whether it may be preempted: yes or no", "spot"),
+    _meaning("preemptible", "text", "whether it may be preempted (boolean)", "spot"),
     _meaning("max_per_node", "number", "maximum number of its pods per node", "max_instance_per_node"),
     _meaning("deadline", "time", "when it should have ended", "due due_date",
              ("deadline [job time absolute end sla slo hard soft]", "latest end [job time]")),
@@ -226,7 +226,7 @@ JOB_COLUMNS = (
              "dependency preceding_job"),
     _meaning("think_time", "duration", "how long after the end of those jobs it is submitted at the earliest"),
     _meaning("node", "text", "node the source placed it on", "node_name machine machine_id host hostname"),
-    _meaning("before", "text", "whether it ran already when the trace began, and the run time is the rest: yes or no",
+    _meaning("before", "text", "whether it ran already when the trace began, and the run time is the rest (boolean)",
              "censor_left"),
     _meaning("attempt", "number", "attempt number of the same pod; the lowest is the first", "retry try"),
     _meaning("labels", "text", "labels of the job's pods: `team=a,tier=batch`", "pod_labels"),
@@ -318,7 +318,7 @@ USAGE_COLUMNS = (
              + " ".join(MEANINGS["sampled"].aliases) + " start start_time interval_start window_start"),
     _meaning("end", "time", "when the sample ends", "end_time interval_end window_end"),
     _meaning("offset", "duration", "when the sample begins, counted from the pod's start", "since_start"),
-    *(replace(MEANINGS[name], doc=f"as `{name}` of a job table") for name in USED),
+    *(MEANINGS[name] for name in USED),
 )  # fmt: skip
 """The columns of a table of usage beside the job table."""
 

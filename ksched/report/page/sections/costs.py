@@ -86,7 +86,9 @@ def harms_section(comparison: Comparison, workload: str) -> Section | None:
     if not records:
         return None
     sentence = f"Each service is compared with itself under {comparison.baseline}. tables/harms.csv lists all."
-    return Section("Harmed services", [sentence], tables, is_open=bool(tables), data={"harms": pd.DataFrame(records)})
+    return Section(
+        "Services that are worse off", [sentence], tables, is_open=bool(tables), data={"harms": pd.DataFrame(records)}
+    )
 
 
 def _harm_cell(harm: Harm) -> Cell:
