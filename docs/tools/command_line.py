@@ -17,6 +17,8 @@ from ksched.cli.app import COMMANDS_BY_TASK, app
 _VALUES = {Path: "PATH", int: "N", float: "NUMBER", str: "TEXT", bool: ""}
 _MIN_COMMANDS = 3
 """An option that is the same in so many commands is described once."""
+_BORROWS_FROM = {"ksched compare": "ksched traces import", "ksched extender": "ksched scheduler"}
+"""Commands that take many options of another one, where these are described."""
 
 
 def command_line() -> str:
@@ -27,13 +29,22 @@ def command_line() -> str:
     common = _common_options()
     parts += ["## Common options", "Each command below lists those that it takes."]
     parts.append(markdown_table(["option", "default", "meaning"], common))
-    for name, function in _commands(app, "ksched"):
+    commands = dict(_commands(app, "ksched"))
+    for name, function in commands.items():
         parts += [f"## `{name}`", f"```text\n{_usage(name, function)}\n```", plain_docstring(function.__doc__ or "")]
         rows = [row for _, row in _parameters(function)]
-        if own := [row for row in rows if row not in common]:
-            parts.append(markdown_table(["argument or option", "default", "meaning"], own))
-        if shared := [row[0] for row in rows if row in common]:
-            parts.append(f"[Common options](#common-options): {'; '.join(shared)}.")
+        sources = {"[Common options](#common-options)": common}
+        if other := _BORROWS_FROM.get(name):
+            link = f"Options of [`{other}`](#{other.replace(' ', '-')})"
+            sources[link] = [row for _, row in _parameters(commands[other])]
+        references = []
+        for link, described in sources.items():
+            if shared := [row[0] for row in rows if row in described]:
+                references.append(f"{link}: {'; '.join(shared)}.")
+            rows = [row for row in rows if row not in described]
+        if rows:
+            parts.append(markdown_table(["argument or option", "default", "meaning"], rows))
+        parts += references
     return "\n\n".join(filter(None, parts))
 
 

@@ -24,7 +24,6 @@ _INTRODUCTION = """# Policy gallery
 The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Copy the last column into a `policy` of
 an [experiment file](experiment-file.md). The directory under *measured in* has an experiment with the policy and
 its results. Claims are those of the cited source. *Lines* counts lines of code.
-The [plugin list](plugins.md) documents the arguments.
 
 Entries are generated from docstrings. `ksched plugins list` shows the same for your installed plugins."""
 
@@ -96,8 +95,9 @@ def _scores_of_suite_3() -> list[str]:
 def _scores_of_suite_2() -> list[str]:
     suite = load_suite(2).first_stage
     return [
-        "The quick stage of [suite 2](rules/suites.md#suites-1-and-2) has small, generated workloads:",
-        _ranking(suite.scores(), {name: name for name in ["score", *suite.scored]}),
+        "The quick stage of [suite 2](rules/suites.md#suites-1-and-2) has small, generated workloads, "
+        "and ranks policies differently from real traces:",
+        _ranking(suite.scores(), {"score": "score"}),
     ]
 
 
@@ -122,7 +122,15 @@ def _policies(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
     for name, cls in plugins.items():
         said = about(cls)
         named = f"`{{{usage(name, cls, said)}}}`"
-        yield f"**{name}**", said.idea, said.source, said.claimed, said.measured, str(lines_of(cls)), named
+        yield (
+            f"[**{name}**](plugins.md#{name.lower()})",
+            said.idea,
+            said.source,
+            said.claimed,
+            said.measured,
+            str(lines_of(cls)),
+            named,
+        )
 
 
 def _links(plugins: Iterable[str]) -> str:

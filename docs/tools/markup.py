@@ -10,9 +10,21 @@ _CODE = re.compile(r"(`[^`]+`)")
 
 
 def markdown_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """A table of cells that are Markdown already."""
-    lines = ["| " + " | ".join(map(cell, cells)) + " |" for cells in (header, *rows)]
-    return "\n".join([lines[0], "|" + "---|" * len(header), *lines[1:]])
+    """Render cells that are Markdown already, without the columns that are empty in every row."""
+    columns = [column for column in zip(header, *rows, strict=True) if any(column[1:])]
+    lines = ["| " + " | ".join(map(cell, cells)) + " |" for cells in zip(*columns, strict=True)]
+    return "\n".join([lines[0], "|" + "---|" * len(columns), *lines[1:]])
+
+
+def join_equal_rows(rows: Iterable[Sequence[str]]) -> list[list[str]]:
+    """Join adjacent rows that differ only in their first cell, a name, and have a meaning in their last."""
+    joined: list[list[str]] = []
+    for name, *cells in rows:
+        if cells[-1] and joined and joined[-1][1:] == cells:
+            joined[-1][0] += f", {name}"
+        else:
+            joined.append([name, *cells])
+    return joined
 
 
 def cell(text: str) -> str:

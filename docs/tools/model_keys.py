@@ -12,10 +12,11 @@ from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
-from markup import markdown_table, plain_docstring
+import yaml
+from markup import join_equal_rows, markdown_table, plain_docstring
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 from pydantic.fields import FieldInfo
-from pydantic_core import PydanticUndefined
+from pydantic_core import PydanticUndefined, to_jsonable_python
 
 from ksched.common.warning_record import WarningRecord
 from ksched.objects.machinery.base import KubeModel
@@ -24,6 +25,7 @@ from ksched_plugins.descheduler.selection import Names
 
 _DELAY = "[delay](delays.md)"
 _DURATION = "duration"
+_MIN_SHARED_KEYS = 4
 _UNITS = {"h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _WORDS: dict[Any, str] = {
     str: "string",
@@ -109,20 +111,18 @@ def key_tables(
     elsewhere = dict(links or {})
     targets = section_links(model, owner) | elsewhere
     headings = _headings(model, owner)
-    printed: dict[str, str] = {}
+    printed: dict[str, list[list[str]]] = {}
     parts = []
     for section in sections(model):
         if section.model in elsewhere:
             continue
         text, meanings = said(section.model)
-        table = _table(section, _inherited_meanings(section.model) | meanings, targets)
+        rows = _rows(section, _inherited_meanings(section.model) | meanings, targets)
         if section.path:
             parts.append(f"{'#' * level} {headings[section.model]}")
-        if table in printed:
-            table = f"It has the keys of {printed[table]}."
-        elif table and section.path:
-            printed[table] = targets[section.model]
-        parts += [plain_docstring(text), table]
+        parts += [plain_docstring(text), _table(rows, printed)]
+        if section.path:
+            printed[targets[section.model]] = rows
     return "\n\n".join(filter(None, parts))
 
 
@@ -147,19 +147,36 @@ def _of_kind(section: Section) -> str:
     return f" of kind `{section.model.model_fields['kind'].default}`"
 
 
-def _table(section: Section, meanings: dict[str, str], links: Mapping[type[BaseModel], str]) -> str:
+def _table(rows: list[list[str]], printed: Mapping[str, list[list[str]]]) -> str:
+    """Render the keys of a section. Those that an earlier one in ``printed`` describes alike are only named."""
+    if not rows:
+        return ""
+    header = ["key", "type", "default", "meaning"]
+    for link, earlier in printed.items():
+        if rows == earlier:
+            return f"It has the keys of {link}."
+    for link, earlier in printed.items():
+        shared = [row[0] for row in rows if row in earlier]
+        own = [row for row in rows if row not in earlier]
+        if own and len(shared) >= _MIN_SHARED_KEYS:
+            return f"It shares {', '.join(shared)} with {link}, and adds:\n\n{markdown_table(header, own)}"
+    return markdown_table(header, rows)
+
+
+def _rows(section: Section, meanings: dict[str, str], links: Mapping[type[BaseModel], str]) -> list[list[str]]:
     rows: list[list[str]] = []
     for name, field in section.model.model_fields.items():
         key = _key(name, field)
         meaning = plain_docstring(field.description or meanings.get(key) or meanings.get(name, ""))
-        see = ", ".join(links[inner] for inner, _ in _models(field.annotation))
-        meaning = "; ".join(filter(None, [meaning.removesuffix(".") if see else meaning, f"see {see}" if see else ""]))
-        cells = [_type(field), _default(field), meaning]
-        if meaning and rows and rows[-1][1:] == cells:
-            rows[-1][0] += f", `{key}`"
-        else:
-            rows.append([f"`{key}`", *cells])
-    return markdown_table(["key", "type", "default", "meaning"], rows) if rows else ""
+        kind = _type(field)
+        nested = [links[inner] for inner, _ in _models(field.annotation)]
+        if meaning and len(nested) == 1:
+            _, _, target = nested[0].rpartition("]")
+            kind = f"[{kind}]{target}"
+        elif nested:
+            meaning = "; ".join(filter(None, [meaning.removesuffix("."), f"see {', '.join(nested)}"]))
+        rows.append([f"`{key}`", kind, _default(field), meaning])
+    return join_equal_rows(rows)
 
 
 def _key(name: str, field: FieldInfo) -> str:
@@ -262,6 +279,10 @@ def _default(field: FieldInfo) -> str:
         return ""
     if isinstance(value, str) and Path(value).is_absolute() and Path(value).exists():
         return f"`{Path(value).name}` of the package"
+    if isinstance(value, tuple | list | dict):
+        # As it would be written in the file.
+        written = yaml.safe_dump(to_jsonable_python(value), default_flow_style=True, sort_keys=False, width=1000)
+        return f"`{written.strip()}`"
     return f"`{str(value).lower() if isinstance(value, bool) else value}`"
 
 

@@ -58,7 +58,7 @@ def _entries() -> Iterator[str]:
         )
         said = message if rule == "named" else f"{rule}: {message}"
         shown = "\n".join(textwrap.fill(line, 110, subsequent_indent="    ") for line in said.splitlines())
-        yield f"### {words}\n\n```python\n{_source(plugin)}\n```\n\n```text\n{shown}\n```\n\n{advice}"
+        yield f"### {words}\n\n```python\n{_source(plugin)}\n```\n\n```text\n{shown}\n```\n\n{advice}".rstrip()
 
 
 def _found(plugin: type[Any], rule: str) -> tuple[str, str, str]:

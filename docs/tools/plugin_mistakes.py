@@ -11,10 +11,7 @@ from pydantic import BaseModel
 
 
 class Misspelt:
-    """named: implements no extension point
-
-    Use the method names of [the contract](../api/plugin-contract.md): `pre_filter`, not `prefilter` or `PreFilter`.
-    """
+    """named: implements no extension point"""
 
     name = "Misspelt"
 
@@ -23,10 +20,7 @@ class Misspelt:
 
 
 class WithoutCycle:
-    """named: takes (self, pod, nodes), but is called with
-
-    Declare all parameters in the contract's order, including unused ones.
-    """
+    """named: takes (self, pod, nodes), but is called with"""
 
     name = "WithoutCycle"
 
@@ -35,10 +29,7 @@ class WithoutCycle:
 
 
 class Typo:
-    """answers: raised AttributeError
-
-    The plugin raised an exception. The message ends with the line that raised it.
-    """
+    """answers: raised AttributeError"""
 
     name = "Typo"
 
@@ -71,10 +62,7 @@ class ListOfScores:
 
 
 class Amounts:
-    """answers: filter's keep mask is int64
-
-    Return a boolean array, such as `nodes.free("cpu") >= pod.request("cpu")`.
-    """
+    """answers: filter's keep mask is int64"""
 
     name = "Amounts"
 
@@ -97,11 +85,7 @@ class Writes:
 
 
 class Clock:
-    """answers: is node_local but reads cycle.now
-
-    Node-local results are cached until the node changes, so they cannot depend on time, randomness, the pod's name or
-    other nodes. Remove `node_local = True`.
-    """
+    """answers: is node_local but reads cycle.now"""
 
     name = "Clock"
     node_local = True
@@ -123,10 +107,7 @@ class Bytes:
 
 
 class Fractions:
-    """in_range: scores go from 0 to 1
-
-    Scores are integers from 0 to 100, as in kube-scheduler. Multiply by 100.
-    """
+    """in_range: scores go from 0 to 1"""
 
     name = "Fractions"
 
@@ -135,10 +116,7 @@ class Fractions:
 
 
 class NothingByNothing:
-    """in_range: is nan after normalisation
-
-    This computes 0/0 on nodes without GPUs. Divide by `np.maximum(..., 1)`; a normaliser cannot repair NaN.
-    """
+    """in_range: is nan after normalisation"""
 
     name = "NothingByNothing"
 
@@ -326,10 +304,7 @@ class UnreservesOnce:
 
 
 class SaysYes:
-    """queueing: pre_enqueue returned bool
-
-    Return None to admit the pod to the queue, or a `Status` with the reason for holding it.
-    """
+    """queueing: pre_enqueue returned bool"""
 
     name = "SaysYes"
 
@@ -338,10 +313,7 @@ class SaysYes:
 
 
 class NodeNames:
-    """plans: place returned
-
-    Return an array with one row index of `nodes` per pod, or -1 to leave the pod pending.
-    """
+    """plans: place returned"""
 
     name = "NodeNames"
 
@@ -400,10 +372,7 @@ class RunsEverything:
 
 
 class PerPod:
-    """scaling: expected True or False
-
-    A rule returns one boolean for the whole proposal. Reduce an array with `.all()` or `.any()`.
-    """
+    """scaling: expected True or False"""
 
     name = "PerPod"
 
@@ -412,10 +381,7 @@ class PerPod:
 
 
 class AsInManifests:
-    """requests: set_requests
-
-    Return numbers: millicores for CPU, and bytes for memory.
-    """
+    """requests: set_requests"""
 
     name = "AsInManifests"
 

@@ -17,11 +17,18 @@ from typing import Any
 
 import griffe
 from markup import markdown_table, plain_docstring
+from model_keys import said
 
 OUTLINES = sorted(Path(__file__).with_name("api").glob("*.md.in"))
 _ENTRY = re.compile(r"^::: (\S+)\n+", re.MULTILINE)
 _SECTION = re.compile(r"^(Args|Attributes|Returns|Yields|Raises|Warns|Examples?):\n((?:(?:    .*)?\n)+)", re.MULTILINE)
 _WIDTH = 100
+_KEY_PAGES = {
+    "EtcdConfig": "cluster-options.md#etcd",
+    "GeneratorConfig": "trace-generator.md",
+    "TraceEdits": "trace-edits.md",
+}
+"""The models whose fields the reference of files describes."""
 
 
 def documented_names() -> list[str]:
@@ -74,16 +81,38 @@ def _entry(name: str) -> str:
         constructor = source.members.get("__init__")
         if constructor is not None:
             parts.append(_code_block(source.name, constructor))
-        parts += [_markdown(_docstring(source)), _markdown(_docstring(constructor))]
-        if members := list(filter(None, _members(value))):
-            parts += ["**Members:**", *members]
+        parts += [_class_description(value), _markdown(_docstring(constructor))]
+        members = list(_members(value))
+        # Without a heading, they would seem to continue the arguments or attributes.
+        if members and ":**" in "".join(parts):
+            parts.append("**Members:**")
+        parts += members
     else:
-        parts += [_code_block(source.name, source), _markdown(_docstring(source))]
+        parts += [_code_block(name.rpartition(".")[2], source), _markdown(_docstring(source))]
     return "\n\n".join(filter(None, parts)) + "\n\n"
 
 
+def _class_description(cls: Any) -> str:
+    if cls.__name__ not in _KEY_PAGES:
+        return _markdown(_docstring(_parsed(cls)))
+    summary, _ = said(cls)
+    sentences = [_markdown(summary), f"Its fields are [these keys](../reference/{_KEY_PAGES[cls.__name__]})."]
+    for name, field in cls.model_fields.items():
+        if field.alias:
+            sentences.append(f"The key `{field.alias}` is the field `{name}`.")
+    return " ".join(sentences)
+
+
+def _is_described(cls: Any, field: str) -> bool:
+    """Return whether the description of a class covers a field."""
+    if cls.__name__ in _KEY_PAGES:
+        return field in cls.model_fields
+    text = cls.__doc__ or ""
+    return f"    {field}: " in text or f"``{field}``" in text
+
+
 def _members(cls: type) -> Iterator[str]:
-    """Describe the public members, with those of the base classes that have no entry of their own."""
+    """Describe the public members, with those of the base classes that no other entry has described."""
     entries = {pkgutil.resolve_name(name): name for name in documented_names()}
     seen: set[str] = set()
     for base in cls.__mro__:
@@ -92,13 +121,28 @@ def _members(cls: type) -> Iterator[str]:
         if base is not cls and "compat" in base.__module__:
             continue
         if base is not cls and base in entries:
-            yield f"It also has the members of `{entries[base]}`."
+            yield f"It also has the members of {_link(entries[base])}."
             return
-        for name, member in _parsed(base).members.items():
-            is_public = name == "__call__" or not name.startswith("_")
-            if is_public and name not in seen and not member.is_alias:
-                seen.add(name)
-                yield _member(base, member)
+        members = [member for member in _public_members(base) if member.name not in seen]
+        seen.update(member.name for member in members)
+        texts = {member.name: text for member in members if (text := _member(base, member))}
+        sibling = next(entry for entry in entries if inspect.isclass(entry) and base in entry.__mro__)
+        if base is cls or sibling is cls:
+            yield from texts.values()
+        elif texts:
+            names = ", ".join(f"`{name}`" for name in texts)
+            yield f"- {names}: inherited, see {_link(entries[sibling])}."
+
+
+def _public_members(cls: type) -> Iterator[Any]:
+    for name, member in _parsed(cls).members.items():
+        is_public = name == "__call__" or not name.startswith("_")
+        if is_public and not member.is_alias:
+            yield member
+
+
+def _link(name: str) -> str:
+    return f"[`{name.rpartition('.')[2]}`]({page_by_name()[name]}#{name})"
 
 
 def _member(cls: type, member: Any) -> str:
@@ -112,9 +156,8 @@ def _member(cls: type, member: Any) -> str:
         heading = f"{member.name}({', '.join(_parameters(member))}){_result(member)}"
     else:
         annotation = getattr(member, "annotation", None)
-        is_listed = f"    {member.name}: " in (cls.__doc__ or "")
         is_declared = annotation is not None or issubclass(cls, Enum)
-        if not text and (is_listed or not is_declared):
+        if not text and (_is_described(cls, member.name) or not is_declared):
             return ""
         heading = member.name if annotation is None else f"{member.name}: {annotation}"
     if not text:
