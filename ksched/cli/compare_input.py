@@ -19,6 +19,7 @@ from ksched.experiments.store import ResultStore
 from ksched.experiments.study.flags import experiment_name
 from ksched.experiments.sweep import default_output
 from ksched.traces import Trace, load_trace, write_trace
+from ksched.traces.jobs.from_jobs import NO_JOB_FITS
 from ksched.traces.known_files import dump_paths, is_job_table, is_pipe, refuse_known_file
 from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest
@@ -27,7 +28,13 @@ from ksched.traces.sources import is_known_trace
 
 @contextmanager
 def input_path(
-    sources: Sequence[Path], options: TableOptions, output: Path | None, *, dry_run: bool, verbose: bool
+    sources: Sequence[Path],
+    options: TableOptions,
+    output: Path | None,
+    *,
+    dry_run: bool,
+    verbose: bool,
+    buys_nodes: bool,
 ) -> Iterator[Path]:
     """Yield the path of the experiment or trace that the arguments stand for, importing them if necessary."""
     first = sources[0]
@@ -38,6 +45,8 @@ def input_path(
         with Console(stderr=True).status("reading the tables"):
             trace = options.read(first)
         _print_reading(trace.manifest, verbose=verbose)
+        if not buys_nodes:
+            _require_a_fitting_job(trace.manifest, first)
     else:
         _refuse_table_options(sources, options)
         if len(sources) == 1 and not is_pipe(first):
@@ -59,6 +68,12 @@ def input_path(
             if error.where == str(folder):
                 error.where = str(first)
             raise
+
+
+def _require_a_fitting_job(manifest: Manifest, table: Path) -> None:
+    if any(record.kind == NO_JOB_FITS for record in manifest.import_records()):
+        hint = "check the columns and units above; to replay it as it is, first use ksched traces import"
+        raise InputError("no job fits on the nodes", where=str(table), hint=hint)
 
 
 def _refuse_table_options(sources: Sequence[Path], options: TableOptions) -> None:

@@ -140,7 +140,7 @@ Baseline = Annotated[
     typer.Option(
         metavar="NAME",
         help="For a trace: the policy to compare with, such as the profile that your cluster runs.",
-        show_default="the default profile; MostAllocated for the placement of a job table",
+        show_default="the default profile; MostAllocated if a job table's primary metric is nodes in use",
     ),
 ]
 Calls = Annotated[
@@ -291,7 +291,7 @@ def compare(
         preempt=preempt,
         drop_faulty=drop_faulty,
     )
-    with input_path(experiment, reading, output, dry_run=dry_run, verbose=verbose) as path:
+    with input_path(experiment, reading, output, dry_run=dry_run, verbose=verbose, buys_nodes=autoscale) as path:
         planner = _planner(path, study, data, yes, Purpose.VERDICT if until is None else Purpose.PRECISION)
         plan = _first_plan(planner, output, only, dry_run)
         primary = experiment_metrics(plan.experiment)
@@ -385,7 +385,7 @@ def _first_plan(planner: Planner, output: Path | None, only: list[str] | None, d
             planner.recall(output or default_output(planner.experiment.name))
         plan = planner.plan(only or ())
     if (only or dry_run) and planner.open_facts:
-        _inform(f"the whole study may choose otherwise, once a first replay has shown {planner.open_facts[0].value}")
+        _inform(f"the automatic defaults may change once a first replay has shown {planner.open_facts[0].value}")
     return plan
 
 

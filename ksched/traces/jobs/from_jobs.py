@@ -20,7 +20,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import doubts, millicore_doubts, missing_submission
 from ksched.traces.jobs.assumed_units import assumed_node_units, assumed_units
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
-from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
+from ksched.traces.jobs.cells import Clock, resource_columns, with_fitting_unit, with_unit_of_nodes
 from ksched.traces.jobs.column_notes import column_notes, node_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
@@ -49,6 +49,10 @@ from ksched.traces.schema import Manifest, SourceFile
 from ksched.traces.trace import Array, Trace, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
+
+NO_JOB_FITS = "no-job-fits"
+"""The kind of the warning that none of the jobs can start."""
+_IMPLAUSIBLE = "implausible-jobs"
 
 
 def from_jobs(
@@ -168,6 +172,9 @@ def from_jobs(
         largest = read_without_unreadable(listed, node_taken, partial(largest_node, listed.rows))
     if listed and "disk" in largest and "disk" in taken:
         taken["disk"] = with_unit_of_nodes(rows, taken["disk"], listed.rows, node_taken["disk"], largest["disk"])
+    # With several pods in a row, a request may be their total, and so exceed any node.
+    if listed and "memory" in largest and "memory" in taken and "pods" not in taken:
+        taken["memory"] = with_fitting_unit(rows, taken["memory"], listed.rows, node_taken["memory"], largest["memory"])
     convert = partial(
         job_rows,
         rows,
@@ -338,7 +345,7 @@ def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[War
         problem += f" (if requests are totals over the pods, give {totals})"
     elif "pods" not in jobs.taken and _has_wide_job(jobs, nodes):
         problem += f" (if a job spans nodes, add their number as a column pods, and give {totals} --gangs)"
-    yield from _warning(jobs, unfit, problem)
+    yield from _warning(jobs, unfit, problem, NO_JOB_FITS if unfit.all() else _IMPLAUSIBLE)
 
 
 def _has_wide_job(jobs: JobRows, nodes: pa.Table) -> bool:
@@ -350,10 +357,10 @@ def _has_wide_job(jobs: JobRows, nodes: pa.Table) -> bool:
     return False
 
 
-def _warning(jobs: JobRows, rows: Array, problem: str) -> Iterator[WarningRecord]:
+def _warning(jobs: JobRows, rows: Array, problem: str, kind: str = _IMPLAUSIBLE) -> Iterator[WarningRecord]:
     if rows.any():
         count, place = len(np.unique(jobs.job[rows])), jobs.rows.place(int(rows.argmax()))
-        yield WarningRecord("implausible-jobs", f"{count:,} of {len(jobs.first):,} jobs {problem}; first: {place}")
+        yield WarningRecord(kind, f"{count:,} of {len(jobs.first):,} jobs {problem}; first: {place}")
 
 
 def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:

@@ -8,6 +8,7 @@ import pyarrow as pa
 import pytest
 
 from ksched.errors import InputError
+from ksched.traces import from_jobs
 from ksched.traces.jobs.cells import Clock, amounts, duration_readings, extended, per_unit
 from ksched.traces.jobs.coded_columns import decoded
 from ksched.traces.jobs.table_files import plain
@@ -357,3 +358,21 @@ def test_dates_with_different_offsets():
 def test_the_first_date_gives_the_format_of_the_others(first):
     with pytest.raises(InputError, match="row 2"):
         times([first, f"{first} 09:00"])
+
+
+@pytest.mark.parametrize(
+    ("job", "node", "expected"),
+    [
+        ({"mem": 200}, {"mem_gb": 16}, 200 * MIB),
+        ({"mem": 200}, {"mem": 16384}, 200 * MIB),
+        ({"mem": 200}, {"mem": "16Gi"}, 200 * MIB),
+        ({"mem": 200}, {"mem_gb": 200}, 200 * GIB),
+        ({"mem": 200}, {"mem": 16}, 200 * GIB),
+        ({"mem_gb": 200}, {"mem_gb": 16}, 200 * GIB),
+        ({"mem": 200, "pods": 2}, {"mem_gb": 16}, 200 * GIB),
+    ],
+)
+def test_the_nodes_decide_the_unit_of_bare_memory_requests(job, node, expected):
+    trace = from_jobs([{"submit": 0, "run": 5, "cpu": 4} | job], [{"name": "n", "cpu": 8} | node])
+    assert set(trace.pods["memory_b"].to_pylist()) == {expected}
+    assert any("read in MiB" in note for note in trace.notes) == (expected == 200 * MIB)
