@@ -155,10 +155,10 @@ class KnownNames:
         if kind == "traffic":
             return "this replay has no calls, so no pod has peers: give --calls FILE, or take the workload bytedance"
         if kind == "usage":
-            reason = "there is no metrics server, which a replay gets from the key usage, as google-overcommitted does"
+            reason = "there is no metrics server; a replay gets one from the key usage, or from measured usage"
             if self._has_metrics:
                 reason = "the metrics server reports only cpu and memory"
-            return f'usage of "{name}" reads as NaN everywhere: {reason}'
+            return f'usage of "{name}" reads as NaN everywhere, or as `unknown=` says: {reason}'
         if kind == "estimate":
             return "pods have no estimated run time: a replay gets one from the key estimates"
         if kind == "column":

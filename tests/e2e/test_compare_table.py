@@ -92,6 +92,7 @@ def test_a_dry_run_follows_the_options_and_writes_nothing(cli):
         ("jobs.csv --quota a:cpu=1", "--quota"),
         ("jobs.csv --executor absent", "absent"),
         ("jobs.csv nodes.csv", "--nodes"),
+        ("jobs.csv --nodes nodes.csv --unit memory=TiB", "no job fits"),
         ("absent.csv", "no such file"),
         ("quickstart --no-preempt", "--no-preempt"),
     ],
@@ -161,3 +162,23 @@ def test_short_names_order_a_batch(policy, limits, waits, foresight):
     assert evaluation.summary()["job_wait_mean"]["mine"] == pytest.approx(sum(waits) / 3, abs=0.1)
     (run,) = (run for run in ksched.open_results("out").finished if run.axes["policy"] == "mine")
     assert run.facts.get("foresight") == foresight
+
+
+@pytest.mark.slow
+def test_a_policy_that_lacks_usage_does_not_void_the_results_of_others(cli):
+    Path("used.py").write_text(
+        "class Used:\n    name = 'Used'\n    def score(self, cycle, pod, nodes):\n"
+        "        return nodes.usage_history('cpu', unknown='zero').max(axis=1)\n"
+    )
+    text = " ".join(succeed(cli, "compare", *TABLE, *STUDY, "--policy", "used.py").split())
+    # The waits are 0, 10 and 30 s instead of 0, 30 and 50 s.
+    assert "sjf has 50% lower mean job wait" in text
+    assert "No winner" not in text
+    assert "no usage for used" in text
+
+
+@pytest.mark.slow
+def test_replicates_do_not_multiply_the_refused_pods():
+    jobs = [{"submit": 0, "run": 5, "cpu": 8}] * 3
+    result = ksched.evaluate("BestFit", jobs, nodes=NODES, seed=[1, 2], replay={"decisions": "none"}, progress=False)
+    assert "(pods: 3)" in str(result.answer)

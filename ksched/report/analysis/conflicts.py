@@ -22,23 +22,36 @@ _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart",
 
 def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
     """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
-    for name, advice in INPUT_ADVICE.items():
-        if blind := _without_input(comparison, workloads, name):
-            return f"this replay has no {name} for {listed(blind)} to read or to be judged by: {advice}."
+    for workload in workloads or comparison.workloads:
+        if _has_nothing_to_judge(comparison, workload):
+            return _missing_inputs(comparison, workload)
     if conflict := _preemption_conflict(comparison, workloads):
         return f"{conflict}. Set {KEY}."
     return _move_conflict(comparison, workloads) or _handover_conflict(comparison, workloads)
 
 
-def _without_input(comparison: Comparison, workloads: Sequence[str], name: str) -> list[str]:
-    """List the policies that lacked an input, unless the answer is about others."""
+def lacks_input(comparison: Comparison, policy: str, workload: str) -> bool:
+    """Return whether a policy read usage or calls that the replay did not have."""
+    return bool(rules_by_seed(comparison.work.get((policy, workload), {})).lacked)
+
+
+def _has_nothing_to_judge(comparison: Comparison, workload: str) -> bool:
+    """Return whether the baseline lacked an input, or every policy that the summary could be about."""
+    if lacks_input(comparison, comparison.baseline, workload):
+        return True
     focus = comparison.results.plan.get("focus", ())
-    for workload in workloads or comparison.workloads:
-        blind = [policy for policy, rules in _rules(comparison, workload).items() if name in rules.lacked]
-        is_studied = any(comparison.cells[policy, workload].get("policy") in focus for policy in blind)
-        if blind and (is_studied or comparison.baseline in blind or len(blind) == len(comparison.policies) - 1):
-            return blind
-    return []
+    others = [policy for policy in comparison.policies if policy != comparison.baseline]
+    studied = [policy for policy in others if comparison.cells.get((policy, workload), {}).get("policy") in focus]
+    return bool(others) and all(lacks_input(comparison, policy, workload) for policy in studied or others)
+
+
+def _missing_inputs(comparison: Comparison, workload: str) -> str:
+    """Name the first input that some policies lacked, and say how to get it; empty if there is none."""
+    rules = _rules(comparison, workload)
+    for name, advice in INPUT_ADVICE.items():
+        if readers := [policy for policy in rules if name in rules[policy].lacked]:
+            return f"this replay has no {name} for {listed(readers)} to read or to be judged by: {advice}."
+    return ""
 
 
 def _move_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
@@ -102,6 +115,10 @@ def rule_warnings(comparison: Comparison) -> list[str]:
     if conflict := _handover_conflict(comparison):
         found.append(f"The rules differ: {conflict}")
     for workload in comparison.workloads:
+        missing = _missing_inputs(comparison, workload)
+        # If no policy can be judged, the summary opens with this.
+        if missing and not _has_nothing_to_judge(comparison, workload):
+            found.append(f"Not every policy can be ranked, because {missing}")
         if exemption := _handover_exemption(comparison, workload):
             found.append(exemption)
         splits = {policy: rules.splits_gpu_shares for policy, rules in _rules(comparison, workload).items()}

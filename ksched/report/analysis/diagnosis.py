@@ -102,11 +102,14 @@ class Refusals:
     counts: Counter[tuple[str, str]] = field(default_factory=Counter)
     """(plugin, reason) -> nodes rejected."""
     reasons: Counter[str] = field(default_factory=Counter)
-    """The pods by their reason, for runs that stored no decisions."""
+    """The pods of the largest run by their reason, for runs that stored no decisions."""
 
     def add(self, run: RunTables) -> None:
         """Count the decisions of one more run."""
-        self.reasons.update(run.pods["reason"].dropna())
+        reasons = Counter(run.pods["reason"].dropna())
+        # Replicates repeat the same pods, so their counts do not add up.
+        if reasons.total() > self.reasons.total():
+            self.reasons = reasons
         for decisions in run.run.batches("decisions", ["evaluated", "rejections", "count"]):
             self.nodes = max(self.nodes, pc.max(decisions["evaluated"]).as_py() or 0)
             each = pa.Table.from_struct_array(pc.list_flatten(decisions["rejections"]))

@@ -23,7 +23,7 @@ from ksched.units import SECOND
 Floats = npt.NDArray[np.float64]
 
 KEY = "on_preemption"
-USAGE_ADVICE = "take a workload with measured usage, such as google-overcommitted, or set the key `usage`"
+USAGE_ADVICE = "give a job table its usage with --usage FILE, take google-overcommitted, or set the key `usage`"
 INPUT_ADVICE = {"usage": USAGE_ADVICE, "calls": "take the workload bytedance, or give --calls or the key `traffic`"}
 """How to get each input without which a policy that reads it has no verdict."""
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"

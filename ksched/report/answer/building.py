@@ -10,7 +10,7 @@ from dataclasses import replace
 from ksched.common import features
 from ksched.question import FILL, WAITS, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.analysis.conflicts import rule_conflict
+from ksched.report.analysis.conflicts import lacks_input, rule_conflict
 from ksched.report.analysis.risks import Harm, risk_metrics
 from ksched.report.analysis.work import harmed_services
 from ksched.report.answer.assumptions import assumptions_of
@@ -134,6 +134,8 @@ def _subjects(comparison: Comparison, column: MetricColumn, studied: Sequence[st
     workloads = comparison.workloads
     defined = {policy for workload in workloads for policy in gains(comparison, workload, column)}
     policies = [policy for policy in studied or comparison.policies if policy in defined]
+    informed = [one for one in policies if not all(lacks_input(comparison, one, workload) for workload in workloads)]
+    policies = informed or policies
     if comparison.metrics[column.metric].better == "none":
         return dict.fromkeys(policies[:MOST_SUBJECTS], 1)
     groups = list(by_swept_policy(comparison, policies).values())

@@ -10,7 +10,7 @@ from ksched.common.significance import SIGNIFICANT
 from ksched.question import IDLE
 from ksched.report import statistics
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.conflicts import rule_conflict
+from ksched.report.analysis.conflicts import lacks_input, rule_conflict
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Gap
 from ksched.report.answer.record import MetricColumn
@@ -108,6 +108,8 @@ def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankCompar
     sign = 1 if better == "lower" else -1
     complete = []
     for workload in comparison.workloads:
+        if any(lacks_input(comparison, policy, workload) for policy in comparison.policies):
+            continue
         keys = [
             (
                 len(gaps_beside(comparison, p, workload, column)),

@@ -65,7 +65,7 @@ _OBSTACLES = {
     Obstacle.NO_PAIRS: "No run can be paired with a finished run of {baseline}.",
     Obstacle.NO_DIFFERENCE: "No difference: every metric is equal under all policies.",
     Obstacle.OTHER_RULES: "No winner: {details}",
-    Obstacle.UNDEFINED: "No winner: {details} is not defined under two policies.",
+    Obstacle.UNDEFINED: "No winner: fewer than two policies have a value of {details}.",
 }
 _FORESIGHT = {"exact": "the exact run times", "derived": "estimates made from the true run times"}
 
@@ -398,7 +398,7 @@ def _own_interval(result: Difference) -> str:
     if evidence.detectable is None:
         return text
     decrease, increase = (_change(result, change) for change in evidence.detectable)
-    return f"{text}; this trace could only have shown {decrease} or {increase}"
+    return f"{text}; this trace detects only changes beyond {decrease} or {increase}"
 
 
 def _replicates(result: Difference, replicate_name: str) -> str:

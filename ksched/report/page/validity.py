@@ -97,8 +97,8 @@ def _no_difference(comparison: Comparison) -> Iterator[str]:
         return
     if cannot_separate(comparison):
         yield (
-            "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
-            "adds pods until the cluster is full."
+            "This workload cannot distinguish the policies: try a longer or busier one (`--load 2`). In an experiment, "
+            "`replay: {mode: inflate}` adds pods until the cluster is full."
         )
         return
     if tied := [workload for workload in comparison.workloads if cannot_separate(comparison, workload)]:
