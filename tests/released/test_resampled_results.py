@@ -25,6 +25,9 @@ NODE_POOLS = "0.10.0/node_pools"
 USAGE = "0.11.0/usage"
 TRAFFIC = "0.12.0/traffic"
 RIGHT_SIZING = "0.12.0/right_sizing"
+DECISION_TIME = "0.13.0/decision_time"
+SERVICES = "0.13.0/services"
+KARPENTER = "0.13.0/node_pools"
 
 pytestmark = pytest.mark.slow
 
@@ -80,7 +83,9 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder,
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@samples(BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS, USAGE, TRAFFIC, RIGHT_SIZING)
+@samples(
+    BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS, NODE_POOLS, USAGE, TRAFFIC, RIGHT_SIZING, SERVICES, KARPENTER
+)
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -187,3 +192,23 @@ def test_the_patches_are_written_again_without_the_trace(folder, tmp_path):
         ("db", "app"): {"cpu": "500m", "memory": "1150Mi"},
     }
     assert requests_in(results / "report/requests/KRR/undo")["web", "proxy"] == {"cpu": "500m", "memory": "500Mi"}
+
+
+@samples(DECISION_TIME)
+def test_request_counts_that_were_not_stored_are_replayed(folder):
+    keys = ["run_id", "metric", "part"]
+    then = pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str")).fillna({"part": ""})
+    now = ksched.compare(ksched.open_results(folder / "results", run_code=True)).per_run
+    both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
+    assert both.query("metric == 'api_requests'")["value_now"].count() == 2
+    assert both["value_now"].tolist() == pytest.approx(both["value_then"].tolist(), nan_ok=True)
+
+
+@samples(SERVICES)
+def test_explain_life_and_diff_simulate_a_drawn_order_again(folder):
+    assert_simulated_again(run_of(folder, "near", 1), run_of(folder, "default", 1))
+
+
+@samples(KARPENTER)
+def test_explain_life_and_diff_simulate_a_consolidation_again(folder):
+    assert_simulated_again(run_of(folder, "eager", 1), run_of(folder, "current", 1))
