@@ -238,7 +238,7 @@ def why_periods_fail(results: Results) -> str:
         most_periods = max(most_periods, int(np.any(totals_s, axis=0).sum()))
     if most_periods < fewest_replicates():
         return (
-            f"the trace is too short to be tested in periods: jobs wait in {most_periods} of them, "
+            f"the trace is too short for periods: jobs wait in {most_periods} of them, "
             f"and a test needs {fewest_replicates()}"
         )
     return ""

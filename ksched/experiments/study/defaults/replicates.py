@@ -105,7 +105,7 @@ def choose_replicates(
         consequence = "It cannot be resampled either"
         if draws is not None and _is_resampled(request, draws):
             option = advice(request.given, "--draws 0", "replicates: {draws: 0}")
-            consequence = f"It is resampled instead, which {option} skips"
+            consequence = f"The significance test resamples it instead, which {option} skips"
             replicates = draws
         yield WarningRecord("no-periods", f"{obstacle}. {consequence}")
 
@@ -153,9 +153,7 @@ def _obstacle_to_periods(request: Request, facts: Facts, question: Question, rep
     if "periods" in replicates:
         return facts.get(Fact.PERIODS, "")
     if _is_resampled(request, replicates) and question.replicates == "periods":
-        return (
-            f"the trace is too short to be tested in periods: it has fewer than {PERIODS['periods'].fewest_jobs} jobs"
-        )
+        return f"the trace is too short for periods: it has fewer than {PERIODS['periods'].fewest_jobs} jobs"
     return ""
 
 
