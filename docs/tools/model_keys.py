@@ -20,12 +20,14 @@ from pydantic_core import PydanticUndefined, to_jsonable_python
 
 from ksched.common.warning_record import WarningRecord
 from ksched.objects.machinery.base import KubeModel
+from ksched.runs.cluster_options import ClusterOptions
 from ksched.sim.delays import Constant, typed_duration
 from ksched_plugins.descheduler.selection import Names
 
 _DELAY = "[delay](delays.md)"
 _DURATION = "duration"
 _MIN_SHARED_KEYS = 4
+_AXIS_TYPES = {"policy": "string or mapping", "trace": "string or mapping", "cluster": "mapping", "seed": "integer"}
 _UNITS = {"h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _WORDS: dict[Any, str] = {
     str: "string",
@@ -168,7 +170,7 @@ def _rows(section: Section, meanings: dict[str, str], links: Mapping[type[BaseMo
     for name, field in section.model.model_fields.items():
         key = _key(name, field)
         meaning = plain_docstring(field.description or meanings.get(key) or meanings.get(name, ""))
-        kind = _type(field)
+        kind = _axis_type(key) if field.annotation is Any else _type(field)
         nested = [links[inner] for inner, _ in _models(field.annotation)]
         if meaning and len(nested) == 1:
             _, _, target = nested[0].rpartition("]")
@@ -234,6 +236,13 @@ def _type(field: FieldInfo) -> str:
     if any(_is_duration(mark) for mark in field.metadata):
         return _DURATION
     return _DELAY if _is_delay(field.annotation) else _words(field.annotation)
+
+
+def _axis_type(key: str) -> str:
+    """Describe a key that may also be an axis. Its field accepts anything, since the axis validates it."""
+    if key in ClusterOptions.model_fields:
+        return _type(ClusterOptions.model_fields[key])
+    return _AXIS_TYPES.get(key, _WORDS[Any])
 
 
 def _is_duration(mark: Any) -> bool:

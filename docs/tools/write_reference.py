@@ -94,7 +94,7 @@ def play_file() -> str:
     experiment_rows = key_tables(ExperimentKeys).split("\n")
     shared = [line for line in lines if line.startswith("| `") and line in experiment_rows]
     names = ", ".join(row.split("|")[1].strip() for row in shared)
-    lines[lines.index(shared[0])] = f"| {names} | anything |  | as in an [experiment file](experiment-file.md) |"
+    lines[lines.index(shared[0])] = f"| {names} |  |  | as in an [experiment file](experiment-file.md) |"
     page = "\n".join(line for line in lines if line not in shared)
     return f"{page}\n## Between manifests\n\n{step}"
 
