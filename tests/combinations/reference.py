@@ -272,6 +272,9 @@ def _planned_end(run: Observed) -> int | None:
     """Return when all replicas would end without waits, if most of them run mainly after the last arrival."""
     if any(job.after for job in run.scenario.jobs):
         return None
+    # A period ends with its last arrival. Seed 0 is the whole trace.
+    if "separate_periods" in (run.scenario.replicates or {}) and run.seed != 0:
+        return None
     horizon = pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US
     rows = list(run.replicas.values())
     jobs = [row for row in rows if row["nominal_s"] is not None]
