@@ -18,6 +18,8 @@ from .runner import check
 WANTED = {"crowd": 0.7, "gangs": 0.5, "on_preemption": 0.7, "job_overheads": 0.5, "bare_pods": 0.4, "no_decisions": 0.5}
 NEEDS_OBJECTS = {"run_time_model", "witness", "reader", "untimed", "gang_scheduling", "queue_order", "job_policy"}
 """Features and groups under which pods are seldom rows, or that replace the preemptive policy."""
+SUSPENDS_TWICE = 36
+"""One of the few seeds in which a job is suspended again after it has resumed."""
 
 
 def preemptive(seed):
@@ -48,11 +50,11 @@ def check_seed(seed, seen):
         return check(preemptive(seed)).violations
 
 
-@pytest.mark.parametrize("seeds", [[*range(8, 18), 36], pytest.param(range(200), marks=pytest.mark.release)], ids=str)
+@pytest.mark.parametrize("seeds", [range(8, 18), pytest.param(range(200), marks=pytest.mark.release)], ids=str)
 @pytest.mark.slow
 def test_suspended_rows_give_the_tables_of_the_full_model(seeds, seed_limit):
     seen = Counter()
-    for seed in seeds[:seed_limit]:
+    for seed in (SUSPENDS_TWICE, *seeds[:seed_limit]):
         assert check_seed(seed, seen) == {}, seed
     assert all(seen[kind] for kind in ("bare", "of_jobs", "gangs", "again", "overheads")), seen
 
