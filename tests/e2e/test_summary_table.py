@@ -99,7 +99,7 @@ def test_summary_matches_stored_metrics(seed, cli, monkeypatch):
     stored = stored.set_index("metric")
 
     for row in stored.itertuples():
-        assert (ROWS[row.Index] in printed) == bool(row.value or row.baseline), done.out
+        assert (ROWS[row.Index] in printed) == bool(row.value or row.baseline or row.family == "primary"), done.out
         if ROWS[row.Index] in printed:
             baseline, mine, *_ = printed[ROWS[row.Index]]
             assert_shows(baseline, row.baseline, row.unit)
