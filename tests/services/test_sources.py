@@ -22,6 +22,7 @@ ONCE = {"defaults": "auto", "replicates": {"draws": 0}}
 QUIET = {"rivals": [], "jobs": 1, "progress": False}
 AUTOSCALED = {"autoscaling": {"recorded": True}}
 NODES = ["nodes_provisioned", "capacity_provisioned.cpu"]
+REQUESTS = ["requested_cores", "requested_gib"]
 RISKS = ["unserved_cpu", "unserved_cpu_worst", "memory_evictions", "oom_kills"]
 
 
@@ -98,8 +99,16 @@ class TestBothSources:
         assert set(advice_rows(output(seed, "table"))) == set(advice_rows(output(seed, "history")))
 
     def test_the_nodes_are_equal(self, output, seed):
-        expected = values(output(seed, "history"), NODES)
-        assert values(output(seed, "table"), NODES) == pytest.approx(expected, rel=0.01)
+        table = output(seed, "table")
+        history = output(seed, "history")
+        assert values(table, REQUESTS) == pytest.approx(values(history, REQUESTS), rel=0.01)
+        policies = ["default", "KRR"]
+        if "namesakes" in draw_traits(seed):
+            # The sources rename these differently, and a rollout follows the names. Like another tie-break, another
+            # order can leave one node just above the autoscaler's threshold.
+            policies.remove("KRR")
+            assert values(table, NODES[:1]) == pytest.approx(values(history, NODES[:1]), abs=1)
+        assert values(table, NODES, policies) == pytest.approx(values(history, NODES, policies), rel=0.01)
 
     def test_the_risks_are_equal(self, output, seed):
         expected = values(output(seed, "history"), RISKS)
