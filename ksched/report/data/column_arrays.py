@@ -33,7 +33,7 @@ class ColumnArrays:
         """Return a column as it is stored: in a NumPy array, or in an extension array of pandas."""
         if name not in self._columns:
             column = self.frame[name]
-            is_plain = isinstance(column.dtype, np.dtype) and column.dtype.kind != "O"
+            is_plain = isinstance(column.dtype, np.dtype)
             self._columns[name] = column.to_numpy() if is_plain else column.array
         return self._columns[name]
 
@@ -69,7 +69,9 @@ class ColumnArrays:
         column = self[name]
         if not isinstance(column, np.ndarray):
             return np.asarray(column.to_numpy(dtype=dtype, na_value=null))
-        if column.dtype.kind == "f" and not np.isnan(null):
+        if column.dtype.kind == "O":
+            column = np.where(pd.isna(column), null, column)
+        elif column.dtype.kind == "f" and not np.isnan(null):
             column = np.where(np.isnan(column), null, column)
         return np.asarray(column, dtype=dtype)
 
