@@ -238,7 +238,7 @@ NODE_EVENTS = TableSchema(
     "What happened to nodes after they joined. CRASH kills a node's pods. DRAIN evicts them until the node is "
     "uncordoned.",
     (
-        _time("t", "When the decision was made.", nullable=False),
+        _time("t", "Time of the event.", nullable=False),
         Column("node_id", I32, "Row of `nodes`.", nullable=False, minimum=0),
         Column("kind", U8, "What happened.", nullable=False, values=NodeEventKind),
         Column("cpu_milli", F64, "New CPU (UPDATE).", "millicores", minimum=0),
@@ -433,7 +433,7 @@ POD_EVENTS = TableSchema(
     "pod_events",
     "The source's event log, with the detail that attempts omit.",
     (
-        _time("t", "When the decision was made.", nullable=False),
+        _time("t", "Time of the event.", nullable=False),
         Column("seq", I32, "Order in the source.", nullable=False, minimum=0),
         Column("pod_id", I64, "Row of `pods`.", nullable=False, minimum=0),
         Column("kind", U8, "The source's event code.", nullable=False),
