@@ -17,7 +17,6 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
 from ksched.common.times import parse_duration
-from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects.resources import is_extended
 from ksched.objects.validation.names import qualified_name
@@ -40,8 +39,6 @@ _METRICS_SUFFIXES = {"n": 1e-6, "u": 1e-3}
 _NO_VALUE = ("unlimited", "infinite", "partition_limit", "invalid", "unknown")
 _DEFAULT_UNIT = {"cpu": "cores", "gpu": "gpus", "duration": "s", "time": "s"}
 _MAX_AMOUNT = 2.0**60
-_MAX_BARE_GIB = 1000
-"""From this median on, memory without a unit is not in GiB."""
 _PLAUSIBLE_PER_CORE = (2**24, 2**37)
 """Memory per core, 16 MiB to 128 GiB. A unit inferred from magnitudes must give a value in this range."""
 UNIX_S = 1e8
@@ -107,40 +104,15 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | 
 
 def with_unit_of_nodes(rows: Rows, disk: Taken, node_rows: Rows, node_disk: Taken, largest: float) -> Taken:
     """Read bare disk requests in GiB if the nodes' bare sizes are, and all fit the ``largest`` (bytes) that way."""
-    if not _is_bare(rows, disk) or not _is_bare(node_rows, node_disk):
-        return disk
+    for table, taken in ((rows, disk), (node_rows, node_disk)):
+        if taken.unit is not None or has_units(table, taken.column, *_NO_VALUE):
+            return disk
     most_of_nodes = np.nanmax(node_rows.numbers(node_disk.column), initial=0)
     is_in_gib = largest > most_of_nodes * UNITS["memory"]["mib"]
     if not is_in_gib or np.nanmax(rows.numbers(disk.column), initial=0) > most_of_nodes:
         return disk
     rows.note(disk.column, f"unit gib inferred from that of the nodes; {disk.unit_hint('UNIT')} if that is wrong")
     return replace(disk, unit="gib")
-
-
-def with_fitting_unit(rows: Rows, memory: Taken, node_rows: Rows, node_memory: Taken, largest: float) -> Taken:
-    """Read bare memory requests in MiB if, in GiB, most would exceed the ``largest`` node's (bytes)."""
-    if not _is_bare(rows, memory):
-        return memory
-    largest_gib = largest / UNITS["memory"]["gib"]
-    # Bare numbers in both tables most likely have the same unit.
-    if _is_bare(node_rows, node_memory) and largest_gib >= np.nanmax(node_rows.numbers(node_memory.column), initial=0):
-        return memory
-    try:
-        values = rows.numbers(memory.column)
-    except InputError:
-        return memory  # the conversion reports it, or leaves the column out
-    if not (values > 0).any():
-        return memory
-    if not 0 < largest_gib < np.median(values[values > 0]) < _MAX_BARE_GIB:
-        return memory
-    text = f"read in MiB, since in GiB most jobs would fit no node; {memory.unit_hint('GiB')} if that is wrong"
-    rows.notes[WarningRecord("unit-from-nodes", text, rank=Rank.DECISIVE)] = [memory.column]
-    return replace(memory, unit="mib")
-
-
-def _is_bare(rows: Rows, taken: Taken) -> bool:
-    """Return whether neither a column's header nor its cells state a unit."""
-    return taken.unit is None and not has_units(rows, taken.column, *_NO_VALUE)
 
 
 def per_unit(rows: Rows, taken: Taken, others: Mapping[str, Array]) -> Array:
@@ -202,7 +174,7 @@ def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None, mem
     if not given.any():
         return "gib"
     median = float(np.median(values[given]))
-    unit = "gib" if median < _MAX_BARE_GIB else "mib" if median < 4e6 else "bytes"
+    unit = "gib" if median < 1000 else "mib" if median < 4e6 else "bytes"
     if taken.meaning.name == "disk":
         unit = disk_unit(rows, taken, values[given], unit, memory)
     if cpu is not None and (both := given & (cpu > 0)).any():

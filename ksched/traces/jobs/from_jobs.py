@@ -20,7 +20,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import doubts, millicore_doubts, missing_submission
 from ksched.traces.jobs.assumed_units import assumed_node_units, assumed_units
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
-from ksched.traces.jobs.cells import Clock, resource_columns, with_fitting_unit, with_unit_of_nodes
+from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.column_notes import column_notes, node_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
@@ -172,9 +172,6 @@ def from_jobs(
         largest = read_without_unreadable(listed, node_taken, partial(largest_node, listed.rows))
     if listed and "disk" in largest and "disk" in taken:
         taken["disk"] = with_unit_of_nodes(rows, taken["disk"], listed.rows, node_taken["disk"], largest["disk"])
-    # With several pods in a row, a request may be their total, and so exceed any node.
-    if listed and "memory" in largest and "memory" in taken and "pods" not in taken:
-        taken["memory"] = with_fitting_unit(rows, taken["memory"], listed.rows, node_taken["memory"], largest["memory"])
     convert = partial(
         job_rows,
         rows,

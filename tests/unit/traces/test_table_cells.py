@@ -360,19 +360,8 @@ def test_the_first_date_gives_the_format_of_the_others(first):
         times([first, f"{first} 09:00"])
 
 
-@pytest.mark.parametrize(
-    ("job", "node", "expected"),
-    [
-        ({"mem": 200}, {"mem_gb": 16}, 200 * MIB),
-        ({"mem": 200}, {"mem": 16384}, 200 * MIB),
-        ({"mem": 200}, {"mem": "16Gi"}, 200 * MIB),
-        ({"mem": 200}, {"mem_gb": 200}, 200 * GIB),
-        ({"mem": 200}, {"mem": 16}, 200 * GIB),
-        ({"mem_gb": 200}, {"mem_gb": 16}, 200 * GIB),
-        ({"mem": 200, "pods": 2}, {"mem_gb": 16}, 200 * GIB),
-    ],
-)
-def test_the_nodes_decide_the_unit_of_bare_memory_requests(job, node, expected):
-    trace = from_jobs([{"submit": 0, "run": 5, "cpu": 4} | job], [{"name": "n", "cpu": 8} | node])
-    assert set(trace.pods["memory_b"].to_pylist()) == {expected}
-    assert any("read in MiB" in note for note in trace.notes) == (expected == 200 * MIB)
+def test_bare_memory_requests_keep_their_unit_if_most_exceed_the_nodes():
+    jobs = [{"submit": 0, "run": 5, "cpu": 4, "mem": size} for size in (8, 24, 32)]
+    trace = from_jobs(jobs, [{"name": "n", "cpu": 8, "mem_gb": 16}])
+    assert trace.pods["memory_b"].to_pylist() == [8 * GIB, 24 * GIB, 32 * GIB]
+    assert any("--unit memory=" in note for note in trace.notes)

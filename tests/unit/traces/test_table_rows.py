@@ -486,7 +486,7 @@ def test_the_last_job_may_be_an_array_too():
         ({"start": 0, "end": [600], "run": 10}, "run_us", [600 * S], [10 * S]),
         ({"start": 40, "end": [100], "run_s": 100}, "run_us", [60 * S], [100 * S]),
         ({"end": [1], "run_s": 60}, "t_end", [60 * S], [S]),
-        ({"cpu": [1], "memory": 500}, "memory_b", [500 * MIB], [500 * GIB]),
+        ({"cpu": [1], "memory": 500}, "memory_b", REFUSED, [500 * GIB]),
         ({"cpu": [1, -1]}, "cpu_milli", [1000, None], REFUSED),
         ({"NNodes": [2], "JobID": 1}, "index", [0, 1], [0]),
         ({"plan_cpu": [100], "plan_gpu": 100}, "gpu_count", [1], [0]),
