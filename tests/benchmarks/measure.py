@@ -1,4 +1,4 @@
-"""Measures everything docs/performance.md shows, and rewrites the page and its plot.
+"""Measure the cost of a decision, and rewrite its table and plot in docs/performance.md.
 
     python tests/benchmarks/measure.py               takes several minutes
     python tests/benchmarks/measure.py --only-page   draw and write from the figures there are
@@ -19,7 +19,7 @@ from typing import Any
 import numpy as np
 
 import page
-from measuring import cpu_seconds, seconds_per_decision
+from measuring import cpu_name, cpu_seconds, seconds_per_decision
 from node_count import CASES, NodeCountRun
 from preemption_basic import full_framework, preempt_all
 from scheduler_perf import SCENARIOS, SIZES
@@ -42,7 +42,7 @@ def measured() -> dict[str, Any]:
             # Three significant digits: more is noise.
             scenarios.setdefault(name, {})[str(nodes)] = int(float(f"{1 / seconds:.3g}"))
     return {
-        "machine": {"cpu": _cpu(), "python": platform.python_version(), "numpy": np.__version__},
+        "machine": {"cpu": cpu_name(), "python": platform.python_version(), "numpy": np.__version__},
         "decisions_per_second": scenarios,
         "microseconds": node_count,
     }
@@ -67,14 +67,6 @@ def _seconds_per_preemption(nodes: int) -> float:
     framework = full_framework(nodes)
     pods = PREEMPTORS[nodes]
     return cpu_seconds(lambda: preempt_all(framework, pods)) / pods
-
-
-def _cpu() -> str:
-    """The processor's name, where Linux tells it."""
-    info = Path("/proc/cpuinfo")
-    lines = info.read_text(encoding="utf-8").splitlines() if info.exists() else []
-    names = [line.partition(":")[2].strip() for line in lines if line.startswith("model name")]
-    return names[0] if names else platform.processor() or platform.machine()
 
 
 def main() -> None:

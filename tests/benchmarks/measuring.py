@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import platform
 import time
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
+from pathlib import Path
 from statistics import median
 
 from ksched.framework import Framework
@@ -28,6 +30,14 @@ def decide(framework: Framework, pods: Iterable[PodView]) -> int:
             framework.table.add_pod(pod, decision.node)
             placed += 1
     return placed
+
+
+def cpu_name() -> str:
+    """Return the processor's model name, or its architecture if that is unknown."""
+    info = Path("/proc/cpuinfo")
+    lines = info.read_text(encoding="utf-8").splitlines() if info.exists() else []
+    names = [line.partition(":")[2].strip() for line in lines if line.startswith("model name")]
+    return names[0] if names else platform.processor() or platform.machine()
 
 
 def cpu_seconds(run: Callable[[], object]) -> float:

@@ -11,6 +11,7 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 FIGURES, REPLAYS = HERE / "figures.json", HERE / "replays.json"
 FEATURES = HERE / "feature_costs.json"
+KUBE_SCHEDULER = HERE / "beside_kube_scheduler.json"
 DOCS = HERE.parents[1] / "docs"
 PAGE, PLOT = DOCS / "performance.md", DOCS / "images" / "decision-cost.svg"
 BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
@@ -62,15 +63,6 @@ IDLE_ROWS = {
     "openb": "the tutorial's comparison on openb: 18 fills of 1,213 nodes, and the report",
 }
 
-KUBE_SCHEDULER: dict[str, tuple[int, int | None]] = {
-    "SchedulingBasic": (137, 1001),
-    "SchedulingPreferredPodAffinity": (109, 516),
-    "TopologySpreading": (100, 286),
-    "SchedulingPodAntiAffinity": (99, 304),
-    "PreemptionBasic": (40, None),
-}
-"""Pods per second of kube-scheduler v1.30 in process, 5000 nodes: every node scored, and with its default sampling."""
-
 
 def write() -> None:
     """Rewrite the page's tables and draw the plot."""
@@ -103,7 +95,6 @@ def filled(text: str, figures: dict[str, Any]) -> str:
 
 def tables(figures: dict[str, Any]) -> dict[str, str]:
     """The page's generated parts by name, in Markdown."""
-    rates = figures["decisions_per_second"]
     return {
         "machine": "{cpu}, one core; Python {python}, numpy {numpy}.\n".format(**figures["machine"]),
         "features": _features(read(FEATURES)),
@@ -111,10 +102,7 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
         "replays": _replays(read(REPLAYS), CONTENDED_ROWS),
         "scaled": _replays(read(REPLAYS), SCALED_ROWS),
         "idle": _replays(read(REPLAYS), IDLE_ROWS),
-        "scenarios": _table(
-            ["scenario", "500 nodes", "1,000 nodes", "5,000 nodes", "kube-scheduler, 5,000", "sampling"],
-            ([name, *(f"{by_size[size]:,}" for size in SIZES), *_upstream(name)] for name, by_size in rates.items()),
-        ),
+        "scenarios": _scenarios(figures["decisions_per_second"], read(KUBE_SCHEDULER)),
         "growth": "From 1,000 to 10,000 nodes a decision goes "
         + ", ".join(
             f"from {by_nodes['1000']:,.0f} to {by_nodes['10000']:,.0f} µs ({case})"
@@ -145,8 +133,18 @@ def _replays(figures: dict[str, Any], rows: dict[str, str]) -> str:
     return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, measured))
 
 
-def _upstream(name: str) -> list[str]:
-    return [f"{rate:,}" if rate else "" for rate in KUBE_SCHEDULER.get(name, (None, None))]
+def _scenarios(rates: dict[str, Any], upstream: dict[str, Any]) -> str:
+    rows = []
+    for name, by_size in rates.items():
+        row = [name, *(f"{by_size[size]:,}" for size in SIZES)]
+        measured = upstream["pods_per_cpu_second"].get(name)
+        if measured is None:
+            row += ["", ""]
+        else:
+            row += [f"{measured['all_nodes']:,}", f"{measured['sampling']:,}"]
+        rows.append(row)
+    kube_scheduler = f"kube-scheduler {upstream['version']}"
+    return _table(["scenario", "500 nodes", "1,000 nodes", "5,000 nodes", kube_scheduler, "with sampling"], rows)
 
 
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -83,6 +83,15 @@ def test_beside_accasim(swf_log):
 
 
 @pytest.mark.needs(*PROGRAMS)
+def test_beside_kube_scheduler():
+    overrides = ["NODE_COUNT = 200", "BATCH = 50", "BATCHES = 1", "NAMES = ('TopologySpreading', 'PreemptionBasic')"]
+    run_script("beside_kube_scheduler", "--to", "figures.json", overrides=overrides)
+    rates = json.loads(Path("figures.json").read_text())["pods_per_cpu_second"]
+    assert rates["TopologySpreading"]["all_nodes"] > 0
+    assert rates["PreemptionBasic"]["sampling"] > 0
+
+
+@pytest.mark.needs(*PROGRAMS)
 def test_churn():
     assert "longest wait" in run_script("churn", "--seconds", 10, "--rate", 2, "--no-faults")
 

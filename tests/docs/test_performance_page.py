@@ -18,6 +18,13 @@ def test_the_page_is_what_the_recorded_figures_give() -> None:
     )
 
 
+def test_both_schedulers_were_measured_on_the_same_processor() -> None:
+    processor = PAGE["read"](PAGE["FIGURES"])["machine"]["cpu"]
+    assert PAGE["read"](PAGE["KUBE_SCHEDULER"])["cpu"] == processor, (
+        "run measure.py and beside_kube_scheduler.py of tests/benchmarks on one machine"
+    )
+
+
 @pytest.mark.slow
 def test_the_plot_shows_every_case_and_comes_out_the_same_each_time() -> None:
     figures = PAGE["read"](PAGE["FIGURES"])
