@@ -25,7 +25,7 @@ import page
 from ksched.common.programs import Program
 from ksched.tables import NodeTable, PodView
 from measuring import WARM, cpu_name
-from preemption_basic import HIGH, full_framework
+from preemption_basic import HIGH, VICTIMS, full_framework
 from scheduler_perf import SCENARIOS, copies
 from tests.control_plane import ControlPlane
 
@@ -103,6 +103,9 @@ def pods_per_cpu_second(name: str, percentage: int) -> int:
 
     submitted = WARM + BATCHES * BATCH
     preempted = len(initial) + submitted - remaining
+    # A lower bound, since kube-scheduler sometimes preempts twice for one pod.
+    if name == PREEMPTION and preempted < VICTIMS * submitted:
+        raise SystemExit(f"{name}: expected {VICTIMS} victims for each of {submitted} pods, but found {preempted}")
     rates = [round(BATCH / batch_seconds) for batch_seconds in seconds]
     print(f"{name}, percentageOfNodesToScore {percentage}: {rates} pods per CPU second")
     print(f"  {submitted} pods bound, {preempted} preempted", flush=True)
@@ -116,6 +119,8 @@ def main() -> None:
         "--to", type=Path, default=page.KUBE_SCHEDULER, metavar="FILE", help="write here, and leave the page alone"
     )
     args = parser.parse_args()
+    if args.to.is_dir() or not args.to.parent.is_dir():
+        parser.error(f"--to {args.to}: expected a file in an existing folder")
     rates = {}
     for name in NAMES:
         rates[name] = {column: pods_per_cpu_second(name, percentage) for column, percentage in PERCENTAGES.items()}

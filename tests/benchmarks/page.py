@@ -143,8 +143,9 @@ def _scenarios(rates: dict[str, Any], upstream: dict[str, Any]) -> str:
         else:
             row += [f"{measured['all_nodes']:,}", f"{measured['sampling']:,}"]
         rows.append(row)
-    kube_scheduler = f"kube-scheduler {upstream['version']}"
-    return _table(["scenario", "500 nodes", "1,000 nodes", "5,000 nodes", kube_scheduler, "with sampling"], rows)
+    head = ["scenario", "ksched, 500 nodes", "1,000 nodes", "5,000 nodes"]
+    head += [f"kube-scheduler {upstream['version']}, all nodes scored", "kube-scheduler, default"]
+    return _table(head, rows)
 
 
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

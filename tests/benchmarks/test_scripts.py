@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -85,7 +86,10 @@ def test_beside_accasim(swf_log):
 @pytest.mark.needs(*PROGRAMS)
 def test_beside_kube_scheduler():
     overrides = ["NODE_COUNT = 200", "BATCH = 50", "BATCHES = 1", "NAMES = ('TopologySpreading', 'PreemptionBasic')"]
-    run_script("beside_kube_scheduler", "--to", "figures.json", overrides=overrides)
+    output = run_script("beside_kube_scheduler", "--to", "figures.json", overrides=overrides)
+    victims = [int(count) for count in re.findall(r"100 pods bound, (\d+) preempted", output)]
+    assert victims[:2] == [0, 0]
+    assert min(victims[2:]) >= 300
     rates = json.loads(Path("figures.json").read_text())["pods_per_cpu_second"]
     assert rates["TopologySpreading"]["all_nodes"] > 0
     assert rates["PreemptionBasic"]["sampling"] > 0
