@@ -137,19 +137,28 @@ WORKLOADS = {
     "openb": Workload("openb"),
 }
 
+# On Linux, a child's ru_maxrss starts at its parent's peak. This script grows as it builds traces,
+# so a small process starts each command.
+LAUNCHER = """
+import resource, subprocess, sys
+status = subprocess.call(sys.argv[1:], stdout=sys.stderr)
+usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(usage.ru_utime + usage.ru_stime, usage.ru_maxrss)
+sys.exit(status)
+"""
+
 
 def command(source: Path, folder: Path, *arguments: object) -> dict[str, float]:
     """Run the ksched of a source tree, and return its CPU seconds and peak memory."""
     environment = os.environ | {"PYTHONPATH": os.pathsep.join([str(source), str(source / "plugins")])}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
-    with tempfile.TemporaryFile("w+") as output:
-        call = [sys.executable, "-m", "ksched", *map(str, arguments)]
-        process = subprocess.Popen(call, cwd=folder, env=environment, stdout=output, stderr=output)
-        _, process.returncode, usage = os.wait4(process.pid, 0)
-        if process.returncode:
-            output.seek(0)
-            sys.exit(f"{' '.join(call)} failed:\n{output.read()}")
-    return {"cpu_s": round(usage.ru_utime + usage.ru_stime, 2), "memory_mib": usage.ru_maxrss // 1024}
+    call = [sys.executable, "-m", "ksched", *map(str, arguments)]
+    launch = [sys.executable, "-c", LAUNCHER, *call]
+    done = subprocess.run(launch, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+    if done.returncode:
+        sys.exit(f"{' '.join(call)} failed:\n{done.stderr}")
+    cpu_s, memory_kib = done.stdout.split()
+    return {"cpu_s": round(float(cpu_s), 2), "memory_mib": int(memory_kib) // 1024}
 
 
 def burst(jobs: int) -> tuple[pd.DataFrame, pd.DataFrame]:

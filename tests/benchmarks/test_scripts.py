@@ -173,6 +173,15 @@ def test_replays():
     assert json.loads(Path("replays.json").read_text())["burst-250-none"]["pods"] == 250
 
 
+def test_replays_excludes_its_own_memory():
+    program = """
+import replays
+ballast = b"x" * (600 * 2**20)
+print(replays.command(replays.ROOT, ".", "--version")["memory_mib"])
+"""
+    assert 0 < int(run_python("-c", program)) < 300
+
+
 def test_searching(swf_log):
     assert "isolate=False" in run_script("searching", swf_log, overrides=["EPISODES = 1", "CANDIDATES = 10"])
 
