@@ -143,7 +143,7 @@ ROWS = {
     "usage": Row("a usage model", options={"usage": USAGE}),
     "history": Row("a recorded history", as_history),
     "cluster-autoscaler": Row("cluster-autoscaler, from 22 to 44 nodes", options=autoscaled("cluster-autoscaler")),
-    "karpenter": Row("Karpenter, likewise", options=autoscaled("karpenter")),
+    "karpenter": Row("Karpenter, from 22 to 44 nodes", options=autoscaled("karpenter")),
     "descheduler": Row("the descheduler", options={"autoscaling": {"descheduler": DESCHEDULER}}),
     "realistic": Row("`preset: realistic`", options={"cluster": {"preset": "realistic"}}),
 }
