@@ -19,7 +19,7 @@ from ksched.experiments.store import ResultStore
 from ksched.experiments.study.flags import experiment_name
 from ksched.experiments.sweep import default_output
 from ksched.traces import Trace, load_trace, write_trace
-from ksched.traces.jobs.from_jobs import NO_JOB_FITS
+from ksched.traces.jobs.import_notes import NO_JOB_FITS
 from ksched.traces.known_files import dump_paths, is_job_table, is_pipe, refuse_known_file
 from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest

@@ -1,5 +1,7 @@
 """Import job and node tables as traces.
 
+``from_jobs.py`` lists the steps. They are in ``read_steps.py``, ``build_steps.py`` and ``import_notes.py``.
+
 Where to change what:
 
 - To read another batch system's log: its meanings in ``batch_systems.yaml``; a parser in ``batch_logs.py``, and its

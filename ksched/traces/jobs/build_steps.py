@@ -1,0 +1,200 @@
+"""The later steps of an import: convert the matched tables to those of a trace, and describe them in its manifest."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.traces.jobs.assumed_units import assumed_node_units
+from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
+from ksched.traces.jobs.column_notes import node_notes
+from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
+from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
+from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
+from ksched.traces.jobs.node_list import NodeFit, node_table, proposed_nodes
+from ksched.traces.jobs.optional_columns import read_without_unreadable
+from ksched.traces.jobs.queue_column import settle_queue
+from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
+from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.tables import tables_of
+from ksched.traces.jobs.usage_files import read_usage
+from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
+from ksched.traces.jobs.vocabulary import USED
+from ksched.traces.schema import Manifest, SourceFile
+
+
+class Measured(NamedTuple):
+    """The samples of usage from all tables, and what the manifest says about them."""
+
+    samples: pd.DataFrame | None
+    columns: dict[str, str]
+    notes: list[WarningRecord]
+    sources: tuple[SourceFile, ...]
+
+
+class BuiltNodes(NamedTuple):
+    """The table ``nodes``, and the notes on its source. All CPU amounts were multiplied by ``cpu_scale``."""
+
+    table: pa.Table
+    notes: list[WarningRecord]
+    cpu_scale: int
+
+
+class BuiltTables(NamedTuple):
+    """The tables of a trace. ``fit`` compares its jobs with its nodes."""
+
+    tables: dict[str, pa.Table]
+    fit: NodeFit
+    usage_notes: list[WarningRecord]
+
+
+def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock, options: ImportOptions) -> JobRows:
+    """Convert the cells of a job table to numbers. The nodes settle ambiguous units."""
+    table = matched.table
+    taken = matched.taken
+    largest = {} if nodes is None else nodes.largest
+    if nodes is not None and "disk" in largest and "disk" in taken:
+        of_nodes = nodes.taken["disk"]
+        taken["disk"] = with_unit_of_nodes(matched.rows, taken["disk"], nodes.table.rows, of_nodes, largest["disk"])
+
+    totals = set(options.totals)
+    if matched.is_slurm or not totals:
+        totals |= table.totals
+    convert = partial(
+        job_rows,
+        matched.rows,
+        clock=clock,
+        gangs=options.gangs or matched.is_slurm,
+        totals=totals,
+        tasks=matched.tasks,
+        chosen=table.columns,
+        largest=largest,
+        drop_faulty=options.drop_faulty,
+    )
+    jobs = read_without_unreadable(table, taken, convert)
+
+    if options.infers:
+        settle_queue(jobs, ignored_columns(table, jobs.taken))
+    if jobs.one_per_node.any() and not matched.is_slurm:
+        matched.rows.note(jobs.taken["pods"].column, "a job on several nodes is a gang of one pod per node")
+    return jobs
+
+
+def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
+    """Collect the samples of the job table and of the tables of usage."""
+    table = matched.table
+    parts = []
+    columns = dict(table.read_as)
+    notes: list[WarningRecord] = []
+    sources: list[SourceFile] = []
+    names = {name: cells.take(jobs.rows.origins()) for name, cells in matched.pod_names.items()}
+    for other in matched.usage_tables:
+        taken, samples = read_usage(other, jobs, names)
+        parts.append(samples)
+        columns |= {column.option: str(column) for column in taken.values()}
+        notes += [note for note in node_notes(other, taken, "usage") if jobs.clock.strict or note.rank > Rank.NOTE]
+        sources += filter(None, [other.rows.source])
+    if table.samples is not None:
+        # What a usage table measures replaces the job table's samples, and is not added to them.
+        replaced = {USED[name] for part in parts for name in USED if name in part}
+        own = table.samples.drop(columns=[name for name in USED if USED[name] in replaced], errors="ignore")
+        parts.append(joined_samples(jobs, own))
+        table.samples = None
+    every = pd.concat(parts, ignore_index=True) if parts else None
+    return Measured(every, columns, list(dict.fromkeys(notes)), tuple(sources))
+
+
+def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, options: ImportOptions) -> BuiltNodes:
+    """Build the listed nodes or propose some, and round the requests so that exact fits stay exact."""
+    notes: list[WarningRecord] = []
+    if listed is None:
+        nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
+    else:
+        stated = dict(listed.taken)
+        nodes = node_table(listed.table.rows, listed.taken, jobs.clock, jobs.zero)
+        notes += node_notes(listed.table, listed.taken)
+        notes += assumed_node_units(listed.taken, stated)
+        if options.infers and "disk" not in listed.taken:
+            reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
+            jobs.changed(jobs.disk > 0, reason)
+            jobs.disk = np.full(len(jobs.disk), np.nan)
+
+    round_bytes(jobs, nodes)
+    scale = cpu_scale(jobs, nodes)
+    if scale > 1:
+        nodes = scale_cpu(jobs, nodes, scale)
+    return BuiltNodes(nodes, notes, scale)
+
+
+def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -> pa.Table:
+    """Propose nodes, and drop the job constraints that identical nodes cannot satisfy."""
+    models = work.texts("gpu_model")
+    requests = {name: getattr(work, name)[work.row] for name in REQUESTS}
+    for name in ("cpu", "memory"):
+        if not (requests[name] > 0).any():  # then the nodes have to hold what is used
+            requests[name] = np.fmax(requests[name], peak_usage(work, samples, name))
+    requests |= {name: work.rows.numbers(name)[work.row] for name in resource_columns(work.rows)}
+    nodes, summary = proposed_nodes(work.submit[work.row], work.known_run()[work.row], requests, models, at_least)
+    if nodes.column("gpu_model").null_count and models.null_count < len(models):
+        work.changes["GPU models: left out, the nodes are proposed"] = len(models) - models.null_count
+        del work.taken["gpu_model"]
+    if work.taken.pop("node_selector", None):
+        work.changes["node selectors: left out, the nodes are proposed"] = 1
+    work.changes[summary] = 1
+    return nodes
+
+
+def build_tables(
+    jobs: JobRows, matched: MatchedJobs, nodes: BuiltNodes, measured: Measured, options: ImportOptions
+) -> BuiltTables:
+    """Build all tables of the trace."""
+    fit = NodeFit(jobs, nodes.table)
+    fit.divide_unevenly()
+    tables = {"nodes": nodes.table, **tables_of(jobs, nodes.table, preempt=options.preempt)}
+    tables["workloads"] = with_identities(tables["workloads"], jobs)
+
+    containers = named_containers(jobs, matched.table) if nodes.cpu_scale == 1 else None
+    if containers is not None:
+        tables["pods"] = with_containers(tables["pods"], containers)
+    windows, usage_notes = usage_table(jobs, measured.samples, nodes.cpu_scale, containers)
+    if windows is not None:
+        tables["usage"] = windows
+    return BuiltTables(tables, fit, list(usage_notes))
+
+
+def describe(
+    jobs: JobRows, listed: MatchedNodes | None, nodes: BuiltNodes, measured: Measured, options: ImportOptions
+) -> Manifest:
+    """Build the manifest, without its notes. The caller's fields replace those that the tables give."""
+    rows = [jobs.rows]
+    taken = list(jobs.taken.values())
+    if listed is not None:
+        rows.append(listed.table.rows)
+        taken += listed.taken.values()
+    sources = (*(table.source for table in rows if table.source is not None), *measured.sources)
+
+    facts: dict[str, Any] = {
+        "name": options.name or (Path(jobs.rows.where).name.split(".")[0] if jobs.rows.source else "jobs"),
+        "source": ", ".join(source.name for source in sources) or "a table in memory",
+        "t_end_us": jobs.last,
+        "epoch_unix_us": jobs.zero if jobs.clock.dates and jobs.zero > 0 else None,
+        "tz": jobs.clock.timezone,
+        "columns": {column.option: str(column) for column in taken} | measured.columns,
+        "has_proposed_nodes": listed is None,
+        "unknown_values": jobs.unknown,
+        "importer": "ksched.traces.from_jobs",
+    }
+    if nodes.cpu_scale > 1:
+        facts |= {"cpu_unit": "normalised", "cpu_scale": nodes.cpu_scale * 1000.0}
+    facts |= options.manifest
+    facts["source_files"] = (*options.manifest.get("source_files", ()), *sources)
+    for key, own in (("drops", jobs.rows.left_out), ("changes", jobs.changes)):
+        counts = {**own, **facts.get(key, {})}
+        facts[key] = {reason: count for reason, count in counts.items() if count}
+    return Manifest.model_validate(facts)

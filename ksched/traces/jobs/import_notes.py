@@ -1,0 +1,164 @@
+"""Collect the notes of an import: how the columns were read, and which values are implausible or contradictory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.advice import doubts, millicore_doubts
+from ksched.traces.jobs.assumed_units import assumed_units
+from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
+from ksched.traces.jobs.cells import resource_columns
+from ksched.traces.jobs.column_notes import column_notes
+from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
+from ksched.traces.jobs.job_rows import REQUESTS, JobRows
+from ksched.traces.jobs.lifetimes import endless_warning
+from ksched.traces.jobs.node_list import NodeFit
+from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
+from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.slurm import SACCT_HINT
+from ksched.traces.jobs.usage_headers import usage_offers
+from ksched.traces.jobs.wide_usage import panel_warnings
+from ksched.traces.trace import Array, column
+
+_YEAR_US = 365.25 * 86400 * US_PER_S
+
+NO_JOB_FITS = "no-job-fits"
+"""The kind of the warning that none of the jobs can start."""
+_IMPLAUSIBLE = "implausible-jobs"
+
+
+def import_notes(
+    jobs: JobRows,
+    matched: MatchedJobs,
+    listed: MatchedNodes | None,
+    nodes: BuiltNodes,
+    measured: Measured,
+    built: BuiltTables,
+    options: ImportOptions,
+) -> list[WarningRecord]:
+    """List the notes and warnings of an import. The reader of a published format gets only contradictions."""
+    table = matched.table
+    notes: list[WarningRecord] = []
+    if options.infers:
+        notes += column_notes("jobs", table, jobs.taken)
+        notes += nodes.notes
+        notes += implausible(jobs, nodes.table)
+    notes += _endless_jobs(jobs, matched, notes, options)
+    if options.infers:
+        notes += doubts(jobs, table.units, has_samples=measured.samples is not None)
+        given_units = {*table.units, *(f"nodes.{name}" for name in options.node_units)}
+        node_cpu = None if listed is None else listed.taken.get("cpu")
+        notes += millicore_doubts(jobs, node_cpu, column(nodes.table, "cpu_milli").max(initial=0), given_units)
+    notes += contradictions(jobs, built.fit, nodes.table)
+    if matched.is_generic:
+        notes += assumed_units(jobs, matched.taken)
+    if matched.is_generic and not matched.has_usage_table:
+        ignored = ignored_columns(table, jobs.taken)
+        notes += panel_warnings(matched.rows, jobs.taken, ignored)
+        notes += usage_offers(matched.rows, {*jobs.taken, *table.columns}, ignored)
+    return [*notes, *measured.notes, *built.usage_notes]
+
+
+def _endless_jobs(
+    jobs: JobRows, matched: MatchedJobs, earlier: list[WarningRecord], options: ImportOptions
+) -> list[WarningRecord]:
+    """Warn of jobs that never finish, unless an ``earlier`` note offers a column for their end."""
+    table = matched.table
+    if table.consumed and {"run", "end"}.isdisjoint({*jobs.taken, *table.columns}):
+        # A known system gets no suggestions.
+        hint = SACCT_HINT if matched.is_slurm else "export the run time or the end too, or give --column run=COLUMN"
+        text = f"jobs: no column has the run time or the end, so no job finishes; {hint}"
+        return [WarningRecord("endless-jobs", text, rank=Rank.DECISIVE)]
+    if not options.infers:
+        return []
+    if any(note.kind == "missing-column" and note.subject in ("run", "end") for note in earlier):
+        return []
+    warning = endless_warning(jobs, ignored_columns(table, jobs.taken))
+    return [] if warning is None else [warning]
+
+
+def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[WarningRecord]:
+    """Warn of rows that contradict their own times, their limit or the nodes."""
+    run = np.where(jobs.has_run, jobs.run / US_PER_S, np.nan)
+    if "run" in jobs.taken:
+        problem = f"have a run time ({jobs.taken['run'].column}) that differs from end minus start"
+        yield from _warning(jobs, differs_from_recorded(run, jobs.recorded), problem)
+    if (late := beyond_limit(run, jobs.limit)).mean() > 0.1:
+        yield from _warning(jobs, late, f"ran far longer than their limit ({jobs.taken['time_limit'].column})")
+    unfit = fit.unfit()
+    totals = " ".join(f"--total {name}" for name in ("cpu", "memory", "gpu") if name in jobs.taken)
+    problem = "can never start: their pods do not fit the empty nodes of their queue and GPU model"
+    if jobs.clock.strict and (unfit & (jobs.pods > 1)).any() and not jobs.totals:
+        problem += f" (if requests are totals over the pods, give {totals})"
+    elif "pods" not in jobs.taken and _has_wide_job(jobs, nodes):
+        problem += f" (if a job spans nodes, add their number as a column pods, and give {totals} --gangs)"
+    yield from _warning(jobs, unfit, problem, NO_JOB_FITS if unfit.all() else _IMPLAUSIBLE)
+
+
+def _has_wide_job(jobs: JobRows, nodes: pa.Table) -> bool:
+    """Return whether a job requests more cores or GPUs than the largest node has."""
+    for requests, name in ((jobs.cpu, "cpu_milli"), (jobs.gpu, "gpu_count")):
+        largest = column(nodes, name).max(initial=0)
+        if largest and (requests > largest).any():
+            return True
+    return False
+
+
+def _warning(jobs: JobRows, rows: Array, problem: str, kind: str = _IMPLAUSIBLE) -> Iterator[WarningRecord]:
+    if rows.any():
+        count, place = len(np.unique(jobs.job[rows])), jobs.rows.place(int(rows.argmax()))
+        yield WarningRecord(kind, f"{count:,} of {len(jobs.first):,} jobs {problem}; first: {place}")
+
+
+def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
+    """Warn of values that suggest a wrong unit or a missed column."""
+    gpu = np.nan_to_num(jobs.gpu)
+    memory, disk = (
+        column(nodes, name) if name in nodes.column_names else np.zeros(len(nodes)) for name in ("memory_b", "disk_b")
+    )
+    cpu = nodes["cpu_milli"].to_numpy()
+    from_median = abs(jobs.submit - np.median(jobs.submit))
+
+    def source(name: str) -> str:
+        return f" ({jobs.taken[name].column})" if name in jobs.taken else ""
+
+    no_request = "request no CPU, memory or GPU"
+    if jobs.taken.keys().isdisjoint(REQUESTS):
+        no_request += ", so none has to wait (add a column cpu, for example with 1 in each row)"
+    job_problems = {
+        f"run for more than a year{source('run')}, up to {jobs.run.max() / _YEAR_US:.1f} years": jobs.run > _YEAR_US,
+        f"waited for more than a year{source('start')}": jobs.started & (jobs.start - jobs.submit > _YEAR_US),
+        f"are submitted over 10 years from the median{source('submit')}": from_median > 10 * _YEAR_US,
+        no_request: ~((jobs.cpu > 0) | (jobs.memory > 0) | (gpu > 0)),
+        f"request less than 1 MiB or more than 64 TiB{source('memory')}": (jobs.memory > 0) & (jobs.memory < 2**20)
+        | (jobs.memory > 2**46),
+        f"request more CPU per pod than any node has{source('cpu')}": jobs.cpu > cpu.max(initial=0),
+        f"request more memory per pod than any node has{source('memory')}": jobs.memory > memory.max(initial=0),
+        f"request more GPUs per pod than any node has{source('gpu')}": gpu
+        > nodes["gpu_count"].to_numpy().max(initial=0),
+        f"request more disk per pod than any node has{source('disk')}": jobs.disk > disk.max(initial=0),
+    }
+    offered = pc.list_flatten(nodes["extended"]).to_pylist() if "extended" in nodes.column_names else []
+    for name in resource_columns(jobs.rows):
+        most = max((entry["qty"] for entry in offered if entry["name"] == name), default=0)
+        job_problems[f"request more {name} per pod than any node has"] = jobs.rows.numbers(name) > most
+    for problem, rows in job_problems.items():
+        yield from _warning(jobs, rows, problem)
+    node_problems = {
+        "no CPU": cpu == 0,
+        "more than 2,000 cores": cpu > 2e6,
+        "less than 256 MiB of memory": (memory < 2**28) & ((memory > 0) | (jobs.memory > 0).any()),
+        "more than 64 TiB of memory": memory > 2**46,
+    }
+    count = nodes["count"].to_numpy()
+    for problem, rows in node_problems.items():
+        if rows.any():
+            first = nodes["name"][int(rows.argmax())]
+            text = f"{count[rows].sum():,} of {count.sum():,} nodes have {problem}; first: {first}"
+            yield WarningRecord("implausible-nodes", text)
