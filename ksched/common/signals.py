@@ -1,0 +1,89 @@
+"""Signals: facts about nodes that change with time, such as the carbon intensity of their electricity.
+
+Policies and metrics read the same series. Times are microseconds on the clock of whoever holds them: the trace's,
+a replay's, or Unix time in a real cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+import numpy.typing as npt
+import pyarrow as pa
+
+CARBON: Final = "carbon"
+"""The name of the signal with grams of CO2 per kWh."""
+PRICE: Final = "price"
+"""The name of the signal with the price per kWh."""
+BY_NODE: Final = "node"
+"""The ``column`` of a signal that has a series for each node, by its name."""
+
+Floats = npt.NDArray[np.float64]
+
+
+@dataclass(frozen=True, eq=False)
+class Series:
+    """A step function. Each value holds from its time until the next one, and the last until ``end_us``.
+
+    Outside that range, the methods continue the first or the last value.
+    """
+
+    times_us: npt.NDArray[np.int64]
+    values: Floats
+    end_us: int
+
+    def at(self, times_us: npt.ArrayLike) -> Floats:
+        """Return the value that holds at each time."""
+        return np.asarray(self.values[self._steps(times_us)])
+
+    def integral(self, begin_us: npt.ArrayLike, end_us: npt.ArrayLike) -> Floats:
+        """Integrate over each interval, in value times microseconds."""
+        return np.asarray(self._area_until(end_us) - self._area_until(begin_us))
+
+    def shifted(self, by_us: int) -> Series:
+        """Return the series on a clock that is ``by_us`` ahead."""
+        return Series(self.times_us + by_us, self.values, self.end_us + by_us)
+
+    def _steps(self, times_us: npt.ArrayLike) -> npt.NDArray[np.intp]:
+        return np.asarray(np.maximum(np.searchsorted(self.times_us, times_us, side="right") - 1, 0))
+
+    def _area_until(self, times_us: npt.ArrayLike) -> Floats:
+        steps = self._steps(times_us)
+        return np.asarray(self._areas[steps] + self.values[steps] * (np.asarray(times_us) - self.times_us[steps]))
+
+    @cached_property
+    def _areas(self) -> Floats:
+        """The integral from the first time to each time."""
+        return np.concatenate([[0.0], np.cumsum(self.values[:-1] * np.diff(self.times_us))])
+
+
+@dataclass(frozen=True, eq=False)
+class Signal:
+    """One quantity for all nodes.
+
+    Attributes:
+        column: The column of the nodes whose value selects a series, or :data:`BY_NODE`. Empty if all share one.
+        series: By the value of that column, as text. The key of a shared series is empty.
+    """
+
+    column: str
+    series: Mapping[str, Series]
+
+
+def signals_of(table: pa.Table | None, origin_us: int = 0) -> dict[str, Signal]:
+    """Read a table ``signals``, which has a row for each series, on a clock that starts at ``origin_us``."""
+    if table is None:
+        return {}
+    columns: dict[str, str] = {}
+    series: dict[str, dict[str, Series]] = {}
+    for row, facts in enumerate(table.select(["name", "column", "key", "t_end"]).to_pylist()):
+        times_us = table["times"][row].values.to_numpy()
+        values = table["values"][row].values.to_numpy()
+        stored = Series(times_us, values, facts["t_end"])
+        columns[facts["name"]] = facts["column"] or ""
+        series.setdefault(facts["name"], {})[facts["key"] or ""] = stored.shifted(-origin_us) if origin_us else stored
+    return {name: Signal(columns[name], series[name]) for name in series}
