@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 from ksched.common.documents import Document
 from ksched.errors import InputError, nearest
+from ksched.framework.configure.used_files import note_identified
 
 
 class _Marker:
@@ -58,8 +59,6 @@ def file_hashes(plugin: type, args: Mapping[str, Any] | None) -> dict[str, str]:
     if not names:
         return {}
     parsed = plugin.Args.model_validate(dict(args or {}))  # type: ignore[attr-defined]
-    return {
-        written: hashlib.sha256(Path(getattr(parsed, name)).read_bytes()).hexdigest()
-        for name, written in names
-        if getattr(parsed, name)
-    }
+    files = {written: Path(getattr(parsed, name)) for name, written in names if getattr(parsed, name)}
+    note_identified(files.values())
+    return {written: hashlib.sha256(file.read_bytes()).hexdigest() for written, file in files.items()}

@@ -21,14 +21,16 @@ from ksched.framework.configure.model_contents import Contents, contents_of, nam
 from ksched.framework.configure.private_copy import executing_copy
 from ksched.framework.configure.structure import SCALARS
 from ksched.framework.configure.used_files import (
+    WRITTEN,
     FileState,
     UsedFiles,
     current_recorder,
     file_digest,
     file_state,
     files_in,
+    note_loaded,
     note_used,
-    opened_files,
+    watch_interpreter,
 )
 from ksched.framework.configure.user_code import UserCode, top_level
 
@@ -48,7 +50,7 @@ class LoadedModel(NamedTuple):
     files: dict[str, str]
     """The digests of the files that the call used."""
     states: dict[str, FileState]
-    """The files whose change makes it outdated: those, and the code around the loader."""
+    """The files whose change makes it outdated: those, and what the loader's module has used."""
     contents: Contents
     keys: tuple[Any, ...] = ()
     """For an item of the result, what leads to it."""
@@ -58,8 +60,6 @@ _by_call: dict[tuple[Any, ...], LoadedModel] = {}
 _by_id: dict[int, LoadedModel] = {}
 _recorders: dict[str, UsedFiles] = {}
 """By a loader's definition, the recorder that saw its module being executed."""
-_outside_runs: dict[str, dict[str, str]] = {}
-"""By the source file of a loader, the files of its calls outside of runs, as at the top of a module."""
 _real_path = functools.cache(os.path.realpath)
 _lock = threading.RLock()
 
@@ -88,7 +88,7 @@ class Loader(Generic[P, R]):
         if copy is None:
             loaded = self.loaded(args, kwargs)
             if source := getattr(inspect.unwrap(self.function), "__globals__", {}).get("__file__"):
-                _outside_runs.setdefault(_real_path(source), {}).update(loaded.files)
+                note_loaded(_real_path(source), loaded.files)
             model = with_current_classes(loaded) if self.source else loaded.model
             return model
         call = self.call_in_run(args, kwargs)
@@ -120,15 +120,16 @@ class Loader(Generic[P, R]):
         return loaded
 
     def _load(self, args: Any, kwargs: Any) -> LoadedModel:
+        watch_interpreter()
         # Only the first run of a process loads, so what that draws must not shift the run's random numbers.
-        with kept_generators(), UsedFiles() as used, opened_files() as opened:
+        with kept_generators(), UsedFiles(counts_ksched=True) as used:
             model = self.function(*args, **kwargs)
         if isinstance(model, np.ndarray):
             model.flags.writeable = False
         named = _paths_among((*args, *kwargs.values()))
-        files = used.digests | {path: file_digest(path) for path in _input_files(named, opened)}
-        code = [path for path in _recorders.get(self.definition, used).digests if path.endswith(".py")]
-        states = {path: file_state(path) for path in (*files, *code)}
+        files = used.digests | {path: file_digest(path) for path in _unseen_inputs(named, used)}
+        around = _recorders.get(self.definition, used).inputs()
+        states = {path: file_state(path) for path, digest in (around | files).items() if digest != WRITTEN}
         contents = contents_of(model, UserCode([top_level(self.__module__ or "")]))
         return LoadedModel(model, self, args, kwargs, files, states, contents)
 
@@ -165,11 +166,6 @@ def shared_parts() -> set[int]:
     with _lock:
         whole = {key for key, loaded in _by_id.items() if not loaded.contents.definitions}
         return whole.union(*(loaded.contents.shared for loaded in _by_call.values()))
-
-
-def files_loaded_by(sources: Iterable[str]) -> dict[str, str]:
-    """Return the digests of what the loaders in some source files have read outside of runs."""
-    return {path: digest for source in sources for path, digest in _outside_runs.get(source, {}).items()}
 
 
 def with_current_classes(loaded: LoadedModel, known: Iterable[Any] = ()) -> Any:
@@ -219,13 +215,12 @@ def _paths_among(arguments: Iterable[object]) -> list[str]:
     return [os.fspath(argument) for argument in arguments if isinstance(argument, str | os.PathLike)]
 
 
-def _input_files(named: list[str], opened: dict[str, bool]) -> Iterator[str]:
-    """Yield the files that a loader read. Compiled code opens files unseen, so its arguments count too."""
-    read = [path for path, is_only_read in opened.items() if is_only_read]
-    yield from read
+def _unseen_inputs(named: list[str], used: UsedFiles) -> Iterator[str]:
+    """Yield the files that a loader's arguments name, since compiled code opens files unseen."""
+    has_read_data = any(not path.endswith(".py") for path in used.inputs())
     for path in named:
         # A missing file may be optional, but most other text is no path.
-        if path not in opened and (os.path.exists(path) or os.path.splitext(path)[1]):
+        if path not in used.digests and (os.path.exists(path) or os.path.splitext(path)[1]):
             yield path
-        if os.path.isdir(path) and not read:
+        if os.path.isdir(path) and not has_read_data:
             yield from files_in(path)

@@ -11,11 +11,12 @@ from types import ModuleType
 
 from ksched.common.entry_points import is_shipped_module
 from ksched.errors import InputError
+from ksched.framework.configure.file_access import note_plugin_module
 from ksched.framework.configure.import_state import UserFinder, interpreter_lock, swap_modules
 from ksched.framework.configure.loaded_modules import is_as_written
 from ksched.framework.configure.plugin_files import PluginFile, StartsExperiment, import_for_plugin, plugin_file
 from ksched.framework.configure.plugin_files import check_no_plugin_import as check_no_plugin_import
-from ksched.framework.configure.private_copy import isolating_copy, note_user_code
+from ksched.framework.configure.private_copy import import_original, isolating_copy, note_user_code
 from ksched.framework.configure.user_code import UserCode, file_of, top_level
 
 _entered: dict[Path, tuple[PluginFile, dict[str, ModuleType]]] = {}
@@ -27,10 +28,11 @@ def plugin_module(name: str) -> ModuleType:
     if is_shipped_module(name) or name == "__main__":
         return importlib.import_module(name)
     note_user_code()
+    note_plugin_module(name)
     if copy := isolating_copy():
         return copy.module(name)
     with interpreter_lock():
-        return importlib.import_module(name)
+        return import_original(name)
 
 
 def import_module(name: str, where: str | None) -> ModuleType:

@@ -26,7 +26,14 @@ from ksched.framework.configure.import_state import interpreter_lock
 from ksched.framework.configure.plugin_files import PluginFile
 from ksched.framework.configure.plugin_sources import imported_files
 from ksched.framework.configure.run_modules import RunModules
-from ksched.framework.configure.used_files import IN_MEMORY, UsedFiles, note_used, watch_interpreter
+from ksched.framework.configure.used_files import (
+    IN_MEMORY,
+    UsedFiles,
+    files_loaded_by,
+    note_loaded,
+    note_used,
+    watch_interpreter,
+)
 from ksched.framework.configure.user_code import file_of
 
 if TYPE_CHECKING:
@@ -106,7 +113,7 @@ class PrivateCopy:
         if name not in self._loaded:
             with self.modules.suspended():
                 if name not in self._originals:
-                    self._originals[name] = _import_original(name)
+                    self._originals[name] = import_original(name)
                 original = self._originals[name]
                 if self.modules.file_of(name) != file_of(original):
                     self.modules.discard(name)
@@ -157,8 +164,6 @@ class PrivateCopy:
             return self._copy_from_caller(original) if file is None else self._copy_from_file(original, file)
 
     def _copy_from_caller(self, original: ModuleType) -> ModuleType:
-        from ksched.framework.configure.models import files_loaded_by
-
         earlier = set(self.modules.whole)
         copied = self._copy(original, None)
         names = {original.__name__, *self.modules.whole} - earlier
@@ -262,11 +267,18 @@ class PrivateCopy:
         print_new([*self.warnings, *of_kind("private-change", self.changes())], self._printed)
 
 
-def _import_original(name: str) -> ModuleType:
+def import_original(name: str) -> ModuleType:
+    """Import a plugin's module, and remember the files that this uses for the runs that copy it."""
     if name not in sys.modules:
+        earlier = set(sys.modules)
         with UsedFiles() as used:
             importlib.import_module(name)
         _used_by_import[name] = used.digests
+        # A helper is imported only once, and another plugin may need the data that it has read.
+        data = {path: digest for path, digest in used.digests.items() if not path.endswith(".py")}
+        for helper in sys.modules.keys() - earlier:
+            if data and (source := file_of(sys.modules.get(helper))) in used.digests:
+                note_loaded(source, data)
     return importlib.import_module(name)
 
 

@@ -27,6 +27,7 @@ from typing import Any, NamedTuple
 
 from ksched.errors import InputError
 from ksched.framework.configure.copying import instance_factory
+from ksched.framework.configure.file_access import note_plugin_module
 from ksched.framework.configure.fingerprint import Fingerprint, editable_file
 from ksched.framework.configure.models import Loader, loaded_models, with_current_classes
 from ksched.framework.configure.pickling import (
@@ -182,6 +183,8 @@ def _load(path: Path, destination: PrivateCopy) -> dict[str, type]:
         destination.watch()
     plugins = content if type(content) is dict else {"": content}
     user_code = _code_of(plugins.values())
+    for package in user_code.packages:
+        note_plugin_module(package)
     classes = {}
     for name, plugin in plugins.items():
         make: Callable[..., object]

@@ -1,4 +1,4 @@
-"""Record the files that a run uses: the user's modules, and what its ``load_once`` functions read.
+"""Record the files that a run uses: the user's modules, and the data files that their code reads.
 
 They are known only after the run, so its ID cannot cover them. They are stored with it, and compared before its reuse.
 """
@@ -9,53 +9,88 @@ import hashlib
 import os
 import re
 import sys
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+import threading
+from collections.abc import Iterable, Mapping
 from contextvars import ContextVar
 from functools import cache, lru_cache
-from importlib.util import find_spec
 from pathlib import Path
+from types import FrameType
 from typing import Any
 
 from ksched.common.files import file_sha256
+from ksched.framework.configure.file_access import OWN_FOLDERS, Origin, is_arrow_reader, origin_of, watch_arrow
 from ksched.framework.configure.user_code import is_installed
 
 ABSENT = "absent"
 IN_MEMORY = "in memory"
 """The digest of something that no file describes. A run that has used it is never reused."""
+WRITTEN = "written"
+"""The digest of a file that the user's code writes, such as a log or a cache. It is no input, even if it is read."""
 FileState = tuple[int, ...]
-_SYSTEM_FILE = re.compile(r"/(proc|sys|dev(?!/shm/))/")
-"""Devices and the kernel's own files. /dev/shm is an ordinary folder in memory."""
-_OWN_FOLDERS = tuple(
-    os.path.dirname(spec.origin) + os.sep
-    for spec in map(find_spec, ("ksched", "ksched_plugins"))
-    if spec and spec.origin
-)
+_NO_DATA = re.compile(r"^/(proc|sys|dev(?!/shm/))/|/share/zoneinfo/|\b__pycache__\b|\.pyc$")
+"""Devices, the kernel's own files, time zones and compiled code. /dev/shm is an ordinary folder in memory."""
+_EVENTS = frozenset({"exec", "open", "os.rename", "os.system", "subprocess.Popen"})
 _recorders: list[UsedFiles] = []
 """Not a context variable, since a plugin may use threads and greenlets."""
-_opened: ContextVar[dict[str, bool] | None] = ContextVar("opened files", default=None)
+_outside_runs: dict[str, dict[str, str]] = {}
+"""By source file, the files that its code has used outside of runs, as at the top of a module."""
+_is_hashing = ContextVar("is hashing", default=False)
 
 
 class UsedFiles:
-    """The digests of files when they were first used, by path."""
+    """The digests of files when they were first used, by path.
 
-    def __init__(self) -> None:
+    Args:
+        counts_ksched: Whether the files that ksched opens count too, and not only those of the user's code.
+    """
+
+    def __init__(self, *, counts_ksched: bool = False) -> None:
+        self.counts_ksched = counts_ksched
         self.digests: dict[str, str] = {}
         self.identified: set[str] = set()
-        """The real paths of the sources that the run's ID covers."""
+        """The real paths of the files that the run's ID covers."""
+        self.bystanders: set[threading.Thread] = set()
+        """The caller's other threads, whose files do not count."""
+        self.has_unseen_writes = False
+        """Whether the user's code has started a subprocess or a compiled writer."""
+        self._states: dict[str, FileState] = {}
+        self._folder = ""
 
     def __enter__(self) -> UsedFiles:
+        self.bystanders = set(threading.enumerate()) - {threading.current_thread()}
+        self._folder = _working_directory()
         _recorders.append(self)
         return self
 
     def __exit__(self, *_: object) -> None:
         _recorders.remove(self)
+        while self._states:
+            path, before = self._states.popitem()
+            now = file_state(path)
+            # A file that is gone was temporary. Any other change is the user's edit, unless the run may have made it.
+            if now != before and (not now or self.has_unseen_writes):
+                self.digests[path] = WRITTEN
+
+    def add_access(self, path: str, *, is_write: bool) -> None:
+        """Record a file that is about to be opened. A relative path stays so, unless the code has changed folders."""
+        if not os.path.isabs(path) and (folder := _working_directory()) != self._folder:
+            path = os.path.join(folder, path)
+        if is_write:
+            self.digests[path] = WRITTEN
+        elif path not in self.digests:
+            self._states[path] = file_state(path)
+            self.digests[path] = file_digest(path)
+
+    def inputs(self) -> dict[str, str]:
+        """Return the digests of the files that were not written, under any spelling of their paths."""
+        written = {os.path.realpath(path) for path, digest in self.digests.items() if digest == WRITTEN}
+        return {path: digest for path, digest in self.digests.items() if os.path.realpath(path) not in written}
 
     def entries(self) -> list[dict[str, str]]:
-        """List the files that the ID does not cover, for :func:`changed_files`."""
+        """List the inputs that the ID does not cover, for :func:`changed_files`."""
         entries = []
-        for path, digest in sorted(self.digests.items()):
-            if path in self.identified:
+        for path, digest in sorted(self.inputs().items()):
+            if os.path.realpath(path) in self.identified:
                 continue
             entry = {"path": path, "sha256": digest}
             if relative := _relative_to_import_path(path):
@@ -73,11 +108,22 @@ def note_used(digests: Mapping[str, str]) -> None:
     """Add files to all recorders."""
     for recorder in _recorders:
         for path, digest in digests.items():
-            recorder.digests.setdefault(path, digest)
+            if digest == WRITTEN or path not in recorder.digests:
+                recorder.digests[path] = digest
+
+
+def note_loaded(source: str, digests: Mapping[str, str]) -> None:
+    """Remember the files that the code in a source file, given by its real path, has used outside of runs."""
+    _outside_runs.setdefault(source, {}).update(digests)
+
+
+def files_loaded_by(sources: Iterable[str]) -> dict[str, str]:
+    """Return the digests of what the code in some source files has used outside of runs."""
+    return {path: digest for source in sources for path, digest in _outside_runs.get(source, {}).items()}
 
 
 def note_identified(files: Iterable[Path]) -> None:
-    """Tell all recorders that a run's ID covers these sources."""
+    """Tell all recorders that a run's ID covers these files."""
     paths = set(map(os.path.realpath, files))
     for recorder in _recorders:
         recorder.identified |= paths
@@ -119,10 +165,14 @@ def file_state(path: str | os.PathLike[str]) -> FileState:
 
 
 def file_digest(path: str) -> str:
-    """Hash the content of a file, or the names of the files in a folder."""
+    """Hash the content of a file, or the names in a folder. With a final slash, its subfolders count too."""
+    token = _is_hashing.set(True)
     try:
         if os.path.isdir(path):
-            return hashlib.sha256(ascii(files_in(path)).encode()).hexdigest()
+            names = files_in(path)
+            if path.endswith(os.sep):
+                names = sorted(map(str, Path(path).rglob("*")))
+            return hashlib.sha256(ascii(names).encode()).hexdigest()
         if not os.path.isfile(path):
             return ABSENT
         if path.endswith(".py"):  # small, and may be rewritten within one tick of the file system's clock
@@ -130,6 +180,8 @@ def file_digest(path: str) -> str:
         return _cached_digest(path, file_state(path))
     except OSError:
         return ABSENT
+    finally:
+        _is_hashing.reset(token)
 
 
 @lru_cache(maxsize=4096)
@@ -142,43 +194,90 @@ def files_in(folder: str) -> list[str]:
     return sorted(str(path) for path in Path(folder).glob("*") if path.is_file())
 
 
-@contextmanager
-def opened_files() -> Iterator[dict[str, bool]]:
-    """Collect the user's files that this thread opens through Python, each with whether it was only read."""
-    watch_interpreter()
-    opened: dict[str, bool] = {}
-    token = _opened.set(opened)
-    try:
-        yield opened
-    finally:
-        _opened.reset(token)
-
-
 @cache
 def watch_interpreter() -> None:
     """Start to see which files are executed and opened. This cannot be undone, so call it only for the user's code."""
     sys.addaudithook(_on_audit_event)
+    watch_arrow(_note_arrow_path)
 
 
 def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
-    if event == "exec" and _recorders:
+    if event not in _EVENTS or not _recorders:
+        return
+    if event == "exec":
         _note_executed(getattr(arguments[0], "co_filename", ""))
-    elif event == "open" and (opened := _opened.get()) is not None:
-        _note_opened(opened, *arguments)
+        return
+    caller = sys._getframe().f_back
+    if event == "open":
+        _note_opened(caller, *arguments)
+    elif event == "os.rename":
+        _note_access(caller, arguments[1], is_write=True)
+    else:
+        _note_unseen_writes(caller)
 
 
 def _note_executed(file: str) -> None:
     """Record a module, also one that was loaded by its path and not imported."""
-    if file.endswith(".py") and not is_installed(file) and not file.startswith(_OWN_FOLDERS):
+    if file.endswith(".py") and not is_installed(file) and not file.startswith(OWN_FOLDERS):
         path = os.path.realpath(file)
         note_used({path: file_digest(path)})
 
 
-def _note_opened(opened: dict[str, bool], file: str | bytes | int, mode: object, flags: int) -> None:
+def _note_opened(caller: FrameType | None, file: str | bytes | int, mode: str | None, flags: int) -> None:
     if isinstance(file, int):
         return
+    is_write = bool(flags & (os.O_WRONLY | os.O_CREAT))
+    # os.open has no mode. It also opens folders, and names that are relative to an open folder.
+    if mode is None and not is_write and not os.path.isfile(file):
+        return
+    _note_access(caller, file, is_write=is_write)
+
+
+def _note_arrow_path(caller: FrameType, path: str) -> None:
+    if not _recorders_of(caller):
+        return
+    is_reader = is_arrow_reader(caller)
+    if not is_reader:
+        # The file counts as read, unless it has changed in the end.
+        _note_unseen_writes(caller)
+    if not os.path.isdir(path):
+        _note_access(caller, path, is_write=False)
+    elif is_reader:  # a dataset, with a subfolder for each partition
+        _note_access(caller, os.path.join(path, ""), is_write=False)
+        for file in filter(Path.is_file, Path(path).rglob("*")):
+            _note_access(caller, str(file), is_write=False)
+
+
+def _note_access(caller: FrameType | None, file: str | bytes, *, is_write: bool) -> None:
     path = os.fsdecode(file)
-    is_import = sys._getframe(2).f_code.co_filename.startswith(("<frozen importlib", "<frozen zipimport"))
-    if not (is_import or is_installed(path) or path.startswith(_OWN_FOLDERS) or _SYSTEM_FILE.match(path)):
-        is_read = not flags & (os.O_WRONLY | os.O_CREAT)
-        opened[path] = is_read and opened.get(path, True)
+    if is_installed(path) or path.startswith(OWN_FOLDERS) or _NO_DATA.search(path):
+        return
+    for recorder in _recorders_of(caller):
+        recorder.add_access(path, is_write=is_write)
+
+
+def _note_unseen_writes(caller: FrameType | None) -> None:
+    for recorder in _recorders_of(caller):
+        recorder.has_unseen_writes = True
+
+
+def _recorders_of(caller: FrameType | None) -> list[UsedFiles]:
+    """List the recorders for which a call counts."""
+    if not _recorders or _is_hashing.get():
+        return []
+    origin = origin_of(caller)
+    if origin is Origin.IMPORT:
+        return []
+    thread = threading.current_thread()
+    recorders = [recorder for recorder in _recorders if thread not in recorder.bystanders]
+    if origin is Origin.KSCHED:
+        # The run's ID covers what ksched reads for it, such as the trace.
+        return [recorder for recorder in recorders if recorder.counts_ksched]
+    return recorders
+
+
+def _working_directory() -> str:
+    try:
+        return os.getcwd()
+    except OSError:  # it was deleted
+        return ""
