@@ -332,16 +332,17 @@ class NodeLocalCycle(Cycle):
 
 
 class LabelsRead:
-    """The pod label keys that node-local plugins have read: those, and no others, belong to a signature.
+    """The pod label keys and ``columns`` that node-local plugins have read: only those belong to a signature.
 
     ``keys`` is sorted; ``everything`` is set once a plugin iterates over all labels. ``version`` counts additions:
     results cached earlier may be shared by pods that now have different signatures.
     """
 
-    __slots__ = ("everything", "keys", "version")
+    __slots__ = ("columns", "everything", "keys", "version")
 
     def __init__(self) -> None:
         self.keys: tuple[str, ...] = ()
+        self.columns: tuple[str, ...] = ()
         self.everything = False
         self.version = 0
 
@@ -349,6 +350,12 @@ class LabelsRead:
         """Record that ``key`` was read, whether or not the pod has it."""
         if key not in self.keys:
             self.keys = tuple(sorted((*self.keys, key)))
+            self.version += 1
+
+    def note_column(self, name: str) -> None:
+        """Record that an own column was read."""
+        if name not in self.columns:
+            self.columns += (name,)
             self.version += 1
 
     def note_everything(self) -> None:
@@ -361,22 +368,22 @@ class LabelsRead:
 class NotedLabels(Mapping[str, str]):
     """A view of a pod's labels that tracks reads."""
 
-    __slots__ = ("_labels", "_read")
+    __slots__ = ("_labels", "read")
 
     def __init__(self, labels: Mapping[str, str], read: LabelsRead) -> None:
         self._labels = labels
-        self._read = read
+        self.read = read
 
     def __getitem__(self, key: str) -> str:
-        self._read.note(key)
+        self.read.note(key)
         return self._labels[key]
 
     def __iter__(self) -> Iterator[str]:
-        self._read.note_everything()
+        self.read.note_everything()
         return iter(self._labels)
 
     def __len__(self) -> int:
-        self._read.note_everything()
+        self.read.note_everything()
         return len(self._labels)
 
 
@@ -410,7 +417,7 @@ class NodeLocalPod(PodView):
     In a :class:`~ksched.framework.Framework` the ``labels`` note which keys are read, which makes them part of it.
     """
 
-    __slots__ = ("_labels", "_origins", "plugin")
+    __slots__ = ("_labels", "_origins", "_source", "plugin")
 
     def __init__(self, pod: PodView, plugin: str, labels: Mapping[str, str]) -> None:
         self.info = pod.info
@@ -418,6 +425,7 @@ class NodeLocalPod(PodView):
         self.plugin = plugin
         self._labels = labels
         self._origins = pod.plain_annotations
+        self._source = pod
         self.namespace = pod.namespace
 
     @property
@@ -434,6 +442,13 @@ class NodeLocalPod(PodView):
     def spec(self) -> PodSpec:
         """The spec that the pods of its signature share."""
         return self.info.spec
+
+    def column(self, name: str) -> Any:
+        """Return its value in an own column, which belongs to the signature from then on."""
+        cell = self._source.column(name)
+        if isinstance(self._labels, NotedLabels):
+            self._labels.read.note_column(name)
+        return cell
 
     def _texts(self) -> Mapping[str, str]:
         return self._origins

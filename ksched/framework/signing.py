@@ -1,7 +1,7 @@
 """Pod signatures: pods with equal signatures get the same results from every plugin.
 
 Upstream: SignPod in k8s.io/kube-scheduler/framework (KEP-5598). There every plugin that filters or scores has to sign.
-Here node-local ones need not, since they see the spec and the labels alone, nor do those that skip the pod.
+Here node-local ones need not, since they see only the spec, labels and columns, nor do those that skip the pod.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.plain import always_filters
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import Memo, PodView
+from ksched.tables.own_columns import cells_key
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
@@ -40,7 +41,7 @@ def sign_pod(plugins: DecidingPlugins, pod: PodView) -> Hashable | None:
             and (name not in scoring or plugin.always_skips("preScore", pod))
         ):
             return None
-    return (pod.info, pod.namespace, pod.label_key, *fragments)
+    return (pod.info, pod.namespace, pod.label_key, *cells_key(pod), *fragments)
 
 
 def is_undeclared_filter(plugin: PluginRecord) -> bool:

@@ -20,6 +20,8 @@ BETA_REGION_LABEL: Final = "failure-domain.beta.kubernetes.io/region"
 
 PRICE_ANNOTATION: Final = "ksched.dev/price"
 """The hourly price of a node."""
+COLUMNS_ANNOTATION: Final = "ksched.dev/columns"
+"""The cells of a node or a pod in its user's table, as a JSON object."""
 WORKLOAD_ANNOTATION: Final = "ksched.dev/workload"
 """A pod's workload, used to look up its run time and to pair it across runs."""
 APP_LABEL: Final = "app"

@@ -13,7 +13,7 @@ from ksched.common.options import Options
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.replaying.pod_metadata import seconds_text
-from ksched.traces.replaying.pod_templates import with_pods
+from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival, Replay
 from ksched.traces.replaying.run_time_history import RunTimeHistory
 from ksched.traces.trace import Trace, column, valid
@@ -120,10 +120,4 @@ def _estimated(arrival: Arrival, seconds: float | None, estimates: Estimates, se
     if seconds is None or arrival.run_ns.count(None) == len(arrival.run_ns):
         return arrival
     text = seconds_text(round(estimates.of(seconds, arrival.workload_id, seed) * 1e6))
-    return arrival.with_objects(tuple([with_pods(obj, lambda pod: _annotated(pod, text)) for obj in arrival.objects]))
-
-
-def _annotated(pod: Any, text: str) -> dict[str, Any]:
-    """Return the fields that add the estimate annotation to a Pod or pod template."""
-    meta = pod.metadata
-    return {"metadata": meta.replaced(annotations={**meta.annotations, ESTIMATED_RUN: text})}
+    return arrival.with_objects(tuple([with_annotations(obj, {ESTIMATED_RUN: text}) for obj in arrival.objects]))

@@ -63,6 +63,7 @@ class Setup:
         input_records: Collects the notes and warnings of :meth:`Feature.check` on how its inputs were read. A plan
             shows them with those of the trace's import.
         traits: Those of the trace, if they are known without loading it.
+        is_served: Whether other programs read the cluster through its HTTP interface.
     """
 
     options: ClusterOptions
@@ -78,6 +79,7 @@ class Setup:
     copy: PrivateCopy = field(default_factory=PrivateCopy)
     input_records: list[WarningRecord] = field(default_factory=list)
     traits: TraceTraits | None = None
+    is_served: bool = False
 
     @property
     def is_timed(self) -> bool:

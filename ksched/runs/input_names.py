@@ -18,14 +18,18 @@ def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
     known = KnownNames(table)
     for spec in shapes_of(trace).templates():
         known.add_spec(spec)
-    labels, annotations = metadata_keys(trace, mode)
     known.is_imported = is_cluster(trace)
-    if known.is_imported:
+    known.names["pod label"], known.names["pod annotation"] = pod_keys(trace, mode)
+    return known
+
+
+def pod_keys(trace: Trace, mode: ReplayMode) -> tuple[set[str], set[str]]:
+    """Collect the keys of the labels and of the annotations that some pod of a trace has."""
+    labels, annotations = metadata_keys(trace, mode)
+    if is_cluster(trace):
         origins = origins_of(trace)
         _, distinct_rows = np.unique(origins.code, return_index=True)
         for origin in filter(None, map(origins.of, distinct_rows.tolist())):
             labels.update(origin.labels)
             annotations.update(origin.annotations)
-    known.names["pod label"] = labels
-    known.names["pod annotation"] = annotations
-    return known
+    return labels, annotations

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import count
@@ -25,7 +26,7 @@ from ksched.objects.manifests import check_replicas
 from ksched.objects.unsimulated import UNSIMULATED
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.runs.simulation import Simulation
+from ksched.runs.simulation import Simulation, setup_of
 from ksched.tables.factories import make_node
 
 # Machines that a client switches off and on: ``kubectl annotate node n1 ksched.dev/machine=off``.
@@ -134,7 +135,7 @@ def from_trace(trace: str, profile: Path | str | None, data: Path | None) -> Sim
         "cluster": {"epoch": _now(), "apiserver": {"admission": _STRICT.admission}},
     }
     spec = spec_of_fragments(fragments, DEFAULT_SEED, policy.folder.absolute() / "--trace", data)
-    simulation = Simulation(spec, lambda done, total: None)
+    simulation = Simulation(spec, lambda done, total: None, setup=replace(setup_of(spec), is_served=True))
     _connect_clients(simulation.cluster)
     _report_system_info(simulation.cluster)
     return simulation

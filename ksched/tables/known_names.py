@@ -36,6 +36,7 @@ Kind = Literal[
     "pod label",
     "pod annotation",
     "column",
+    "empty column",
     "usage",
     "traffic",
     "estimate",
@@ -43,7 +44,7 @@ Kind = Literal[
     "field",
 ]
 """A plain label or annotation is a node's. A field is one that imports drop. An "unshown" name is a warning.
-The name of a label value or a preference is ``key=value``."""
+The name of a label value or a preference is ``key=value``, and that of an empty column is like ``job NAME``."""
 
 COLUMN_KEYS = {
     "user": USER_LABEL,
@@ -152,6 +153,9 @@ class KnownNames:
             )
         if kind == "field":
             return f"{name} is not that of the cluster: an import drops it"
+        if kind == "empty column":
+            subject, _, header = name.partition(" ")
+            return f'the column "{header}" is empty for every {subject}, so it reads as NaN: fill it in'
         if kind == "traffic":
             return "this replay has no calls, so no pod has peers: give --calls FILE, or take the workload bytedance"
         if kind == "usage":

@@ -25,7 +25,7 @@ from ksched.objects import CPU, MEMORY, GpuRequest, Node, Pod
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
-from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
+from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
 from ksched.tables.changes import ChangeLog, Rows
 from ksched.tables.column import NodeTableColumn
 from ksched.tables.devices import ClaimableGpus, DeviceColumns
@@ -40,6 +40,7 @@ from ksched.tables.node_columns import (
     TaintColumn,
     domains_of,
 )
+from ksched.tables.own_columns import node_cells
 from ksched.tables.pod_counts import CountColumn, PodCounts, PodSelector, SelectorColumn
 from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
@@ -180,6 +181,7 @@ class NodeTable:
         self._domains: tuple[int, dict[str, Domains]] = (-1, {})
         self._pod_totals: dict[str, tuple[tuple[int, ...] | None, Int64Array]] = {}
         self._annotations: dict[str, tuple[int, StrArray]] = {}
+        self._own_columns: dict[str, tuple[int, AnyArray]] = {}
         self._pods: dict[str, dict[str, PlacedPod]] = {}
         self._node_of: dict[str, str] = {}
         self.on_reserve: Callable[[PodView, int, tuple[int, ...]], None] | None = None
@@ -615,6 +617,14 @@ class NodeTable:
         if values is None or position != self.logs[NODE].position:
             values = readonly(np.array([node.metadata.annotations.get(key, "") for node in self.nodes], dtype=np.str_))
             self._annotations[key] = (self.logs[NODE].position, values)
+        return values
+
+    def own_column(self, name: str) -> AnyArray:
+        """Return each row's value in a column of the node table, cached until a Node changes."""
+        position, values = self._own_columns.get(name) or (-1, None)
+        if values is None or position != self.logs[NODE].position:
+            values = readonly(node_cells(self.nodes, name))
+            self._own_columns[name] = (self.logs[NODE].position, values)
         return values
 
     def pod_counts(self) -> Counter[str]:

@@ -39,7 +39,7 @@ from ksched.tables.node_table import (
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import HostPort, PodView
-from ksched.tables.unknown_names import note, watched_nodes
+from ksched.tables.unknown_names import note, note_column, watched_nodes
 from ksched.tables.usage_history import Unknown, history_of, query
 from ksched.tables.volumes import VolumeColumns
 
@@ -204,6 +204,19 @@ class NodeView:
             yield from (placed.pod.on_node(name) for placed in self._table.pods_on(name))
 
     # -- labels and taints ----------------------------------------------------------------------------------
+
+    def column(self, name: str) -> AnyArray:
+        """Return a column of the node table, by the header as written: float64[n] with NaN where empty, or U[n].
+
+        Nodes from no table give their label or annotation of that name.
+
+        Raises:
+            PluginError: No node has it. The message lists the columns.
+        """
+        self.reads |= NODE | SPECIFIC
+        values = self._table.own_column(name)
+        note_column("node", name)
+        return values[self._select]
 
     def label(self, key: str) -> StrArray:
         """Return the value of label ``key``, U[n]; "" where the node has none."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from operator import methodcaller
 
 import numpy as np
 import numpy.typing as npt
 
 from ksched.tables.arrays import AnyArray, FloatArray, Int64Array, IntArray, StrArray, readonly
+from ksched.tables.own_columns import column_array, job_dtype
 from ksched.tables.pod_store import PodStore
 from ksched.tables.pod_view import PodView
 from ksched.tables.unknown_names import note
@@ -59,17 +61,26 @@ class PodColumns:
         return f"<{type(self).__name__}: {len(self)} pods>"
 
     def column(
-        self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike, *, is_fixed: bool = False
+        self,
+        name: str,
+        of_pod: Callable[[PodView], object] | None = None,
+        dtype: npt.DTypeLike = np.float64,
+        *,
+        is_fixed: bool = False,
     ) -> AnyArray:
-        """Return ``of_pod(pod)`` of each pod, dtype[n].
+        """Return ``pod.column(name)`` of each pod, float64[n] or U[n]; or else ``of_pod(pod)``, dtype[n].
 
         Args:
-            name: The key under which the column is cached. All plugins share these keys, so choose a distinctive one.
+            name: A header of the job table. With ``of_pod``, the key under which the column is cached: all plugins
+                share these keys, so choose a distinctive one.
             of_pod: A function of the pod alone, called only if the column is not cached.
             dtype: The type of the array.
             is_fixed: Whether a value lasts until its own pod changes, which is much faster. Otherwise all values are
                 computed again after any pod has come, changed or gone.
         """
+        if of_pod is None:
+            cells = self.column(f"own column {name}", methodcaller("column", name), job_dtype(name), is_fixed=True)
+            return column_array(cells) if cells.dtype == object else cells
         column = self._made.get(name)
         if column is not None:
             return column

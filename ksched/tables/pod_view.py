@@ -56,6 +56,7 @@ from ksched.tables import unknown_names
 from ksched.tables.arrays import FloatArray
 from ksched.tables.known_names import preferred_labels
 from ksched.tables.memo import Memo
+from ksched.tables.own_columns import pod_cell
 from ksched.tables.unknown_names import note, note_optional, note_present, note_run_time, watched
 from ksched.tables.usage_history import Unknown, UsageSamples, history_of, query
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
@@ -221,6 +222,16 @@ class PodView:
         if model is None and unknown_names.watches_pods:
             note_optional("column", "model")
         return model
+
+    def column(self, name: str) -> Any:
+        """Return its value in a column of the job table, by the header as written: a float (NaN if empty) or a string.
+
+        A pod from no table gives its label or annotation of that name, and NaN if it has none.
+
+        Raises:
+            PluginError: There is no such column, or ksched reads it itself. The message then names its accessor.
+        """
+        return pod_cell(self, name)
 
     def origin(self, key: str, column: str | None = None) -> str | None:
         """Return the full text of the label that holds a trace's ``column``; internal."""

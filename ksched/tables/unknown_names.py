@@ -41,6 +41,8 @@ _VIEWS = (
     "ksched.framework.jobs.completed",
     "ksched.framework.cycle",
     "ksched.framework.queue_view",
+    "ksched.framework.jobs.columns",
+    "ksched.features.columns",
     "collections.abc",
 )
 """The modules between a plugin and :func:`note`."""
@@ -94,6 +96,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         """The names that plugins were shown. They include those that controllers and admission add to the input."""
         self.run_times_read: set[str] = set()
         """The annotations with an estimated or requested run time whose value a plugin was given."""
+        self.columns_read: defaultdict[str, set[str]] = defaultdict(set)
+        """The own columns that plugins have read, of a "job" or a "node"."""
         self.node_copies: dict[str, tuple[Node, Node]] = {}
         """By name, a node and its copy that notes missing keys."""
         self.watches_values = False
@@ -220,6 +224,12 @@ def note_run_time(key: str) -> None:
     """Record that a plugin was given the run time in a pod's annotation."""
     if _noted is not None:
         _noted.run_times_read.add(key)
+
+
+def note_column(subject: str, name: str) -> None:
+    """Record that a plugin has read an own column of a "job" or a "node"."""
+    if _noted is not None:
+        _noted.columns_read[subject].add(name)
 
 
 def note_preference(key: str, value: str) -> None:

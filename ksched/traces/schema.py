@@ -488,6 +488,8 @@ TABLES: dict[str, TableSchema] = {
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
 _MOST_IGNORED = 10
+_COLUMN_LISTS = {"ignored-columns": "ignored columns", "own-columns": "own columns"}
+DROP_HINT = "kept for column(NAME), unless you give --drop-column NAME"
 
 JOINED_ROWS = "further rows of a pod, which were joined"
 """The key under which ``drops`` counts samples and containers, although they were used."""
@@ -603,16 +605,22 @@ class Manifest(Options):
             columns.setdefault(column, {})[value] = count
         return [(f"{name} {nouns.first_of([*rows], 5)}".lstrip(), sum(rows.values())) for name, rows in columns.items()]
 
+    def source_column(self, field: str) -> str:
+        """Return the header from which a field of ``columns`` was read; empty if it has no column."""
+        return re.sub(r" in (\S+|the units of its cells)$", "", self.columns.get(field, ""))
+
     def in_source(self, field: str) -> str:
         """Return `` (column NAME)`` for a field of ``columns``, to append to a message; empty if it has no column."""
-        column = re.sub(r" in (\S+|the units of its cells)$", "", self.columns.get(field, ""))
+        column = self.source_column(field)
         return column and f" (column {column})"
 
 
 def _shortened(record: WarningRecord, first_ignored: bool) -> WarningRecord:
-    if record.kind != "ignored-columns" or len(record.names) <= _MOST_IGNORED:
+    if record.kind not in _COLUMN_LISTS or len(record.names) <= _MOST_IGNORED:
         return record
+    noun = _COLUMN_LISTS[record.kind]
     if first_ignored:
         first = nouns.first_of(record.names, _MOST_IGNORED)
-        return replace(record, text=f"{record.subject}, ignored columns: {first} (all are in manifest.json)")
-    return replace(record, text=f"{record.subject}: {len(record.names):,} ignored columns", names=())
+        text = f"{record.subject}, {noun}: {first} (all are in manifest.json)"
+        return replace(record, text=text + (f"; {DROP_HINT}" if record.kind == "own-columns" else ""))
+    return replace(record, text=f"{record.subject}: {len(record.names):,} {noun}", names=())

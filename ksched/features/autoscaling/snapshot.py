@@ -38,6 +38,7 @@ from ksched.objects.wellknown import FINISHED, MIRROR_POD
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, NodeTable, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched.tables.own_columns import cells_key
 
 _NODE_FILTERS = frozenset({"NodeAffinity", "NodeUnschedulable", "TaintToleration"})
 """These read only the Node object, so no placement changes their results."""
@@ -628,4 +629,4 @@ def is_unschedulable(pod: Pod) -> bool:
 
 def kind_of(pod: PodView) -> Hashable:
     """Return a key shared by pods that are equivalent to all filters."""
-    return pod.info, pod.namespace, pod.label_key
+    return pod.info, pod.namespace, pod.label_key, cells_key(pod)

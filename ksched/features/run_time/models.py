@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from ksched.cluster.kubelet.execution.cpu_shares import share_cpu_now
 from ksched.cluster.kubelet.execution.work import Machine, RunningPod, cpu_demand
@@ -18,7 +18,7 @@ from ksched.objects.node_labels import resolve_label
 from ksched.objects.resources import CPU
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve, scaling_annotation
 from ksched.objects.wellknown import APP_LABEL, GANG_MIN, MODEL
-from ksched.traces.replaying.pod_templates import pods_of, with_pods
+from ksched.traces.replaying.pod_templates import pods_of, with_annotations
 from ksched.traces.replaying.replay import Arrival, Replay
 from ksched.traces.rows import Rows, read_csv
 from ksched.traces.trace import Trace, column
@@ -276,10 +276,6 @@ def with_curves(replay: Replay, trace: Trace, curves: Mapping[str, Mapping[float
         if not text or None in arrival.run_ns or least == 1 < size:
             return arrival
         added = {SCALING: text} | ({SUBMITTED_SIZE: str(size)} if least < size else {})
-
-        def fields(pod: Any) -> dict[str, Any]:
-            return {"metadata": pod.metadata.replaced(annotations={**pod.metadata.annotations, **added})}
-
-        return replace(arrival, objects=tuple(with_pods(obj, fields) for obj in arrival.objects))
+        return replace(arrival, objects=tuple(with_annotations(obj, added) for obj in arrival.objects))
 
     return replay.changed(annotated)

@@ -73,7 +73,7 @@ class CachedEvaluation(PlainEvaluation):
         return (
             self.pod.info,
             self.pod.namespace,
-            read.version and (read.version, relevant_labels(self.pod.plain_labels, read)),
+            read.version and (read.version, relevant_labels(self.pod, read)),
         )
 
     def _reset_cache(self) -> None:

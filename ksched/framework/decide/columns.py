@@ -16,10 +16,11 @@ from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.invoke import Raw, raw_scores
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.plugin_record import PluginRecord
-from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView
+from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
 from ksched.tables.changes import Rows, rows_where
 from ksched.tables.node_table import DEVICE_STATE, RESOURCES, SPECIFIC
+from ksched.tables.own_columns import cells_key
 
 _INPUTS = RESOURCES | DEVICE_STATE | SPECIFIC
 _MEMO_SIZE = 1 << 16
@@ -346,10 +347,12 @@ class ScoreColumn(CachedColumn):
         return raw
 
 
-def relevant_labels(labels: Mapping[str, str], read: LabelsRead) -> tuple[tuple[str, str], ...]:
-    """Return those of ``labels`` that belong to a signature, sorted by key."""
+def relevant_labels(pod: PodView, read: LabelsRead) -> tuple[Hashable, ...]:
+    """Return the labels of a pod that belong to a signature, sorted by key, and then its cells that do."""
+    cells = cells_key(pod, read.columns) if read.columns else ()
     if read.everything:
-        return tuple(sorted(labels.items()))
+        return *sorted(pod.plain_labels.items()), *cells
     if not read.keys:
-        return ()
-    return tuple([(key, labels[key]) for key in read.keys if key in labels])
+        return cells
+    labels = pod.plain_labels
+    return *[(key, labels[key]) for key in read.keys if key in labels], *cells

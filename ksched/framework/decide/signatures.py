@@ -63,7 +63,7 @@ class SignatureCache:
         """Return the entry of the pod's signature without refreshing it."""
         while True:
             version = self.labels_read.version
-            labels = relevant_labels(pod.plain_labels, self.labels_read) if version else ()
+            labels = relevant_labels(pod, self.labels_read) if version else ()
             key = (pod.info.template if self._by_template else pod.info, pod.namespace, labels)
             entry = self.entries.get(key)
             if entry is None:

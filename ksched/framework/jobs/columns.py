@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from math import inf
 from typing import Any
 
@@ -14,6 +14,7 @@ from ksched.objects.daemons import belongs_to_node
 from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, StrArray
+from ksched.tables.own_columns import Cell, column_array, job_dtype, pod_cell
 
 NEVER = (1 << 63) - 1
 TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
@@ -83,6 +84,9 @@ class Row:
     def label(self, key: str) -> str:
         return self._template.plain_labels.get(key, "")
 
+    def cell(self, name: str) -> Cell:
+        return pod_cell(self._template, name)
+
 
 class Columns:
     """The listed rows by ascending ``ids``. A column is kept current from the time that it is first read."""
@@ -94,7 +98,8 @@ class Columns:
         self._changing: list[tuple[str, array[Any]]] = []
         self._own: dict[Hashable, tuple[array[float], float]] = {}
         """The policies' own columns, with their initial values."""
-        self._labels: dict[str, list[str]] = {}
+        self._lists: dict[tuple[Callable[[Row, str], Cell], str], list[Cell]] = {}
+        """The columns of labels and of users' tables, by the method that reads a row's value and by their name."""
 
     def read(self, name: str, *, writable: bool = False) -> AnyArray:
         """Copy a column, so that a policy may keep it."""
@@ -107,9 +112,18 @@ class Columns:
 
     def read_label(self, key: str) -> StrArray:
         """Copy the column of a label."""
-        if key not in self._labels:
-            self._labels[key] = [row.label(key) for row in self._rows]
-        return np.array(self._labels[key], dtype=np.str_)
+        return np.array(self._listed(Row.label, key), dtype=np.str_)
+
+    def read_cells(self, name: str) -> AnyArray:
+        """Copy a column of the user's job table."""
+        dtype = job_dtype(name)
+        cells = self._listed(Row.cell, name)
+        return column_array(cells) if dtype is object else np.array(cells, dtype)
+
+    def _listed(self, read: Callable[[Row, str], Cell], name: str) -> list[Cell]:
+        if (read, name) not in self._lists:
+            self._lists[read, name] = [read(row, name) for row in self._rows]
+        return self._lists[read, name]
 
     def read_own(self, key: Hashable, initial: float) -> AnyArray:
         """Copy a policy's own column, which is created if it is new."""
@@ -140,8 +154,8 @@ class Columns:
             column.insert(at, getattr(row, name))
         for key, (column, initial) in self._own.items():
             column.insert(at, row.remembered.get(key, initial) if row.remembered else initial)
-        for label, values in self._labels.items():
-            values.insert(at, row.label(label))
+        for (read, name), values in self._lists.items():
+            values.insert(at, read(row, name))
 
     def remove(self, at: int) -> None:
         """Take a row off the list."""
@@ -149,7 +163,7 @@ class Columns:
         row.is_listed = False
         for column in self._arrays.values():
             del column[at]
-        for values in self._labels.values():
+        for values in self._lists.values():
             del values[at]
         if self._own:
             row.remembered = {key: column.pop(at) for key, (column, _) in self._own.items()}

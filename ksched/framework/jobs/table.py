@@ -174,6 +174,10 @@ class JobTable:
             return np.zeros(len(self), dtype=np.int64)
         return np.asarray(capacity.requests[self.shape, capacity.resources.index(resource)])
 
+    def column(self, name: str) -> AnyArray:
+        """Return ``pod.column(name)`` of each job's first pod: float64 with NaN where empty, or strings."""
+        return self.columns.read_cells(name)
+
     def label(self, key: str) -> StrArray:
         """Return the value of a label that each job's first pod was submitted with; "" where it has none."""
         note("pod label", key)

@@ -70,7 +70,7 @@ def simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:
         InputError: The scheduler exited or stalled. The message ends with its last log lines.
     """
     assert spec.external is not None
-    simulation = Simulation(spec, progress, setup=setup_of(spec))
+    simulation = Simulation(spec, progress, setup=replace(setup_of(spec), is_served=True))
     with tempfile.TemporaryDirectory(prefix="ksched-") as folder:
         output = asyncio.run(_serve(simulation, spec.external, Path(folder), spec.experiment_folder))
         if spec.folder is not None:

@@ -13,8 +13,8 @@ from __future__ import annotations
 
 import io
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import redirect_stdout
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TextIO
@@ -29,6 +29,7 @@ from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undec
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
 from ksched.tables.network import showing_network
+from ksched.tables.own_columns import OwnColumns, showing_columns
 from ksched.testing.contract.clauses import CLAUSES, Clause, Subject
 from ksched.testing.contract.clusters import complete_node
 from ksched.testing.contract.network import InventedNetwork
@@ -65,8 +66,9 @@ class PluginCheck:
 
     def violation(self) -> str | None:
         """Return the first violation found, None if the clause holds."""
-        with self.subject.copy.resumed(), showing_network(InventedNetwork()):
+        with self.subject.copy.resumed(), _invented_inputs(self.subject):
             return next(self.clause(self.subject), None)
+        return None
 
     def __call__(self) -> None:
         found = self.violation()
@@ -80,13 +82,39 @@ class PluginCheck:
 def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> list[str]:
     """List likely mistakes that violate no clause; with ``names``, include unknown resources and labels."""
     subject = checks[0].subject
-    unknown = subject.unknown_names.values() if names and not subject.endless else ()
-    with showing_network(InventedNetwork()):
-        return [
-            *(f"in the clusters of this check {sentence}" for sentence in unknown),
-            *(found for detect in WARNING_CHECKS if not subject.endless for found in detect(subject)),
-            *subject.run_warnings,
-        ]
+    warnings: list[str] = []
+    if names and not subject.endless:
+        with _invented_inputs(subject):
+            warnings += (f"in the clusters of this check {sentence}" for sentence in subject.unknown_names.values())
+    for detect in WARNING_CHECKS:
+        if not subject.endless:
+            with _invented_inputs(subject):
+                warnings += detect(subject)
+    if names and subject.needed_column is not None:
+        warnings.append(
+            f'the clusters of this check have no column "{subject.needed_column}", so the clauses that need it were '
+            "skipped; try the plugin on your tables with `ksched compare`"
+        )
+    return [*warnings, *subject.run_warnings]
+
+
+class _ColumnNeeded(BaseException):
+    """Ends a check that reads a user's column, whose type and values cannot be invented. No plugin should catch it."""
+
+
+class _NoColumns(OwnColumns):
+    def check_absent(self, subject: str, name: str, present: Collection[str]) -> None:
+        raise _ColumnNeeded(name)
+
+
+@contextmanager
+def _invented_inputs(subject: Subject) -> Iterator[None]:
+    """Show plugins an invented network, and skip the rest of the block if one reads a user's column."""
+    try:
+        with showing_network(InventedNetwork()), showing_columns(_NoColumns()):
+            yield
+    except _ColumnNeeded as needed:
+        subject.needed_column = str(needed)
 
 
 def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> list[PluginCheck]:

@@ -138,10 +138,10 @@ def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[WarningRecord
     """Return the nodes of a file or a trace, and the notes on how the file was read."""
     if Path(name).is_file():
         from ksched.traces.jobs.cells import Clock
-        from ksched.traces.jobs.column_notes import node_notes
-        from ksched.traces.jobs.node_list import node_table, read_nodes
+        from ksched.traces.jobs.node_list import listed_nodes, read_nodes
 
         table, taken = read_nodes(name, {}, {})
-        return conform(node_table(table.rows, taken, Clock(), 0), NODES, name), tuple(node_notes(table, taken))
+        nodes, notes = listed_nodes(table, taken, Clock(), 0)
+        return conform(nodes, NODES, name), tuple(notes)
 
     return load_trace(name, data=data).nodes, ()

@@ -14,6 +14,7 @@ Where to change what:
   ``wide_usage.py`` reads a column for each series, and ``pod_lists.py`` gives pods the times of their samples.
 - To keep more of a service: ``services.py`` finds its column, and ``identities.py`` its kind and containers.
   ``daemon_sets.py`` ties the pods of a DaemonSet to their nodes.
+- To change how the columns without a meaning are kept: ``kept_columns.py``.
 - To join another kind of rows: ``row_kinds.py``.
 - To check a job table against itself: ``consistency.py``, and ``node_list.py`` for the nodes.
 """

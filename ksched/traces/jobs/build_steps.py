@@ -17,7 +17,8 @@ from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
-from ksched.traces.jobs.node_list import NodeFit, node_table, proposed_nodes
+from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
+from ksched.traces.jobs.node_list import NodeFit, listed_nodes, proposed_nodes
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
@@ -47,11 +48,12 @@ class BuiltNodes(NamedTuple):
 
 
 class BuiltTables(NamedTuple):
-    """The tables of a trace. ``fit`` compares its jobs with its nodes."""
+    """The tables of a trace. ``fit`` compares its jobs with its nodes, and ``kept`` are their own columns."""
 
     tables: dict[str, pa.Table]
     fit: NodeFit
     usage_notes: list[WarningRecord]
+    kept: tuple[str, ...]
 
 
 def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock, options: ImportOptions) -> JobRows:
@@ -117,8 +119,7 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
         nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
     else:
         stated = dict(listed.taken)
-        nodes = node_table(listed.table.rows, listed.taken, jobs.clock, jobs.zero)
-        notes += node_notes(listed.table, listed.taken)
+        nodes, notes = listed_nodes(listed.table, listed.taken, jobs.clock, jobs.zero, options.dropped_columns)
         notes += assumed_node_units(listed.taken, stated)
         if options.infers and "disk" not in listed.taken:
             reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
@@ -165,7 +166,9 @@ def build_tables(
     windows, usage_notes = usage_table(jobs, measured.samples, nodes.cpu_scale, containers)
     if windows is not None:
         tables["usage"] = windows
-    return BuiltTables(tables, fit, list(usage_notes))
+    kept = kept_job_columns(matched.table, jobs.rows, jobs.taken, options.dropped_columns)
+    tables["pods"] = with_kept(tables["pods"], kept, jobs.row)
+    return BuiltTables(tables, fit, list(usage_notes), tuple(kept))
 
 
 def describe(

@@ -1,4 +1,4 @@
-"""Say how the columns of a table were read, which were ignored, and which of those may matter."""
+"""Say how the columns of a table were read, which were kept or ignored, and which of those may matter."""
 
 from __future__ import annotations
 
@@ -13,18 +13,24 @@ from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, column_option, match_header, rival_columns
 from ksched.traces.rows import Rows
+from ksched.traces.schema import DROP_HINT
 
 _DECISIVE_MEANINGS = (*REQUESTS, "submit", "run", "deadline", "priority")
 
 
-def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) -> Iterator[WarningRecord]:
-    """List what was inferred about a table, and the columns that were not read."""
+def column_notes(
+    subject: str, table: InputTable, taken: Mapping[str, Taken], kept: Collection[str] = ()
+) -> Iterator[WarningRecord]:
+    """List what was inferred about a table, and the columns without a meaning: those that were ``kept``, and others."""
     rows = table.rows
     for note, columns in rows.notes.items():
         record = inference(note) if isinstance(note, str) else note
         yield replace(record, text=f"{', '.join([subject, *columns])}: {record.text}", subject=", ".join(columns))
-    if ignored := ignored_columns(table, taken):
-        names = tuple(rows.names[key] for key in ignored)
+    ignored = ignored_columns(table, taken)
+    if names := tuple(rows.names[key] for key in ignored if rows.names[key] in kept):
+        text = f"{subject}, own columns: {', '.join(names)}; {DROP_HINT}"
+        yield WarningRecord("own-columns", text, subject, Rank.NOTE, names=names)
+    if names := tuple(rows.names[key] for key in ignored if rows.names[key] not in kept):
         text = f"{subject}, ignored columns: {', '.join(names)}"
         yield WarningRecord("ignored-columns", text, subject, Rank.NOTE, names=names)
     if table.consumed:  # a known system, whose columns are all understood
@@ -66,8 +72,10 @@ def _wanted_meanings(subject: str, taken: Mapping[str, Taken]) -> list[str]:
     return wanted
 
 
-def node_notes(table: InputTable, taken: Mapping[str, Taken], subject: str = "nodes") -> Iterator[WarningRecord]:
+def node_notes(
+    table: InputTable, taken: Mapping[str, Taken], subject: str = "nodes", kept: Collection[str] = ()
+) -> Iterator[WarningRecord]:
     """List what was inferred about a node table, and what was left out of it."""
-    yield from column_notes(subject, table, taken)
+    yield from column_notes(subject, table, taken, kept)
     for reason, count in table.rows.left_out.items():
         yield inference(f"{subject}, left out: {reason} ({count:,})")

@@ -10,6 +10,7 @@ from ksched.traces.jobs.build_steps import build_nodes, build_tables, collect_sa
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.import_notes import import_notes
+from ksched.traces.jobs.kept_columns import check_dropped
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table
 from ksched.traces.jobs.table_files import Table
 from ksched.traces.trace import Trace
@@ -34,12 +35,14 @@ def from_jobs(
     totals: Collection[str] = (),
     preempt: bool | None = None,
     drop_faulty: bool = False,
+    drop_columns: Collection[str] = (),
     manifest: Mapping[str, Any] | None = None,
 ) -> Trace:
     """Build a trace from a table of jobs and a table of nodes. It begins at the first submission.
 
     Without arrival times, all jobs are submitted at once. If run times are missing too, no pod ever ends.
 
+    Columns without a meaning are kept for plugins and metrics, as are all columns of the nodes.
     The manifest records how each column was read (``columns``, ``notes``) and which rows were changed or dropped.
 
     Args:
@@ -64,6 +67,7 @@ def from_jobs(
         preempt: Whether higher priorities preempt. By default they only order the queue if the table comes from a
             batch system, or has start times but no evictions.
         drop_faulty: Drop and count invalid rows, such as an end before the start.
+        drop_columns: Headers that are not kept as own columns: "NAME" in both tables, "nodes.NAME", or "*" for all.
         manifest: Further manifest fields: source, licence, citation, drops.
 
     Returns:
@@ -87,6 +91,7 @@ def from_jobs(
         totals=frozenset([totals] if isinstance(totals, str) else totals),
         preempt=preempt,
         drop_faulty=drop_faulty,
+        drop_columns=(drop_columns,) if isinstance(drop_columns, str) else tuple(drop_columns),
         manifest=manifest or {},
     )
     options.check(has_usage=usage is not None)
@@ -96,6 +101,7 @@ def from_jobs(
     del jobs  # free the source of a large table
     matched = match_columns(table, usage, clock, options)
     listed = read_node_table(nodes, options)
+    check_dropped(options.drop_columns, matched.rows, matched.taken, None if listed is None else listed.table.rows)
     converted = convert_jobs(matched, listed, clock, options)
     measured = collect_samples(converted, matched)
     machines = build_nodes(converted, listed, measured, options)

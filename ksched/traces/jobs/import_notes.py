@@ -46,7 +46,7 @@ def import_notes(
     table = matched.table
     notes: list[WarningRecord] = []
     if options.infers:
-        notes += column_notes("jobs", table, jobs.taken)
+        notes += column_notes("jobs", table, jobs.taken, built.kept)
         notes += nodes.notes
         notes += implausible(jobs, nodes.table)
     notes += _endless_jobs(jobs, matched, notes, options)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from typing import Any, NamedTuple
@@ -18,13 +18,16 @@ import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
 from ksched.common.csv_files import column_key, refuse_values_as_header
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.analysis.load import concurrency
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
+from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.job_rows import JobRows, codes
+from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
@@ -123,7 +126,23 @@ def _label_values(rows: Rows, taken: Taken) -> list[str | None]:
     return [distinct[code] for code in codes]
 
 
-def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> pa.Table:
+def listed_nodes(
+    table: InputTable, taken: dict[str, Taken], clock: Clock, zero: int, dropped: Collection[str] = ()
+) -> tuple[pa.Table, list[WarningRecord]]:
+    """Build the table ``nodes`` from a user's, with all its columns but those ``dropped``; also return its notes."""
+    kept = kept_node_columns(table, dropped)
+    nodes = node_table(table.rows, taken, clock, zero, kept, node_labels(table, taken, kept))
+    return nodes, list(node_notes(table, taken, kept=kept))
+
+
+def node_table(
+    rows: Rows,
+    taken: dict[str, Taken],
+    clock: Clock,
+    zero: int,
+    kept: Kept | None = None,
+    own_labels: Mapping[str, Sequence[str | None]] | None = None,
+) -> pa.Table:
     """Build the table ``nodes``, and record the units in ``taken``. ``zero`` is the trace's origin (us)."""
     n = len(rows)
     wanted = _amounts(rows, taken, strict=clock.strict)
@@ -155,10 +174,10 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
     for name in filter(taken.__contains__, ("labels", "taints")):
         distinct, codes = parsed(rows, taken[name])
         columns[name] = [distinct[code] for code in codes]
-    for name in filter(taken.__contains__, _LABEL_COLUMNS):
-        cells = _label_values(rows, taken[name])
+    of_meanings = {key: _label_values(rows, taken[name]) for name, key in _LABEL_COLUMNS.items() if name in taken}
+    for key, cells in (*of_meanings.items(), *(own_labels or {}).items()):
         pairs = zip(columns.get("labels") or [None] * n, cells, strict=True)
-        columns["labels"] = [_with_label(labels, _LABEL_COLUMNS[name], value) for labels, value in pairs]
+        columns["labels"] = [_with_label(labels, key, value) for labels, value in pairs]
     if "gpu_model" in columns:
         columns["gpu_model"] = pc.if_else(pa.array(gpu > 0), columns["gpu_model"], None)
     for column, name in (("t_add", "join"), ("t_remove", "leave")):
@@ -170,7 +189,7 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
     others = replace(rows, names={key: name for key, name in rows.names.items() if name not in texts})
     if (further := extended(others, np.arange(n))) is not None:
         columns["extended"] = further
-    table = table_of(NODES, columns)
+    table = with_kept(table_of(NODES, columns), kept or {})
     if "leave" not in taken:
         return table
     # Those that left before the trace begins are not in it.

@@ -14,6 +14,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.advice import missing_submission
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock
+from ksched.traces.jobs.kept_columns import EVERY_COLUMN
 from ksched.traces.jobs.node_list import largest_node, read_nodes
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.placement import has_preferences
@@ -42,12 +43,18 @@ class ImportOptions:
     totals: frozenset[str]
     preempt: bool | None
     drop_faulty: bool
+    drop_columns: tuple[str, ...]
     manifest: Mapping[str, Any]
 
     @property
     def infers(self) -> bool:
         """Whether the table is a user's. The reader of a published format knows its columns."""
         return "importer" not in self.manifest
+
+    @property
+    def dropped_columns(self) -> tuple[str, ...]:
+        """The columns that are not kept as own ones: for a published format, all."""
+        return self.drop_columns if self.infers else (EVERY_COLUMN,)
 
     def check(self, *, has_usage: bool) -> None:
         """Raise InputError for options that cannot apply."""

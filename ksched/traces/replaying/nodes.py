@@ -17,10 +17,12 @@ from ksched.objects.core.storage import CSINode
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
 from ksched.objects.wellknown import HOSTNAME_LABEL, PRICE_ANNOTATION
+from ksched.traces.own_columns import columns_annotation
 from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.schema import Departure, NodeEventKind
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid
+from ksched.traces.validate import EXTENSION_PREFIX
 
 DEFAULT_MAX_PODS = 110
 VM_SLOTS = 10_000
@@ -91,9 +93,14 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
                 continue
             hardware = machine.hardware
         own, count = node_names(rows[number]), rows[number]["count"]
+        cells = columns_annotation(hardware)
+        if cells:  # they may differ for each node of a kind
+            hardware = {name: value for name, value in hardware.items() if not name.startswith(EXTENSION_PREFIX)}
         kind = kinds.get(key := repr(hardware))
         if kind is None:
             kind = kinds[key] = Node.model_validate(_node(hardware, max_pods, recorded, named_gpus))
+        if cells:
+            kind = kind.replaced(metadata=kind.metadata.replaced(annotations={**kind.metadata.annotations, **cells}))
         names += own
         nodes += [kind] * count
     if ranks is not None:
@@ -259,6 +266,8 @@ def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str
         node["metadata"]["annotations"] = details["annotations"]
     if row.get("price") is not None:
         node["metadata"].setdefault("annotations", {})[PRICE_ANNOTATION] = str(row["price"])
+    if cells := columns_annotation(row):
+        node["metadata"].setdefault("annotations", {}).update(cells)
     if "kubeletVersion" in details:
         node["status"]["nodeInfo"] = {"kubeletVersion": details["kubeletVersion"]}
     spec: dict[str, Any] = {}

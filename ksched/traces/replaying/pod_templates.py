@@ -22,6 +22,15 @@ def with_pods(obj: Any, change: Callable[[Any], Mapping[str, Any]]) -> Any:
     return obj
 
 
+def with_annotations(obj: Any, added: Mapping[str, str]) -> Any:
+    """Return a copy of the object whose pods have further annotations."""
+
+    def fields(pod: Any) -> dict[str, Any]:
+        return {"metadata": pod.metadata.replaced(annotations={**pod.metadata.annotations, **added})}
+
+    return with_pods(obj, fields)
+
+
 def pods_of(obj: Any) -> Any:
     """Return the pod template of a workload; a Pod or a template is returned as it is."""
     return obj.spec.template if type(obj) in _WORKLOADS else obj

@@ -19,6 +19,7 @@ from ksched.objects.protection import WAS_BARE
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 from ksched.traces.analysis.load import RESOURCES, capacities, requests
 from ksched.traces.kubernetes.recorded import Origin, as_recorded, bare_workloads, is_cluster, origins_of
+from ksched.traces.own_columns import own_columns
 from ksched.traces.replaying.dependencies import dependencies
 from ksched.traces.replaying.nodes import cluster_nodes, there_at_start
 from ksched.traces.replaying.pod_metadata import PodMetadata, label_text
@@ -121,7 +122,7 @@ class Arrival:
     """The draws that break ties in the first attempts of its pods, if they were computed in advance."""
     nodes: tuple[str | None, ...] = ()
     pod_rows: Sequence[int] = field(default=(), compare=False, repr=False)
-    """The row of each pod in the trace's table ``pods``, by which its usage is found."""
+    """The row of each pod in the trace's table ``pods``, by which its usage and own columns are found."""
 
     def deletion_time(self, submitted_ns: int) -> int | None:
         """Return when to delete the objects. The wait for dependencies postpones that."""
@@ -518,6 +519,7 @@ class _Submissions:
         self.work = work
         self._nodes = nodes
         self._has_usage = bool(work.trace.manifest.rows.get("usage"))
+        self._keeps_rows = self._has_usage or bool(own_columns(work.trace.pods))
         self._with_nodes = {workload for workload, _ in nodes}
         trace, rows = work.trace, work.rows
         pods, where, origin = trace.pods, trace.where, first_submission(trace)
@@ -605,7 +607,7 @@ class _Submissions:
             is_row = rows and (origin is None if pods.is_bare else not is_service)
             objects = (pods,) if is_row else _as_objects(name, pods, size, is_service, origin)
             arrivals.append(Arrival(time, objects, run, delete, name, censored, number, after.get(number, ())))
-            if self._has_usage:
+            if self._keeps_rows:
                 arrivals[-1].pod_rows = self.work.rows[self._members[start:stop]].tolist()
             if number in self._with_nodes:
                 indexes = self.work.index[self.work.rows[self._members[start:stop]]].tolist()

@@ -22,6 +22,7 @@ from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
 from ksched.objects.scaling import SCALING
 from ksched.sim.kernel import Kernel, Timer
+from ksched.tables.own_columns import node_cells
 from ksched.tables.pod_view import PodView
 
 
@@ -63,6 +64,10 @@ class Machine:
     def labels(self) -> dict[str, str]:
         """The node's labels."""
         return dict(self.node.metadata.labels)
+
+    def column(self, name: str) -> Any:
+        """Return the node's value in a column of the node table: a float (NaN if empty) or a string."""
+        return node_cells([self.node], name).item(0)
 
     @property
     def gpu_model(self) -> str:

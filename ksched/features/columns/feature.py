@@ -1,0 +1,73 @@
+"""Show a trace's own columns to plugins, and record the tables ``job_columns`` and ``node_columns``."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+from typing import Any
+
+import pyarrow as pa
+
+from ksched.cluster.apiserver.cacher import WatchEvent
+from ksched.cluster.cluster import Cluster
+from ksched.features.columns.trace_columns import TraceColumns
+from ksched.objects import Node
+from ksched.runs.feature import Feature, Setup
+from ksched.runs.recording.recorder import Recorder
+from ksched.runs.source import Source
+from ksched.tables.own_columns import node_cells, showing_columns
+from ksched.tables.unknown_names import UnknownNames
+from ksched.traces.own_columns import own_columns, stored_name
+
+
+class ColumnsFeature(Feature[None]):
+    """Changes nothing in the cluster, except that served pods carry their cells."""
+
+    @property
+    def is_enabled(self) -> bool:
+        return self.setup.replay is not None
+
+    def needs_full_model(self) -> str | None:
+        return None
+
+    def attach(self, cluster: Cluster) -> None:
+        self._columns = TraceColumns(self.setup)
+        self._nodes: dict[str, Node] = {}
+
+    def transform(self, source: Source) -> Source:
+        if source.replay is None or not self._columns.of_jobs:
+            return source
+        replay = source.replay.changed(self._columns.register)
+        if self.setup.is_served:
+            replay = replay.changed(self._columns.annotated)
+        return source._replace(replay=replay)
+
+    def shown_to_plugins(self) -> AbstractContextManager[None]:
+        return showing_columns(self._columns)
+
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        if self._columns.of_nodes:
+            cluster.api.observe(Node, self._node_changed)
+            self._nodes = {node.name: node for node in cluster.scheduler.cache.table.nodes}
+
+    def _node_changed(self, event: WatchEvent) -> None:
+        self._nodes[event.object.name] = event.object
+
+    def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        tables = {}
+        if self._columns.of_jobs:
+            tables["job_columns"] = self._columns.job_table()
+        if self._nodes:
+            nodes = [self._nodes[name] for name in sorted(self._nodes)]
+            columns = {"node": pa.array([node.name for node in nodes], pa.string())}
+            with self.shown_to_plugins():
+                for header in own_columns(self.setup.trace().nodes):
+                    columns[stored_name(header)] = pa.array(node_cells(nodes, header), from_pandas=True)
+            tables["node_columns"] = pa.table(columns)
+        return tables
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
+        return {"columns_read": {subject: sorted(names) for subject, names in sorted(missing.columns_read.items())}}
+
+
+FEATURE = ColumnsFeature

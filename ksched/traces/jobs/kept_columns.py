@@ -1,0 +1,108 @@
+"""Keep the columns of a user's job and node tables, for plugins and metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common.csv_files import column_key
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
+from ksched.objects.validation.names import label_value, qualified_name
+from ksched.tables.own_columns import column_text
+from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usual_columns import Taken
+from ksched.traces.own_columns import stored_name
+from ksched.traces.rows import Array, Rows, matches
+
+EVERY_COLUMN = "*"
+_OF_NODES = "nodes."
+_IDENTIFIER = r"^[-+]?(0\d+|\d{16,})$"
+"""Digits that a float would change."""
+
+Kept = dict[str, pa.Array]
+"""Cells by header."""
+
+
+def kept_job_columns(table: InputTable, rows: Rows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
+    """Read the columns that have no meaning for ksched. The others are left out, as one has the true run time."""
+    if table.consumed:  # the log of a batch system may hold commands and paths
+        return {}
+    return _read(rows, ignored_columns(table, taken), dropped)
+
+
+def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:
+    """Read all columns of a node table."""
+    if table.consumed:
+        return {}
+    return _read(table.rows, table.rows.names, [name.removeprefix(_OF_NODES) for name in dropped])
+
+
+def check_dropped(dropped: Collection[str], jobs: Rows, taken: Mapping[str, Taken], nodes: Rows | None) -> None:
+    """Raise InputError for a name that drops no column."""
+    headers = [*jobs.names.values(), *(() if nodes is None else nodes.names.values())]
+    meanings = {column_key(column.column): name for name, column in taken.items()}
+    for name in dropped:
+        of_nodes = name.removeprefix(_OF_NODES)
+        if of_nodes == EVERY_COLUMN or (nodes is not None and of_nodes in nodes):
+            continue
+        if name not in jobs:
+            hint = did_you_mean(name, headers) or f"columns there: {', '.join(headers)}"
+            raise InputError(f"there is no column {name!r} to drop", where=jobs.where, hint=hint)
+        if meaning := meanings.get(column_key(name)):
+            hint = f"to drop it, also give --column {meaning}="
+            raise InputError(f"the column {name!r} is read as {meaning}", where=jobs.where, hint=hint)
+
+
+def _read(rows: Rows, keys: Iterable[str], dropped: Collection[str]) -> Kept:
+    if EVERY_COLUMN in dropped:
+        return {}
+    left_out = {"", *rows.conflicting, *map(column_key, dropped)}
+    quiet = replace(rows, notes={})
+    return {rows.names[key]: _cells(quiet, key) for key in keys if key in rows and key not in left_out}
+
+
+def _cells(rows: Rows, key: str) -> pa.Array:
+    """Read numbers if every cell is one or is missing, and otherwise the text as it was written."""
+    text = rows.text(key)
+    is_boolean = pa.types.is_boolean(rows.columns[key].type)  # a file would have text in its place
+    if not is_boolean and not (rows.is_text(key) and matches(text, _IDENTIFIER).any()):
+        try:
+            numbers = rows.numbers(key)
+        except InputError:
+            pass
+        else:
+            if not (pa.types.is_integer(rows.columns[key].type) and (np.abs(numbers) > 2**53).any()):
+                return pa.array(numbers, from_pandas=True)
+    # Among words, "none" or "NA" is a value.
+    return pc.fill_null(rows.columns[key] if rows.is_text(key) else text, "")
+
+
+def with_kept(table: pa.Table, kept: Kept, rows: Array | None = None) -> pa.Table:
+    """Append the kept columns to a table. ``rows`` has the position in them of each of its rows."""
+    for header, cells in kept.items():
+        table = table.append_column(stored_name(header), cells if rows is None else cells.take(rows))
+    return table
+
+
+def node_labels(table: InputTable, taken: Mapping[str, Taken], kept: Kept) -> dict[str, list[str]]:
+    """Return the kept columns without a meaning whose names and values are valid labels; "" for an empty cell."""
+    rows = table.rows
+    labels = {}
+    for key in ignored_columns(table, taken):
+        header = rows.names[key]
+        if header not in kept or qualified_name(header) is not None:
+            continue
+        values = [column_text("" if cell is None else cell) for cell in kept[header].to_pylist()]
+        if rows.is_text(key) and pa.types.is_floating(kept[header].type):
+            # A selector names a version as it was written: 1.10 is not 1.1.
+            written = rows.text(key).fill_null("").to_pylist()
+            values = values if any(map(label_value, written)) else written
+        if not any(map(label_value, values)):
+            labels[header] = values
+    return labels
