@@ -39,6 +39,7 @@ from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.jobs.header_words import SPELLINGS
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS, USAGE_COLUMNS, Meaning
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.table_source import ImportKeys
 
 FOLDER = Path(__file__).resolve().parents[1] / "reference"
 API_FOLDER = FOLDER.with_name("api")
@@ -82,7 +83,10 @@ def write() -> None:
 def experiment_file() -> str:
     from ksched.experiments import file
 
-    return keys_page("Experiment file", plain_docstring(file.__doc__ or ""), ExperimentKeys)
+    page = keys_page("Experiment file", plain_docstring(file.__doc__ or ""), ExperimentKeys)
+    table_keys = key_tables(ImportKeys)
+    said = "`trace: {jobs: jobs.csv}` names a job table, and a list names several as replicates."
+    return f"{page}\n## Job tables\n\n{said} These keys go beside `jobs`.\n\n{table_keys}"
 
 
 def play_file() -> str:
@@ -344,6 +348,7 @@ MODELS = (
     PolicyFragment,
     ReplayOptions,
     TraceEdits,
+    ImportKeys,
     ClusterOptions,
     ConfigurationSpec,
     schema.Manifest,

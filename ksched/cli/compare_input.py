@@ -5,69 +5,135 @@ from __future__ import annotations
 import hashlib
 import shutil
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
-from ksched.cli.table_options import TableOptions
+from ksched.cli.table_options import TableOptions, flag_of
+from ksched.common.documents import Document, KeyPath, validated
 from ksched.common.files import scratch_folder
+from ksched.common.import_options import IMPORT_OPTIONS
+from ksched.common.options import Options
 from ksched.common.plugin_warnings import mark_printed
 from ksched.common.terminal import Console
 from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.experiments.file import FILE
+from ksched.experiments.inline import Inputs
 from ksched.experiments.store import ResultStore
-from ksched.experiments.study.flags import experiment_name
+from ksched.experiments.study.flags import TraceStudy, experiment_name
+from ksched.experiments.study.overrides import Overridden
 from ksched.experiments.sweep import default_output
-from ksched.traces import Trace, load_trace, write_trace
+from ksched.experiments.table_replicates import OTHER_TABLES, shared_name
+from ksched.traces import Trace, from_jobs, load_trace, write_trace
 from ksched.traces.jobs.import_notes import NO_JOB_FITS
-from ksched.traces.known_files import dump_paths, is_job_table, is_pipe, refuse_known_file
+from ksched.traces.known_files import dump_paths, expand_wildcards, is_job_table, is_pipe, refuse_known_file
 from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest
 from ksched.traces.sources import is_known_trace
+from ksched.traces.table_source import ImportKeys, import_options
 
 
 @contextmanager
-def input_path(
-    sources: Sequence[Path],
+def compared_input(
+    arguments: Sequence[Path],
     options: TableOptions,
+    study: TraceStudy,
     output: Path | None,
     *,
     dry_run: bool,
     verbose: bool,
-    buys_nodes: bool,
-) -> Iterator[Path]:
-    """Yield the path of the experiment or trace that the arguments stand for, importing them if necessary."""
+) -> Iterator[tuple[Path, TraceStudy]]:
+    """Yield the experiment or trace that the arguments stand for, importing them if necessary, and what to study."""
+    sources = expand_wildcards(arguments)
     first = sources[0]
     if all(map(is_job_table, sources)):
-        if len(sources) > 1:
-            hint = "give the node table with --nodes FILE, and measured usage with --usage FILE"
-            raise InputError("only one job table can be compared", where=str(sources[1]), hint=hint)
-        with Console(stderr=True).status("reading the tables"):
-            trace = options.read(first)
-        _print_reading(trace.manifest, verbose=verbose)
-        if not buys_nodes:
-            _require_a_fitting_job(trace.manifest, first)
+        options, study = _with_import_overrides(options, study)
+        _check_replicates(sources, options, study)
+        traces = _read_tables(sources, options, verbose=verbose, buys_nodes=study.buys_nodes)
     else:
         _refuse_table_options(sources, options)
         if len(sources) == 1 and not is_pipe(first):
-            yield first
+            yield first, study
             return
-        trace = load_trace(sources)
-        require_nodes(trace)
+        traces = [load_trace(sources)]
+        require_nodes(traces[0])
 
-    name = experiment_name(trace.name)
+    names = [experiment_name(trace.name) for trace in traces]
+    name = names[0] if len(names) == 1 else shared_name(names)
+    for override in study.overrides:
+        if override.path == ("name",):
+            name = experiment_name(str(override.value))
     store = ResultStore(scratch_folder() if dry_run else output or default_output(name))
     # Each version has its own folder, since stored results or a running comparison may need the previous one.
-    folder = store.inputs_folder(name) / _digest(trace) / name
-    with _removed_if_unused(folder.parent, store):
-        write_trace(trace, folder, force=True)
-        del trace  # the runs read the folder
+    inputs = store.inputs_folder(name)
+    folders = [inputs / _digest(trace) / own_name for trace, own_name in zip(traces, names, strict=True)]
+    with ExitStack() as stack:
+        for folder in folders:
+            stack.enter_context(_removed_if_unused(folder.parent, store))
+            write_trace(traces.pop(0), folder, force=True)  # the runs read the folder
         try:
-            yield folder
+            yield folders[0], replace(study, replicates=tuple(folders[1:]))
         except InputError as error:
-            if error.where == str(folder):
+            if error.where == str(folders[0]):
                 error.where = str(first)
             raise
+
+
+def _with_import_overrides(options: TableOptions, study: TraceStudy) -> tuple[TableOptions, TraceStudy]:
+    """Move the import options among the ``--set`` keys from the study to those of the flags."""
+    imports = []
+    others = []
+    for override in study.overrides:
+        if override.path[:2] == ("trace", "jobs"):
+            raise InputError("trace.jobs conflicts with the argument", where="--set", hint="keep one of them")
+        if len(override.path) > 1 and override.path[0] == "trace" and override.path[1] in IMPORT_OPTIONS:
+            imports.append(override)
+        else:
+            others.append(override)
+    if not imports:
+        return options, study
+    flags: dict[KeyPath, str] = {("trace", key): flag_of(key, value) for key, value in options.items()}
+    keys = Overridden(Document({"trace": Inputs().plain(options)}), imports, flags)
+    return import_options(validated(_TraceKeys, keys).trace), replace(study, overrides=tuple(others))
+
+
+class _TraceKeys(Options):
+    trace: ImportKeys
+
+
+def _check_replicates(tables: Sequence[Path], options: TableOptions, study: TraceStudy) -> None:
+    """Refuse what cannot be combined with several job tables, before any is read."""
+    if len(tables) == 1:
+        return
+    if study.draws:
+        hint = "leave it out: the test is across the tables"
+        raise InputError("several job tables are replicates already", where="--draws", hint=hint)
+    paths = [table.resolve() for table in tables]
+    for table, path in zip(tables, paths, strict=True):
+        if paths.count(path) > 1:
+            raise InputError("this table is given twice", where=str(table), hint="each replicate needs its own jobs")
+        if "nodes" in options and path == Path(options["nodes"]).resolve():
+            hint = "choose a pattern that matches only the job tables"
+            raise InputError("this is both a job table and the node table", where=str(table), hint=hint)
+    for kind in ("node", "usage"):
+        named = [table for table in tables if kind in table.name.lower()]
+        if 0 < len(named) < len(tables):
+            problem = f"several tables are replicates of the jobs, but this one is named like a {kind} table"
+            raise InputError(problem, where=str(named[0]), hint=f"{OTHER_TABLES}; or rename it")
+
+
+def _read_tables(tables: Sequence[Path], options: TableOptions, *, verbose: bool, buys_nodes: bool) -> list[Trace]:
+    traces: list[Trace] = []
+    printed: set[str] = set()
+    for table in tables:
+        with Console(stderr=True).status("reading the tables"):
+            trace = from_jobs(table, **options)
+        _print_reading(trace.manifest, printed, f"{table}: " if traces else "", verbose=verbose)
+        if not buys_nodes:
+            _require_a_fitting_job(trace.manifest, table)
+        traces.append(trace)
+    return traces
 
 
 def _require_a_fitting_job(manifest: Manifest, table: Path) -> None:
@@ -77,9 +143,9 @@ def _require_a_fitting_job(manifest: Manifest, table: Path) -> None:
 
 
 def _refuse_table_options(sources: Sequence[Path], options: TableOptions) -> None:
-    flags = options.given_flags()
-    if not flags:
+    if not options:
         return
+    key, value = next(iter(options.items()))
     first = sources[0]
     hint = "leave it out; to change a trace, use ksched traces edit"
     if is_pipe(first):
@@ -88,16 +154,20 @@ def _refuse_table_options(sources: Sequence[Path], options: TableOptions) -> Non
         raise InputError("there is no such file", where=str(first))
     elif first.is_file() and not dump_paths(sources):
         refuse_known_file(first, "experiment")
-    raise InputError(f"{flags[0]} applies only to a job table", where=str(first), hint=hint)
+        hint = f"write {key!r} beside 'jobs' in the file's trace, or use --set trace.{key}=VALUE"
+    raise InputError(f"{flag_of(key, value)} applies only to a job table", where=str(first), hint=hint)
 
 
-def _print_reading(manifest: Manifest, *, verbose: bool) -> None:
-    """Say how the tables were read, before any time is spent on a wrong column or unit."""
+def _print_reading(manifest: Manifest, printed: set[str], prefix: str, *, verbose: bool) -> None:
+    """Say how a table was read, before any time is spent on a wrong column or unit. Skip the ``printed`` lines."""
     console = Console(stderr=True, highlight=False, soft_wrap=True)
     columns = ", ".join(f"{meaning}={column}" for meaning, column in manifest.columns.items())
-    console.print(f"columns: {columns}", markup=False)
-    for record in sorted(manifest.import_records(first_ignored=True), key=lambda record: record.rank):
-        console.print(record.note, markup=False)
+    records = sorted(manifest.import_records(first_ignored=True), key=lambda record: record.rank)
+    for line in (f"columns: {columns}", *(record.note for record in records)):
+        if line not in printed:
+            console.print(prefix + line, markup=False)
+        printed.add(line)
+    for record in records:
         # Only verbose output repeats notes, and a marked one would keep the report from being cached.
         if verbose or record.rank > Rank.NOTE:
             mark_printed(record)

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import fields
 from typing import Any
 
 from typer.core import TyperCommand
 
-from ksched.cli.table_options import TableOptions
+from ksched.cli.table_options import TABLE_FLAGS
 
 COMPARE_SECTIONS = {
     "Policies": ("policy", "arg", "baseline", "rival"),
-    "Workload and cluster": ("load", "quota", "autoscale", "price", "calls", "round_trips", "data"),
-    "Reading a job table": tuple(field.name for field in fields(TableOptions)),
+    "Workload and cluster": ("load", "quota", "autoscale", "price", "calls", "round_trips", "overrides", "data"),
+    "Reading a job table": tuple(TABLE_FLAGS),
     "Metrics and evidence": ("metric", "energy", "draws", "until"),
     "Running": ("only", "dry_run", "jobs", "executor", "yes"),
     "Output": ("output", "figures", "verbose", "profile_plugins"),

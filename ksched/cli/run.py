@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli import table_options
 from ksched.cli.options import DataFolder, Verbose
 from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.cli.prices import Prices, parse_prices
+from ksched.cli.table_options import TableOptions, with_table_flags
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.common.warning_record import CALL_READING, warning_line
@@ -166,6 +166,14 @@ Energy = Annotated[
         help="For a trace: set an option of the power model, such as carbon=300 (g/kWh) or price=0.2. May be repeated.",
     ),
 ]
+Overrides = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="KEY=VALUE",
+        help="Set any key of the experiment file to a YAML value, as in run_time.label=kind. May be repeated.",
+    ),
+]
 Until = Annotated[
     str | None,
     typer.Option(
@@ -205,13 +213,14 @@ def run(
     sweep.raise_failures()
 
 
+@with_table_flags
 def compare(
     experiment: Annotated[
         list[Path],
         typer.Argument(
             metavar="EXPERIMENT...",
             help="An experiment file or its folder, a trace, a job table, or a cluster dump: files, folders "
-            "or - for a pipe.",
+            "or - for a pipe. Several job tables are replicates.",
         ),
     ],
     output: Output = None,
@@ -238,20 +247,12 @@ def compare(
     calls: Calls = None,
     round_trips: RoundTrips = None,
     energy: Energy = None,
-    nodes: table_options.NodeFile = None,
-    usage: table_options.UsageFiles = None,
-    column: table_options.ColumnNames = None,
-    unit: table_options.ColumnUnits = None,
-    time_format: table_options.TimeFormat = None,
-    timezone: table_options.Timezone = None,
-    decimal: table_options.DecimalMark = None,
-    gangs: table_options.Gangs = False,
-    total: table_options.Totals = None,
-    preempt: table_options.Preempt = None,
-    drop_faulty: table_options.DropFaulty = False,
+    overrides: Overrides = None,
+    *,
+    reading: TableOptions,
 ) -> None:
     """Compare policies in an experiment, on a trace or on a job table. Print a summary and write an HTML report."""
-    from ksched.cli.compare_input import input_path
+    from ksched.cli.compare_input import compared_input
     from ksched.cli.report import report_if_changed
     from ksched.common.result_directory.layout import SEPARATE_PERIOD
     from ksched.experiments.evaluation.run import why_no_verdict
@@ -261,6 +262,7 @@ def compare(
     from ksched.experiments.study.first_replays import has_periods
     from ksched.experiments.study.flags import TraceStudy
     from ksched.experiments.study.metrics import experiment_metrics, require_values
+    from ksched.experiments.study.overrides import parse_overrides
     from ksched.report.analysis.precision import parse_target
 
     study = TraceStudy(
@@ -277,21 +279,10 @@ def compare(
         calls=calls,
         round_trips=round_trips,
         energy=tuple(energy or ()),
+        overrides=parse_overrides(overrides or ()),
     )
-    reading = table_options.TableOptions(
-        nodes=nodes,
-        usage=usage,
-        column=column,
-        unit=unit,
-        time_format=time_format,
-        timezone=timezone,
-        decimal=decimal,
-        gangs=gangs,
-        total=total,
-        preempt=preempt,
-        drop_faulty=drop_faulty,
-    )
-    with input_path(experiment, reading, output, dry_run=dry_run, verbose=verbose, buys_nodes=autoscale) as path:
+    given = compared_input(experiment, reading, study, output, dry_run=dry_run, verbose=verbose)
+    with given as (path, study):
         planner = _planner(path, study, data, yes, Purpose.VERDICT if until is None else Purpose.PRECISION)
         plan = _first_plan(planner, output, only, dry_run)
         primary = experiment_metrics(plan.experiment)
@@ -315,7 +306,7 @@ def compare(
                 figures = (plan.experiment.figures or None) if figures is None else figures
                 jobs = jobs or min(default_jobs(), len(plan.selected))
                 report_if_changed(sweep, figures=figures, jobs=jobs, verbose=verbose)
-    if policy or load or quota or autoscale or metric or price or baseline or calls:
+    if policy or load or quota or autoscale or metric or price or baseline or calls or study.overrides:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:
         print_timing(sweep)

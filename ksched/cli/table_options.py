@@ -1,109 +1,92 @@
-"""The options for reading a job table, which ``ksched traces import`` and ``ksched compare`` share."""
+"""The flags for reading a job table, which ``ksched traces import`` and ``ksched compare`` share."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
-from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from functools import wraps
+from typing import Annotated, Any, get_origin
 
 import typer
 
+from ksched.common.import_options import IMPORT_OPTIONS, ImportOption
 from ksched.errors import InputError
 
-if TYPE_CHECKING:
-    from ksched.traces.trace import Trace
-
-NodeFile = Annotated[
-    Path | None, typer.Option(metavar="FILE", help="Node table or sinfo output; default: proposed nodes.")
-]
-UsageFiles = Annotated[
-    list[Path] | None, typer.Option(metavar="FILE", help="Table of the pods' measured usage; repeatable.")
-]
-ColumnNames = Annotated[
-    list[str] | None,
-    typer.Option(
-        metavar="cpu=COLUMN",
-        help="Select a column that is not recognized by name; repeatable. "
-        "For the other tables, write nodes.cpu or usage.cpu_used.",
-    ),
-]
-ColumnUnits = Annotated[list[str] | None, typer.Option(metavar="memory=GiB", help="Unit of a column; repeatable.")]
-TimeFormat = Annotated[str | None, typer.Option(metavar="FORMAT", help="Date format, such as '%d.%m.%Y %H:%M'.")]
-Timezone = Annotated[
-    str | None, typer.Option(metavar="ZONE", help="Zone of times without an offset, such as Asia/Shanghai.")
-]
-DecimalMark = Annotated[
-    str | None, typer.Option(metavar="point|comma", help="Decimal mark; default: inferred per column.")
-]
-Gangs = Annotated[bool, typer.Option("--gangs", help="Gang-schedule the pods of each job.")]
-Totals = Annotated[
-    list[str] | None,
-    typer.Option(metavar="gpu", help="A request that is the total over the pods of a row, or none; repeatable."),
-]
-Preempt = Annotated[
-    bool | None, typer.Option("--preempt/--no-preempt", help="Whether higher priorities preempt; default: inferred.")
-]
-DropFaulty = Annotated[bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")]
+TableOptions = dict[str, Any]
+"""The import options that are set, by key."""
+TABLE_FLAGS = {option.parameter: option for option in IMPORT_OPTIONS.values() if not option.prefix}
 
 
-@dataclass(frozen=True, kw_only=True)
-class TableOptions:
-    """The value of each option. No field has a default, so that a command cannot omit one."""
+def with_table_flags(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the flags in place of its keyword ``reading``, which receives their :data:`TableOptions`."""
 
-    nodes: Path | None
-    usage: list[Path] | None
-    column: list[str] | None
-    unit: list[str] | None
-    time_format: str | None
-    timezone: str | None
-    decimal: str | None
-    gangs: bool
-    total: list[str] | None
-    preempt: bool | None
-    drop_faulty: bool
+    @wraps(command)
+    def with_flags(**arguments: Any) -> None:
+        flags = {name: arguments.pop(name) for name in TABLE_FLAGS}
+        command(**arguments, reading=_options_of(flags))
 
-    def given_flags(self) -> list[str]:
-        """Name the options that are set."""
-        flags = [f"--{name.replace('_', '-')}" for name, value in vars(self).items() if value]
-        if self.preempt is False:
-            flags.append("--no-preempt")
-        return flags
-
-    def read(self, jobs: Path, name: str | None = None) -> Trace:
-        """Import a job table."""
-        from ksched.traces import from_jobs
-
-        columns, node_columns, usage_columns = _pairs("--column", self.column)
-        units, node_units, usage_units = _pairs("--unit", self.unit)
-        return from_jobs(
-            jobs,
-            self.nodes,
-            name=name,
-            columns=columns,
-            units=units,
-            node_columns=node_columns,
-            node_units=node_units,
-            usage=self.usage or None,
-            usage_columns=usage_columns,
-            usage_units=usage_units,
-            time_format=self.time_format,
-            timezone=self.timezone,
-            decimal=self.decimal,
-            gangs=self.gangs,
-            totals=self.total or (),
-            preempt=self.preempt,
-            drop_faulty=self.drop_faulty,
-        )
+    signature = inspect.signature(command, eval_str=True)
+    parameters: list[inspect.Parameter] = []
+    for parameter in signature.parameters.values():
+        if parameter.name == "reading":
+            parameters += map(_parameter, TABLE_FLAGS.values())
+        else:
+            parameters.append(parameter)
+    with_flags.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
+    with_flags.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    return with_flags
 
 
-def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
-    """Split ``MEANING=VALUE`` options into those for jobs, for nodes and for usage."""
-    by_prefix: dict[str, dict[str, str]] = {"nodes.": {}, "usage.": {}, "": {}}
-    for text in given or ():
+def flag_of(key: str, value: object = None) -> str:
+    """Return the flag that gives an import option its value."""
+    name = IMPORT_OPTIONS[key].parameter.replace("_", "-")
+    return f"--no-{name}" if value is False else f"--{name}"
+
+
+def _parameter(option: ImportOption) -> inspect.Parameter:
+    flag = flag_of(option.key)
+    if option.type == bool | None:
+        flag += f"/{flag_of(option.key, False)}"
+    value_type = list[str] if get_origin(option.type) is dict else option.type
+    text = option.description[0].upper() + option.description[1:]
+    if get_origin(value_type) is list:
+        text += "; repeatable"
+    if prefixes := _prefixes(option):
+        text += f". For the other tables, begin with {' or '.join(prefixes).removesuffix('.')}"
+    default: bool | None = False
+    if value_type is not bool:
+        value_type |= None
+        default = None
+    annotation = Annotated[value_type, typer.Option(flag, metavar=option.metavar, help=f"{text}.")]  # type: ignore[valid-type]
+    return inspect.Parameter(option.parameter, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=annotation)
+
+
+def _prefixes(option: ImportOption) -> dict[str, str]:
+    """Map the prefixes in an option's flag to the keys that they select."""
+    sharing = (other for other in IMPORT_OPTIONS.values() if other.parameter == option.parameter)
+    return {other.prefix: other.key for other in sharing if other.prefix}
+
+
+def _options_of(flags: Mapping[str, Any]) -> TableOptions:
+    options: TableOptions = {}
+    for name, option in TABLE_FLAGS.items():
+        value = flags[name]
+        if get_origin(option.type) is dict:
+            options |= _pairs(option, value or ())
+        elif value or (value is False and option.type is not bool):
+            options[option.key] = value
+    return options
+
+
+def _pairs(option: ImportOption, texts: Sequence[str]) -> TableOptions:
+    """Split ``MEANING=VALUE`` flags into the options for jobs, for nodes and for usage."""
+    keys = _prefixes(option) | {"": option.key}
+    options: TableOptions = {}
+    for text in texts:
         meaning, equals, value = text.partition("=")
         if not equals:
-            raise InputError(f"{option} {text}: expected MEANING=VALUE", hint="for example cpu=plan_cpu")
-        prefix = next(filter(meaning.startswith, by_prefix))
-        by_prefix[prefix][meaning.removeprefix(prefix).strip()] = value.strip()
-    return by_prefix[""], by_prefix["nodes."], by_prefix["usage."]
+            problem = f"{flag_of(option.key)} {text}: expected MEANING=VALUE"
+            raise InputError(problem, hint=f"for example {option.metavar}")
+        prefix = next(filter(meaning.startswith, keys))
+        options.setdefault(keys[prefix], {})[meaning.removeprefix(prefix).strip()] = value.strip()
+    return options

@@ -10,10 +10,11 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
-from ksched.cli import prometheus_options, table_options
+from ksched.cli import prometheus_options
 from ksched.cli.options import Force
 from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
+from ksched.cli.table_options import TableOptions, with_table_flags
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 Output = Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace.")]
 
 
+@with_table_flags
 def import_trace(
     jobs: Annotated[
         list[Path],
@@ -32,20 +34,11 @@ def import_trace(
             help="CSV, Parquet, Excel, sacct output, accounting log, or a cluster dump: files, folders or -.",
         ),
     ],
-    nodes: table_options.NodeFile = None,
-    usage: table_options.UsageFiles = None,
     output: Annotated[
         Path | None, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace; default: its name.")
     ] = None,
-    column: table_options.ColumnNames = None,
-    unit: table_options.ColumnUnits = None,
-    time_format: table_options.TimeFormat = None,
-    timezone: table_options.Timezone = None,
-    decimal: table_options.DecimalMark = None,
-    gangs: table_options.Gangs = False,
-    total: table_options.Totals = None,
-    preempt: table_options.Preempt = None,
-    drop_faulty: table_options.DropFaulty = False,
+    *,
+    reading: TableOptions,
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
     keep_annotation: KeepAnnotation = None,
     force: Force = False,
@@ -55,25 +48,12 @@ def import_trace(
     Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN. Those for --usage take "usage.".
     """
     from ksched.cli.import_summary import print_summary
-    from ksched.traces import write_trace
+    from ksched.traces import from_jobs, write_trace
     from ksched.traces.known_files import dump_paths
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
 
-    reading = table_options.TableOptions(
-        nodes=nodes,
-        usage=usage,
-        column=column,
-        unit=unit,
-        time_format=time_format,
-        timezone=timezone,
-        decimal=decimal,
-        gangs=gangs,
-        total=total,
-        preempt=preempt,
-        drop_faulty=drop_faulty,
-    )
     if dump_paths(jobs):
-        if reading.given_flags():
+        if reading:
             hint = "a job table is one file; to change a trace, use ksched traces edit"
             raise InputError(
                 "a cluster dump takes only --output, --name, --keep-annotation and --force",
@@ -86,7 +66,7 @@ def import_trace(
     if keep_annotation:
         raise InputError("a job table has no annotations", where=str(jobs[0]), hint="leave out --keep-annotation")
     (table,) = jobs
-    trace = reading.read(table, name)
+    trace = from_jobs(table, name=name, **reading)
     folder = output or Path(trace.name)
     if output is None and folder.resolve() == table.resolve():  # logs often have no suffix
         folder = Path(f"{trace.name}-trace")

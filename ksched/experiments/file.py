@@ -39,6 +39,7 @@ from ksched.common.power import EnergyOptions
 from ksched.common.result_directory.axes import check_axis, check_value
 from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.errors import InputError, nearest
+from ksched.experiments.table_replicates import listed_tables, shared_name
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.question import RiskName
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
@@ -190,7 +191,7 @@ class ExperimentKeys(Options):
     policy: Any = Field(None, description="a policy fragment; default: the default profile")
     trace: Any = Field(
         None,
-        description="`path`, `name` or `generate`, with `edit`, `replicates` and `replay`",
+        description="`path`, `name`, `generate` or `jobs`, with `edit`, `replicates` and `replay`",
     )
     cluster: Any = Field(None, description="cluster options")
     seed: Any = Field(None, description="the random seed; default: 42, or one per replicate")
@@ -204,9 +205,14 @@ FILE = "experiment.yaml"
 
 def read_experiment_file(file: Path) -> Experiment:
     """Read an experiment as it is written. Raise InputError that names file, line and dotted path of a mistake."""
+    return read_experiment(experiment_document(file), file)
+
+
+def experiment_document(file: Path) -> Document:
+    """Read the keys of an experiment file, without checking them."""
     if not file.exists():
         raise InputError("there is no such experiment file", where=str(file), hint=_other_experiments(file))
-    return read_experiment(read_document(file, "experiment file"), file)
+    return read_document(file, "experiment file")
 
 
 def read_experiment(document: Document, file: Path) -> Experiment:
@@ -385,6 +391,7 @@ def _replicate_count(axes: dict[str, Axis]) -> int:
     fragments = [value.value for axis in axes.values() if axis.target == "trace" for value in axis.values]
     counts = [0]
     for fragment in fragments:
+        counts.append(len(listed_tables(fragment)))
         match fragment:
             case {"replicates": {"draws": int(count)} | {"windows": int(count)} | {"periods": int(count)}}:
                 counts.append(count)
@@ -407,7 +414,9 @@ def _single(document: Document, name: str, raw: Any) -> Axis:
     if name in _WORD_TARGETS:
         word = fragment if isinstance(fragment, str) and "${" not in fragment else name
         return Axis(name, name, (AxisValue(word, fragment, at),))
-    written = fragment.get("name") or fragment.get("path") or fragment.get("profile")
+    written = fragment.get("name") or fragment.get("path") or fragment.get("jobs") or fragment.get("profile")
+    if isinstance(written, list):
+        written = shared_name(written)
     if "generate" in fragment:
         written = "generated"
     shown = Path(written).stem if isinstance(written, str) and "${" not in written else name

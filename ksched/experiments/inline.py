@@ -5,22 +5,27 @@ Everything after that (planning, workers, re-simulation) sees an ordinary experi
 
 from __future__ import annotations
 
+import glob
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from types import UnionType
 from typing import Any
 
 import yaml
 
 from ksched import traces
 from ksched.common.csv_files import ROW_NAMES
-from ksched.common.documents import Document, load_documents
+from ksched.common.documents import Document, load_documents, validated
+from ksched.common.import_options import IMPORT_OPTIONS
+from ksched.errors import InputError
 from ksched.experiments.file import Experiment, is_trace_name, read_experiment
 from ksched.experiments.identity import sha256
 from ksched.framework.configure.private_copy import is_isolating
 from ksched.runs.policies.python_objects import DIGEST_LENGTH, PolicyInputs
 from ksched.traces import Trace
-from ksched.traces.known_files import dump_paths
+from ksched.traces.known_files import dump_paths, expand_wildcards, is_job_table
+from ksched.traces.table_source import ImportKeys, import_options
 
 
 class Inputs(PolicyInputs):
@@ -51,23 +56,49 @@ class Inputs(PolicyInputs):
             return {"profile": given}
         return self.submit(given)
 
-    def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
-        """Convert a job table, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment."""
+    def trace(self, given: Any, nodes: Any = None, options: Mapping[str, Any] | None = None) -> dict[str, Any]:
+        """Convert job tables, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment.
+
+        ``options`` are the import options of job tables.
+        """
+        options = dict(options or {})
+        if _is_job_tables(given):
+            given = {"jobs": given}
+        if isinstance(given, Mapping) and "jobs" in given:
+            if nodes is not None:
+                options["nodes"] = nodes
+            return self._imported(given, options)
+        if options:
+            raise InputError(f"{next(iter(options))}= applies only to a job table", hint="leave it out")
         if isinstance(given, Mapping):
             fragment = dict(self.plain(given))
         elif isinstance(given, Trace):
             fragment = {"path": self._store_trace(given)}
+        elif _is_list_of(given, Trace):
+            fragment = {"path": self.plain(given)}
         elif paths := dump_paths(given):
             from ksched.traces.formats.kubectl import load_dump
 
             fragment = {"path": self._store_trace(load_dump(paths))}
-        elif isinstance(given, str | os.PathLike) and not os.path.isfile(given):
-            fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
         else:
-            return {"path": self._store_trace(traces.from_jobs(given, nodes))}
+            fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
         if nodes is not None:
             fragment["edit"] = {**fragment.get("edit", {}), "nodes": self._nodes(nodes)}
         return fragment
+
+    def _imported(self, fragment: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+        """Import the job tables of a fragment, and name the stored traces in their place."""
+        for key in options.keys() & fragment.keys():
+            raise InputError(f"{key!r} is given both as an argument and in the workload", hint="keep one")
+        keys = {**fragment, **options}
+        if any(_has_placeholder(keys.get(key)) for key in ("jobs", *IMPORT_OPTIONS)):  # each cell imports its own
+            return dict(self.plain(keys))
+        tables = _job_tables(keys.pop("jobs"))
+        given = {key: keys.pop(key) for key in IMPORT_OPTIONS if key in keys}
+        files = {key: given.pop(key) for key in list(given) if IMPORT_OPTIONS[key].names_files}
+        checked = import_options(validated(ImportKeys, Document(self.plain(given))))
+        paths = [self._store_trace(traces.from_jobs(table, **files, **checked)) for table in tables]
+        return {"path": paths if len(paths) > 1 else paths[0], **self.plain(keys)}
 
     def plain(self, value: Any) -> Any:
         """Convert a value, at any depth, to what YAML can hold. A trace is stored, and becomes its path."""
@@ -98,6 +129,48 @@ class Inputs(PolicyInputs):
         if not folder.exists():
             traces.write_trace(trace, folder)
         return str(folder)
+
+
+def _is_list_of(value: Any, kind: type | UnionType) -> bool:
+    return isinstance(value, list | tuple) and bool(value) and all(isinstance(item, kind) for item in value)
+
+
+def _is_job_tables(given: Any) -> bool:
+    """Return whether a workload is one job table or several, in memory or in files."""
+    if isinstance(given, Mapping | Trace) or _is_list_of(given, Trace):
+        return False
+    if isinstance(given, str | os.PathLike):
+        if os.path.exists(given):
+            return os.path.isfile(given) and not dump_paths(given)
+        return glob.has_magic(os.fspath(given))
+    if _is_list_of(given, str | os.PathLike):
+        return all(is_job_table(Path(path)) for path in given)
+    return True
+
+
+def _job_tables(given: Any) -> list[Any]:
+    """List the tables that a value stands for. A list of records is one table."""
+    is_list = isinstance(given, list | tuple) and any(map(_is_table, given))
+    tables = []
+    for table in given if is_list else [given]:
+        if isinstance(table, str | os.PathLike):
+            tables += expand_wildcards([Path(table)])
+        else:
+            tables.append(table)
+    return tables
+
+
+def _is_table(item: Any) -> bool:
+    """Tell a table from a record."""
+    return isinstance(item, str | os.PathLike) or hasattr(item, "columns") or _is_list_of(item, Mapping)
+
+
+def _has_placeholder(value: Any) -> bool:
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if _is_list_of(value, str):
+        return any(map(_has_placeholder, value))
+    return isinstance(value, str) and "${" in value
 
 
 def _with_row_names(table: Any) -> Any:

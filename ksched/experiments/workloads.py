@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
@@ -14,12 +16,13 @@ from pydantic import Field
 
 from ksched.common.documents import validated
 from ksched.common.options import Options
-from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP, ResultDirectory
+from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, TABLE, WARMED_UP, ResultDirectory
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
 from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
+from ksched.experiments.table_replicates import TableSample, listed_tables, shared_name, table_label
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
@@ -36,26 +39,41 @@ from ksched.traces.edit.cells import cell_of
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.known_files import is_job_table
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.kubernetes.scheduler_names import scheduler_names
 from ksched.traces.named.named_workloads import named_workload_of, origin_of
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.replaying.service_identity import recorded_calls
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.table_source import import_options, table_source, with_import_keys
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
 from ksched.traces.usage_windows import has_pod_usage
 
 
+@with_import_keys
 class TraceFragment(Options):
     """The keys of a trace in an experiment file."""
 
-    path: str | None = Field(None, description="a trace's directory or a cluster dump, relative to the experiment file")
+    path: str | list[str] | None = Field(
+        None,
+        description="a trace's directory or a cluster dump, relative to the experiment file; several are replicates",
+    )
     name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
     generate: GeneratorConfig | None = Field(None, description="generator settings, in place of a path or name")
+    jobs: str | list[str] | None = Field(
+        None, description="a job table, read with the keys from `nodes` on; several are replicates"
+    )
     edit: TraceEdits = Field(default_factory=TraceEdits, description="edits to apply first (see trace-edits)")
     replicates: ReplicateOptions | None = Field(None, description="give each seed its own period, cell, window or draw")
     replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")
+
+    @property
+    def files(self) -> list[str]:
+        """The job tables or traces that it names by path. Seed *n* selects the *n*-th of several."""
+        named = self.jobs or self.path or []
+        return [named] if isinstance(named, str) else named
 
 
 @dataclass(frozen=True)
@@ -118,6 +136,8 @@ class Workloads:
         self._parts = cache(lambda source, edits, unit: describe_parts(self._build(source, edits).tables(), unit))
         self._scheduler_names = cache(lambda source: scheduler_names(replicates.build_trace(source, "", data)))
         self._summary = cache(self._summarize)
+        self._table_source = cache(lambda jobs, options: table_source(jobs, json.loads(options), folder))
+        self._samples: defaultdict[str, TableSample] = defaultdict(TableSample)
         self.nodes = cache(self._all_nodes)
 
     def resolve(self, fragment: Fragment, seed: int) -> RunWorkload:
@@ -136,7 +156,7 @@ class Workloads:
         """Measure a replay from a rollout on, with the replicas that are running then. Its first time is skipped."""
         if whole.replay["mode"] != "timestamp":  # the feature refuses that
             return whole
-        if fragment.data.get("replicates"):
+        if fragment.data.get("replicates") or listed_tables(fragment.data):
             problem = "each replicate would have other requests, but `right_sizing` rolls out one set"
             raise InputError(problem, where=fragment.where(("replicates",)), hint="use seeds, or remove `right_sizing`")
         trace = self.load(whole.trace)
@@ -184,6 +204,8 @@ class Workloads:
         model = validated(TraceFragment, fragment)
         _require_one_source(model, fragment.where())
         edits, options = model.edit.located(self._folder), model.replicates
+        if len(model.files) > 1:
+            return self._one_of_tables(fragment, model, seed)
         with _located(fragment):
             unit = self._resampled_unit(model)
             source = self._source(model, seed if options and options.draws and not unit else None)
@@ -226,6 +248,20 @@ class Workloads:
             return replace(found, replicate=found.replicate | {"resampled": unit, "label": label} | parts)
         return found
 
+    def _one_of_tables(self, fragment: Fragment, model: TraceFragment, seed: int) -> RunWorkload:
+        """Return the whole replay of the table that a seed selects."""
+        key = "jobs" if model.jobs else "path"
+        if model.replicates:
+            hint = "leave it out: the test is across the tables"
+            raise InputError("several tables are replicates already", where=fragment.where(("replicates",)), hint=hint)
+        _check_seed(seed, len(model.files), "tables", fragment.where((key,)))
+        whole = self._resolve(fragment.with_keys({key: model.files[seed - 1]}), seed)
+        label = table_label(model.files, seed)
+        sample = self._samples[canonical_json(fragment.data)]
+        warnings = sample.add(seed, label, self.load(whole.trace), fragment.where((key,)))
+        summary = replace(whole.trace, name=shared_name(model.files), records=(*whole.trace.records, *warnings))
+        return replace(whole, trace=summary, replicate={"kind": TABLE, "index": seed, "label": label})
+
     def is_replayed_whole(self, fragment: Fragment) -> bool:
         """Return whether a trace is replayed beside its replicates. A mistake is left to :meth:`resolve`."""
         try:
@@ -249,13 +285,17 @@ class Workloads:
     def _source(self, model: TraceFragment, draw: int | None) -> str:
         if model.generate is not None:
             return replicates.generated_source(model.generate, draw)
-        source = model.name or self._trace_at(model.path or "")
+        if model.jobs:
+            return self._table_source(model.files[0], canonical_json(import_options(model)))
+        source = model.name or self._trace_at("".join(model.files[:1]))
         generator = None if draw is None else self._generator(source)
         return source if generator is None else replicates.generated_source(generator, draw)
 
     def _trace_at(self, path: str) -> str:
         """Resolve a path against the experiment's folder. If no trace is there, treat it as a trace name."""
         folder = (self._folder / path).resolve()
+        if folder.is_file() and is_job_table(folder):
+            raise InputError("is a table, not a trace", where=str(folder), hint=f"write 'trace: {{jobs: {path}}}'")
         holds_results = ResultDirectory(folder).plan_file.is_file()
         if Path(path).name == path and (holds_results or not folder.exists()):
             return path
@@ -369,8 +409,13 @@ def _allows_cells(trace: Trace) -> bool:
 
 
 def _require_one_source(model: TraceFragment, where: str) -> None:
-    if sum(source is not None for source in (model.path, model.name, model.generate)) != 1:
-        raise InputError("a trace has either a 'path' or a 'name', or 'generate'", where=where)
+    if sum(source is not None for source in (model.path, model.name, model.generate, model.jobs)) != 1:
+        raise InputError("a trace has either a 'path' or a 'name', or 'generate' or 'jobs'", where=where)
+    if model.path == [] or model.jobs in ([], ""):
+        raise InputError("the trace names no file", where=where)
+    if model.jobs is None and (options := import_options(model)):
+        hint = "name the table under 'jobs', or change the trace with 'edit'"
+        raise InputError(f"{next(iter(options))!r} applies only to a job table", where=where, hint=hint)
 
 
 def _with_cell(edits: TraceEdits, model: TraceFragment, seed: int) -> TraceEdits:
@@ -430,10 +475,11 @@ def _separate_period(whole: RunWorkload, trace: Trace, options: ReplicateOptions
     return replace(whole, trace=replace(whole.trace, content_hash=content_hash, window=window), replicate=replicate)
 
 
-def _check_seed(seed: int, windows: int, noun: str = "windows") -> None:
+def _check_seed(seed: int, windows: int, noun: str = "windows", where: str | None = None) -> None:
     if not 1 <= seed <= windows:
         raise InputError(
             f"seed {seed} selects none of the {windows} {noun}",
+            where=where,
             hint=f"use seeds from 1 to {windows}; without a 'seed' key, give all traces the same number",
         )
 

@@ -392,7 +392,7 @@ def _default_metric(keys: dict[str, Any], data: Path | str | None) -> str:
     with suppress(InputError, ValidationError):  # the workers report a mistake with its key
         given = TraceFragment.model_validate(fragment)
         if given.path:
-            trace = load_trace(Path(given.path), data=data)
+            trace = load_trace(Path(given.files[0]), data=data)
             traits = question_traits(trace)
             replay["mode"] = trace.manifest.replay_mode
         replay |= given.replay.model_dump(include={"mode", "resource"}, exclude_none=True)
@@ -434,9 +434,9 @@ def _prepared(trace: dict[str, Any], *, data: Path | str | None, keeps_decisions
     with suppress(InputError, ValidationError):  # the workers report a mistake with its key
         given = TraceFragment.model_validate(trace)
         reads_files = given.edit.join or given.edit.nodes or isinstance(given.edit.prices, str)
-        if given.name or (given.path and reads_files):
+        if given.name or (given.path and len(given.files) == 1 and reads_files):
             folder = None if data is None else Path(data)
-            whole = load_trace(given.name or Path(given.path or ""), data=folder)
+            whole = load_trace(given.name or Path(given.files[0]), data=folder)
             if whole.manifest.generator is None:
                 edited = edit_trace(whole, given.edit.located(Path.cwd()), data=folder)
                 return Inputs().trace(edited) | {key: trace[key] for key in ("replay", "replicates") if key in trace}

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -181,6 +182,19 @@ def is_job_table(path: Path) -> bool:
         return False
     # Both tables and experiment files may have any other suffix, or none.
     return not _EXPERIMENT_KEY.search(_beginning(path))
+
+
+def expand_wildcards(paths: Iterable[Path]) -> list[Path]:
+    """Replace each pattern by its files in the order of their names, since the shells of Windows do not."""
+    expanded = []
+    for path in paths:
+        if os.path.exists(path) or not glob.has_magic(str(path)):
+            expanded.append(path)
+        elif matches := sorted(glob.glob(str(path))):
+            expanded += map(Path, matches)
+        else:
+            raise InputError("no file matches this pattern", where=str(path))
+    return expanded
 
 
 def dump_paths(source: object) -> list[Path]:

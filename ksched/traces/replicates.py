@@ -24,6 +24,7 @@ from ksched.traces.known_files import dump_paths
 from ksched.traces.named.named_workloads import DAY_S, NamedWorkload, named_workload_of
 from ksched.traces.named.workload_cache import cached_trace
 from ksched.traces.sources import load_trace, provide_files, workload_named
+from ksched.traces.table_source import TABLES, import_source
 from ksched.traces.times import arrival_times, first_submission, observed_end
 from ksched.traces.trace import Trace
 from ksched.units import US_PER_HOUR
@@ -181,6 +182,8 @@ def _edited_trace(source: str, edits: str, data: Path | None) -> Trace:
         from ksched.traces.generate import generate  # imports scipy
 
         trace = generate(GeneratorConfig.model_validate_json(source.removeprefix(GENERATED)))
+    elif source.startswith(TABLES):
+        trace = import_source(source)
     else:
         trace = load_trace(source, data=data)
     return edit_trace(trace, TraceEdits.model_validate_json(edits), data=data) if edits else trace

@@ -10,12 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import merge
+from ksched.common.import_options import IMPORT_OPTIONS
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
 from ksched.experiments.evaluation.result import Evaluation
 from ksched.experiments.executors import PROCESSES, default_jobs
-from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.file import SEED, Experiment, ExperimentKeys
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan
 from ksched.experiments.store import ResultStore
@@ -60,6 +61,7 @@ def evaluate(
         policies: Policies by label, a list of policies, or one to compare with the default profile. A policy is a
             plugin (name, class or instance), a list of plugins, a profile file, or the mapping used in YAML.
         workload: A job table or its file, a Trace, a trace's name or folder, or the mapping used in YAML.
+            A list of job tables, files or Traces gives the replicates, each of which is replayed once.
         nodes: A node table or its file. For a trace, also a count or a share such as "50%".
         metrics: Further metrics: functions of a run's tables, or their references.
         output: The result directory. By default results are deleted when Python exits.
@@ -71,8 +73,9 @@ def evaluate(
         isolate: Whether each run gets its own copy of the policy. With False, your own objects run in this process,
             one run after another, for debugging and online learning. Such runs are never reused or simulated again.
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
-            a list or range. With ``defaults="auto"``, ksched chooses the other keys as ``ksched compare TRACE`` does,
-            and ``baseline`` and ``rivals`` may name policies that are not listed.
+            a list or range. A job table also takes its import options, such as ``columns``; its table of ``usage``
+            goes into the mapping, beside ``jobs``. With ``defaults="auto"``, ksched chooses the other keys as
+            ``ksched compare TRACE`` does, and ``baseline`` and ``rivals`` may name policies that are not listed.
 
     Returns:
         The results.
@@ -209,11 +212,13 @@ def _experiment_keys(inputs: Inputs, policies: Any, workload: Any, nodes: Any, k
     if isinstance(keys.get("baseline"), str):
         keys["baseline"] = {"policy": keys["baseline"]}
     options = {key: keys.pop(key) for key in _TRACE_KEYS if key in keys}
+    # A name that is also a top-level key, such as `usage`, keeps that meaning.
+    reading = {key: keys.pop(key) for key in IMPORT_OPTIONS if key in keys and key not in ExperimentKeys.model_fields}
     if "trace" in axes:
         labelled = _labelled(axes["trace"])
-        axes["trace"] = {label: merge(inputs.trace(one, nodes), options) for label, one in labelled.items()}
+        axes["trace"] = {label: merge(inputs.trace(one, nodes, reading), options) for label, one in labelled.items()}
     else:
-        keys["trace"] = merge(inputs.trace(keys.get("trace", workload), nodes), options)
+        keys["trace"] = merge(inputs.trace(keys.get("trace", workload), nodes, reading), options)
     if keys.get("defaults") == "auto":
         return _with_roles(keys | {"axes": axes}, policies)
     if not isinstance(policies, Mapping | list | tuple):

@@ -29,6 +29,7 @@ from ksched.framework.configure.private_copy import own_copy
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.runs.run_spec import RunSpec, SchedulerSource
+from ksched.traces.table_source import source_name
 
 
 def one_cell(experiment: Experiment, axes: Mapping[str, str]) -> Experiment:
@@ -188,7 +189,7 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
             # The same price list now gives a table with more facts, so only the decisions can show a change.
             trace = trace | {"content_hash": planned.trace["content_hash"]}
     if planned.trace["content_hash"] != trace["content_hash"]:
-        raise InputError("the trace changed after the run", where=planned.trace_source)
+        raise InputError("the trace changed after the run", where=source_name(planned.trace_source))
     try:
         cluster = ClusterOptions.model_validate(recorded["cluster"] | {"kubernetes": kubernetes_of(facts)})
     except ValueError as error:

@@ -10,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
 from ksched.experiments.plan import Plan
@@ -90,7 +91,7 @@ class FirstReplays:
         plan = self._plan(self._study.experiment)
         wanted: dict[str, Collection[str]] = {"policy": self._deciding_policies()}
         # Without arrival times, each seed has another order, and only some may leave a pod without a node.
-        if not any(spec.config.get("replicate") for spec in plan.selected):
+        if self._every_table() or not any(spec.config.get("replicate") for spec in plan.selected):
             wanted[SEED] = plan.experiment.axis_values[SEED]
         return any(crowded_out_share(replay) >= FEW_WAITING for replay in first_replays(plan, self._run, wanted))
 
@@ -107,11 +108,17 @@ class FirstReplays:
         return all(batch_end_us(replay) is not None for replay in self._of_baseline())
 
     def _of_baseline(self) -> list[RunTables]:
-        return self._replays({axis: [value] for axis, value in self._study.experiment.baseline.items()})
+        baseline = {axis: [value] for axis, value in self._study.experiment.baseline.items()}
+        return self._replays(baseline | self._every_table())
+
+    def _every_table(self) -> dict[str, list[str]]:
+        """Select all seeds if they are job tables, since the order of the files must not decide the question."""
+        plan = self._plan(self._study.experiment)
+        return {SEED: plan.experiment.axis_values[SEED]} if has_periods(plan, TABLE) else {}
 
     def _others_wait(self) -> bool:
         leading = {*self._study.experiment.axis_values["policy"][:2], *self._study.studied}
-        return any(map(waiting_share, self._replays({"policy": leading})))
+        return any(map(waiting_share, self._replays({"policy": leading, **self._every_table()})))
 
     def _stops(self) -> Stops:
         replays = self._replays({"policy": self._study.studied})

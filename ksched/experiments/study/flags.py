@@ -14,6 +14,8 @@ from ksched.common.result_directory.layout import RUN_COLUMNS
 from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
 from ksched.experiments.study.arguments import parse_arguments, parse_values, targets_of
+from ksched.experiments.study.overrides import Overridden, Override
+from ksched.experiments.table_replicates import shared_name
 from ksched.framework.configure import registry
 from ksched.runs.policies import names_of
 from ksched.runs.policies.names import WITH_PREFERENCES, absolute_reference, fragment_of_names, implied_estimates
@@ -47,6 +49,8 @@ class TraceStudy:
         calls: The table of calls between services.
         round_trips: The table of round trips between zones or regions.
         energy: Options of the power model, as for ``--energy``.
+        overrides: Further keys of the experiment, as for ``--set``.
+        replicates: The folders of further traces, which are replicates together with the first.
     """
 
     policies: tuple[str, ...] = ()
@@ -63,6 +67,13 @@ class TraceStudy:
     calls: Path | None = None
     round_trips: Path | None = None
     energy: tuple[str, ...] = ()
+    overrides: tuple[Override, ...] = ()
+    replicates: tuple[Path, ...] = ()
+
+    @property
+    def buys_nodes(self) -> bool:
+        """Whether an autoscaler may add nodes."""
+        return self.autoscales or any("autoscaling" in override.path for override in self.overrides)
 
     def as_keys(self) -> dict[str, str]:
         """Return the options that are set, and how an experiment file says the same."""
@@ -122,14 +133,21 @@ def _set_key(keys: dict[str, Any], path: tuple[str, ...], value: Any) -> None:
     keys[path[-1]] = value
 
 
+def _is_from_options(given: Experiment) -> bool:
+    document = given.document
+    if isinstance(document, Overridden):
+        document = document.base
+    return isinstance(document, _Options)
+
+
 def advice(given: Experiment, option: str, key: str) -> str:
     """Word a setting as the user of an experiment would write it."""
-    return option if isinstance(given.document, _Options) else f"`{key}`"
+    return option if _is_from_options(given) else f"`{key}`"
 
 
 def title_of(given: Experiment) -> str:
     """Return the comment with which the resolved form of an experiment begins."""
-    return FIRST_LINE if isinstance(given.document, _Options) else "# The experiment with the choices of its defaults."
+    return FIRST_LINE if _is_from_options(given) else "# The experiment with the choices of its defaults."
 
 
 def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None) -> Experiment | None:
@@ -153,6 +171,9 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
         folder = Path()
     else:
         return None
+    if study.replicates:
+        fragment = {"path": [str(trace.resolve()) for trace in (path, *study.replicates)]}
+        name = shared_name(fragment["path"])
     keys = _Options({"name": experiment_name(name), "defaults": "auto", "axes": {}, "trace": fragment}, str(path))
     _set_policies(keys, study)
     _set_traffic(keys, study)
@@ -163,7 +184,10 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
         keys.set("--draws", ("trace", "replicates"), {"draws": study.draws})
     if study.loads or study.autoscales or study.prices or study.quotas:
         _set_timed_options(keys, study, load_trace(path, data=data))
-    return read_experiment(keys, folder / FILE)
+    if not study.overrides:
+        return read_experiment(keys, folder / FILE)
+    reserved = keys.options | {("trace", key): "the argument" for key in ("path", "name")}
+    return read_experiment(Overridden(keys, study.overrides, reserved), folder / FILE)
 
 
 def experiment_name(name: str) -> str:

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Any
 from ksched.common.result_directory.layout import ResultDirectory
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES
-from ksched.experiments.file import FILE, Experiment, read_experiment_file
+from ksched.experiments.file import FILE, Experiment, experiment_document, read_experiment, read_experiment_file
 from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.specs import one_cell
 from ksched.experiments.plan import make_plan
 from ksched.experiments.store import ResultStore
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.flags import FIRST_LINE, TraceStudy, experiment_of_trace
+from ksched.experiments.study.overrides import Overridden
 from ksched.experiments.study.planner import Planner, run_in_scratch, to_stderr
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, default_output, warn_of_private_changes
@@ -58,7 +59,10 @@ def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | N
         _refuse_table(file)
     for option, hint in (study or TraceStudy()).as_keys().items():
         raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
-    return read_experiment_file(file)
+    document = experiment_document(file)
+    if study is not None and study.overrides and isinstance(document.data, dict):
+        document = Overridden(document, study.overrides, {})
+    return read_experiment(document, file)
 
 
 def _refuse_table(file: Path) -> None:

@@ -84,6 +84,11 @@ class GivenTrace:
         return self.mode == "timestamp"
 
     @property
+    def has_tables(self) -> bool:
+        """Whether it lists several tables as its replicates. The first stands for all."""
+        return len(self.keys.files) > 1
+
+    @property
     def is_recorded_batch(self) -> bool:
         """Whether it is a log of jobs that run to completion."""
         if self.is_generated or is_cluster(self.trace) or not self.is_timed:
@@ -106,7 +111,7 @@ class GivenTrace:
         """The number of draws that the user asked for, if they can only be orders; otherwise 0."""
         match self.values("replicates"):
             case [{"draws": int(count), **others}] if count > 0 and not others and self.has_open_order:
-                return count
+                return 0 if self.has_tables else count
         return 0
 
     @cached_property
@@ -227,6 +232,8 @@ class Request:
     def suits_rollout(self) -> bool:
         """Whether the defaults would roll out the requests of a policy."""
         if not (self.is_timed and self.traits.has_lasting_usage):
+            return False
+        if any(given.has_tables for given in self.traces):
             return False
         if any("right_sizing" in cell.cluster.data for cell in self.cells):
             return False

@@ -191,8 +191,8 @@ def _collect_pair(
     baseline: str,
     known: Mapping[str, Metric],
 ) -> None:
-    if tables.run.replicate.get("kind", WARMED_UP) != WARMED_UP:
-        collected.replicate_kinds[key[0]] = tables.run.replicate["kind"]
+    if tables.run.replicate_kind != WARMED_UP:
+        collected.replicate_kinds[key[0]] = tables.run.replicate_kind
     collected.runs[key] = tables.run
     collected.values[key] = _values(collected, tables, known)
     if reference is not None and reference is not tables:

@@ -110,8 +110,8 @@ class Comparison:
         refusals: Why a (policy, workload) placed no pod. Only its numbers of pods and jobs are compared.
         work: The work done, by (policy, workload) and seed.
         profiles: Each workload's size and load in each of the baseline's runs.
-        replicate_kinds: "period", "separate period", "cell", "window" or "draw" for each workload that the seed
-            selects.
+        replicate_kinds: "period", "separate period", "cell", "window", "table" or "draw" for each workload that the
+            seed selects.
         variants: The axes whose values make variants of policies.
         continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
             ``per_replay`` then hold the value of all windows measured together. Periods are such windows.

@@ -33,7 +33,7 @@ from ksched.common.accounting import derive_accounts, held_node, states
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.common.result_directory.frames import to_pandas
-from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLES, read_json
+from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP, read_json
 from ksched.errors import InputError
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.job_classes import classify_jobs, positions
@@ -107,8 +107,18 @@ class Run:
 
     @property
     def replicate(self) -> Mapping[str, Any]:
-        """The window or draw of the workload that the seed selects; empty if all seeds replay one workload."""
-        return self.config.get("replicate") or {}
+        """The window or draw of the workload that the seed selects; empty if the run is measured as a whole trace."""
+        return {} if self.replicate_kind == TABLE else self.config.get("replicate") or {}
+
+    @property
+    def replicate_kind(self) -> str:
+        """What the seed selects, such as "draw" or "table"; "seed" if all seeds replay one workload."""
+        return str((self.config.get("replicate") or {}).get("kind", WARMED_UP))
+
+    @property
+    def replicate_label(self) -> str:
+        """The name of what the seed selects, such as "draw 3"; "" if it selects nothing."""
+        return str((self.config.get("replicate") or {}).get("label", ""))
 
     @property
     def is_window_of_replay(self) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from statistics import fmean
 
 from ksched.common import nouns
-from ksched.common.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_PERIOD, read_json
+from ksched.common.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_PERIOD, TABLE, read_json
 from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
@@ -25,6 +25,7 @@ _DAY_US = 86_400_000_000
 _VARIED = {
     SEPARATE_PERIOD: "separate periods of the trace",
     CELL: "disjoint cells of the trace",
+    TABLE: "job tables, each replayed once",
     "period": "periods of the trace",
     "window": "windows of the trace",
     "draw": "draws of the generator",
@@ -48,9 +49,9 @@ def describe_workload(comparison: Comparison, workload: str, *, with_load: bool 
     jobs, pods, nodes, span = (
         fmean(getattr(p, name) for p in profiles) for name in ("jobs", "pods", "nodes", "span_s")
     )
-    if run.replicate and workload in comparison.replicate_kinds:
-        per_replicate = "" if workload in comparison.of_whole_replays else f", mean per {run.replicate['kind']}"
-        text += f", measured {run.replicate['kind']}s" if workload in comparison.continuous else per_replicate
+    if run.replicate_label and workload in comparison.replicate_kinds:
+        per_replicate = "" if workload in comparison.of_whole_replays else f", mean per {run.replicate_kind}"
+        text += f", measured {run.replicate_kind}s" if workload in comparison.continuous else per_replicate
     text += f": {nouns.count(round(jobs), 'job', ',')} ({nouns.count(round(pods), 'pod', ',')})"
     text += f" on {nouns.count(round(nodes), 'node', ',')} of {_sizes(profiles[0].sizes)}"
     text += f", submitted over {scale('s', span).value(span)}." if span else "."

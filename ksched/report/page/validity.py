@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pandas as pd
 
+from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import Rank, WarningRecord, of_kind, unseen
@@ -199,8 +200,8 @@ def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRec
                 continue
             text = warning.message
             # Each replay repeats a warning with its own counts.
-            if run.replicate and not run.replicate.get("continuous"):
-                text = examples.setdefault(warning.gist, f"{text} (as seen in {run.replicate['label']})")
+            if run.replicate_label and not run.is_window_of_replay:
+                text = examples.setdefault(warning.gist, f"{text} (as seen in {run.replicate_label})")
             concerned.setdefault(WarningRecord(warning.kind, text, warning.subject, warning.rank), {})[cell] = None
     messages = []
     for warning, cells in concerned.items():
@@ -312,7 +313,7 @@ def unreachable(replicates: int, tests: int, name: str, is_resampled: bool = Fal
 
 def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
     """Test whether the values of some workload are those of windows or draws, and not of a whole replay."""
-    return any(runs[0].replicate for workload in workloads for runs in comparison.runs[workload].values())
+    return any(runs[0].replicate_label for workload in workloads for runs in comparison.runs[workload].values())
 
 
 def _windows(comparison: Comparison) -> list[str]:
@@ -371,7 +372,7 @@ def tested_text(comparison: Comparison) -> str:
 
 def describe_seed_variation(comparison: Comparison) -> str:
     """State what the confidence intervals cover."""
-    labels = dict.fromkeys(str(run.replicate["label"]) for run in comparison.results.finished if run.replicate)
+    labels = dict.fromkeys(run.replicate_label for run in comparison.results.finished if run.replicate_label)
     if not comparison.replicate_kinds:
         return "Intervals cover variation between seeds, not between workloads."
     labels.pop("the trace itself", None)
@@ -380,6 +381,8 @@ def describe_seed_variation(comparison: Comparison) -> str:
             "Intervals cover the luck of one recording: its draws give the standard error, which more "
             "draws do not lower. They do not cover periods with other users or another load."
         )
+    if comparison.replicate_name == TABLE:
+        return f"Intervals cover variation between the job tables ({'; '.join(labels)}), each replayed once."
     return (
         f"Intervals cover variation between {comparison.replicate_name}s ({'; '.join(labels)}). Time averages cover "
         "each measurement interval, and job metrics the jobs submitted in it."

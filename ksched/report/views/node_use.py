@@ -266,9 +266,7 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
     if not any(map(len, bars.values())):
         return None
     first = runs[shown[0]]
-    replicate = (
-        "whole replay" if workload in comparison.continuous else first.replicate.get("label", f"seed {first.seed}")
-    )
+    replicate = "whole replay" if workload in comparison.continuous else first.replicate_label or f"seed {first.seed}"
     caption = f"One bar per pod, coloured by job ({replicate}); a red end marks an interruption."
     if len(shown) < len(runs):
         caption += f" Limited to the first {len(shown)} of {len(runs)} policies."

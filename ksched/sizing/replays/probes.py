@@ -21,6 +21,7 @@ from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.progress import show_import_notes
 from ksched.experiments.sweep import run_on
+from ksched.experiments.table_replicates import listed_tables
 from ksched.question import has_node_groups
 from ksched.report.metrics.registry import Metric
 from ksched.sizing.replays.search import Probe, Scale, boundary, check_around
@@ -131,6 +132,7 @@ class _Study:
         self.notes += [choice.reason for choice in plan.choices]
         self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
         is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
+        is_replicated |= bool(listed_tables(self._trace))
         if (self._trace.get("replicates") or {}).get("cells") and vary == "nodes":
             hint = (
                 "plan for one cell with `edit: {cell: [1, 8]}` and `replicates: null`, or for all with the latter alone"

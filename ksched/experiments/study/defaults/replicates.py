@@ -71,7 +71,7 @@ def choose_replicates(
             # The cells of a named workload stay, since they set the size of its cluster.
             yield Setting("trace.replicates", given.own_cells if given.is_timed else None, None, of=given.name)
     yield from _draws_as_seeds(request, shuffled)
-    if any(given.values("replicates") for given in request.traces):
+    if any(given.values("replicates") or given.has_tables for given in request.traces):
         return
     if request.has_seeds:  # they break ties, or select the cells of a named workload
         for given in request.traces:

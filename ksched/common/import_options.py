@@ -1,0 +1,64 @@
+"""The options for importing a job table, declared once for commands, experiment files and ``ksched.evaluate``.
+
+Each is a keyword of :func:`ksched.traces.from_jobs`. This module imports no library, since ``ksched --help`` reads it.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, NamedTuple
+
+
+class ImportOption(NamedTuple):
+    """A keyword of ``from_jobs``, which is also a key of a trace in an experiment file.
+
+    Attributes:
+        key: The keyword.
+        type: ``Path``, ``str``, a list of either, ``dict[str, str]``, ``bool``, or ``bool | None`` if it is inferred.
+        description: What it sets, as a phrase.
+        metavar: The example of a value in a command's help.
+        flag: The name of its flag without dashes, if that is not the key.
+        prefix: What precedes its names in a flag that it shares, as in ``--column nodes.cpu=COLUMN``.
+    """
+
+    key: str
+    type: Any
+    description: str
+    metavar: str | None = None
+    flag: str = ""
+    prefix: str = ""
+
+    @property
+    def parameter(self) -> str:
+        """The name of its flag as a parameter of a command."""
+        return (self.flag or self.key).replace("-", "_")
+
+    @property
+    def names_files(self) -> bool:
+        """Whether its value is a path or a list of paths. In Python, these may be tables in memory."""
+        return self.type in (Path, list[Path])
+
+
+_BY_NAME = dict[str, str]
+IMPORT_OPTIONS = {
+    option.key: option
+    for option in (
+        ImportOption("nodes", Path, "node table or sinfo output; default: proposed nodes", "FILE"),
+        ImportOption("usage", list[Path], "table of the pods' measured usage", "FILE"),
+        ImportOption("columns", _BY_NAME, "select a column that is not recognized by name", "cpu=COLUMN", "column"),
+        ImportOption("node_columns", _BY_NAME, "like `columns`, for the nodes", flag="column", prefix="nodes."),
+        ImportOption("usage_columns", _BY_NAME, "like `columns`, for the usage", flag="column", prefix="usage."),
+        ImportOption("units", _BY_NAME, "unit of a column", "memory=GiB", "unit"),
+        ImportOption("node_units", _BY_NAME, "like `units`, for the nodes", flag="unit", prefix="nodes."),
+        ImportOption("usage_units", _BY_NAME, "like `units`, for the usage", flag="unit", prefix="usage."),
+        ImportOption("time_format", str, "date format, such as '%d.%m.%Y %H:%M'", "FORMAT"),
+        ImportOption("timezone", str, "zone of times without an offset, such as Asia/Shanghai", "ZONE"),
+        ImportOption("decimal", str, "decimal mark; default: inferred per column", "point|comma"),
+        ImportOption("gangs", bool, "gang-schedule the pods of each job"),
+        ImportOption(
+            "totals", list[str], "a request that is the total over the pods of a row, or none", "gpu", "total"
+        ),
+        ImportOption("preempt", bool | None, "whether higher priorities preempt; default: inferred"),
+        ImportOption("drop_faulty", bool, "drop invalid rows, such as an end before the start"),
+    )
+}
