@@ -11,7 +11,7 @@ from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.import_notes import import_notes
 from ksched.traces.jobs.kept_columns import check_dropped
-from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table
+from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
 from ksched.traces.jobs.table_files import Table
 from ksched.traces.trace import Trace
 
@@ -97,6 +97,7 @@ def from_jobs(
     options.check(has_usage=usage is not None)
     clock = Clock(time_format, timezone, strict=options.infers)
 
+    jobs, nodes = separate_sheets(jobs, nodes)
     table = read_job_table(jobs, columns or {}, units or {}, options)
     del jobs  # free the source of a large table
     matched = match_columns(table, usage, clock, options)

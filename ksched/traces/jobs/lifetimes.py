@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import chain
 
+import numpy as np
 import pandas as pd
 
 from ksched.common.csv_files import column_key
@@ -20,10 +21,12 @@ from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.header_words import has_term, split_header
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.usual_columns import Taken, assign, column_option, match_words
-from ksched.traces.jobs.vocabulary import AT_ONCE, MEANINGS, suggests
-from ksched.traces.rows import Rows, matches
+from ksched.traces.jobs.vocabulary import AT_ONCE, MEANINGS, UNITS, suggests
+from ksched.traces.rows import Array, Rows, matches
 
 _MIN_ROWS_FOR_TREND = 6
+_SMALL_SHARE = 0.1
+"""A run time below this share of a job's lifetime is doubtful, since the job would have waited for all the rest."""
 
 
 def add_times(
@@ -105,7 +108,33 @@ def _choose_run(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) 
     # End minus start is the better source, unless the clock is too coarse for it.
     if "start" in taken and (spans > 0).mean() > 0.5:
         return None
+    shares = _shares_of_lifetime(rows, run, taken)
+    if not len(shares) or np.median(shares) >= _SMALL_SHARE:
+        return run
+    end = taken["end"].column
+    problem = f"far below the time from submission to {end}"
+    # Even in a long queue, the first jobs wait little.
+    if shares.max() < _SMALL_SHARE:
+        text = f"{problem}, so not read; if it is the run time, give {column_option('run', run.column)}"
+        rows.warn(run.column, "doubtful-column", text)
+        return None
+    text = f"read as the run time, but mostly {problem}; to ignore it, give {column_option('end', end)}"
+    rows.warn(run.column, "doubtful-column", text)
     return run
+
+
+def _shares_of_lifetime(rows: Rows, run: Taken, taken: Mapping[str, Taken]) -> Array:
+    """Divide the run times by end minus submission, where both are known."""
+    spans = recorded_spans(rows, taken)
+    cleaned = _cleaned(rows, run)
+    seconds = amounts(cleaned, run)[0]
+    end = taken["end"]
+    if run.unit and end.unit is None and matches(rows.text(end.column).drop_null(), r"^[-\d.,]+$").all():
+        # Bare times may be in the run time's unit.
+        seconds = np.fmax(seconds, seconds / UNITS["duration"][run.unit])
+    is_known = (seconds > 0) & (spans > 0)
+    shares: Array = seconds[is_known] / spans[is_known]
+    return shares
 
 
 def _choose_deadline(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:

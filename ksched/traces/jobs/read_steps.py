@@ -20,12 +20,13 @@ from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.pod_lists import lacks_times, take_times_from_usage
 from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, settle_columns, settle_rows
-from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, translate_sacct
+from ksched.traces.jobs.sheets import job_and_node_sheets, shared_workbook
+from ksched.traces.jobs.slurm import SACCT_FIELDS, SINFO_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usage_files import usage_tables
-from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NAMING
+from ksched.traces.jobs.usual_columns import Taken, UsualHeaders, assign, usual_names
+from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NAMING, NODE_COLUMNS
 from ksched.traces.rows import Rows
 
 
@@ -101,12 +102,23 @@ class MatchedNodes(NamedTuple):
     largest: Mapping[str, float]
 
 
+def separate_sheets(jobs: Table, nodes: Table | None) -> tuple[Table, Table | None]:
+    """Give each table its own sheet if both are in one workbook."""
+    workbook = shared_workbook(jobs, nodes)
+    if workbook is None:
+        return jobs, nodes
+    return job_and_node_sheets(workbook, _job_headers(), usual_names(NODE_COLUMNS, SINFO_FIELDS))
+
+
+def _job_headers() -> UsualHeaders:
+    return usual_names(JOB_COLUMNS, SACCT_FIELDS | system_columns())
+
+
 def read_job_table(
     jobs: Table, columns: Mapping[str, str], units: Mapping[str, str], options: ImportOptions
 ) -> JobTable:
     """Read a job table, and translate it if a known system wrote it."""
-    usual = usual_names(JOB_COLUMNS, SACCT_FIELDS | system_columns())
-    rows = rows_of(jobs, usual, called="jobs", decimal=options.decimal)
+    rows = rows_of(jobs, _job_headers(), called="jobs", decimal=options.decimal)
     table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units))
     if not options.infers:
         return JobTable(table, is_slurm=False)

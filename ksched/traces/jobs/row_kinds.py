@@ -15,6 +15,7 @@ from ksched.common.csv_files import column_key
 from ksched.traces.jobs.arrivals import add_arrivals
 from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.event_rows import join_events
+from ksched.traces.jobs.header_words import match_phrases
 from ksched.traces.jobs.identities import note_identities
 from ksched.traces.jobs.joined_rows import identity, varies
 from ksched.traces.jobs.lifetimes import add_times
@@ -24,7 +25,7 @@ from ksched.traces.jobs.services import find_service
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_headers import find_usage
 from ksched.traces.jobs.usual_columns import Taken, is_alias
-from ksched.traces.jobs.vocabulary import AT_ONCE, MEANINGS, SCRAPE_LABELS, USED, suggests
+from ksched.traces.jobs.vocabulary import AT_ONCE, MEANINGS, NAMING, SCRAPE_LABELS, USED, suggests
 from ksched.traces.rows import matches, translated
 
 _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster")
@@ -45,6 +46,8 @@ def settle_columns(table: InputTable, taken: dict[str, Taken], *, has_usage_tabl
     find_usage(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     add_times(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     find_service(table, taken, ignored_columns(table, taken), has_usage_table=has_usage_table)
+    if has_usage_table and taken.keys().isdisjoint(NAMING):  # its series find their pods by name
+        _name_rows(table, taken)
 
 
 def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> None:
@@ -82,6 +85,8 @@ def settle_rows(table: InputTable, taken: dict[str, Taken], clock: Clock) -> Non
         _ignore_containers(table, taken, pod)
     if "pod" in taken:
         _name_after_pods(table, taken)
+    else:
+        _name_rows(table, taken)
 
 
 def submit_at_once(table: InputTable, taken: dict[str, Taken], *, has_usage_table: bool = False) -> None:
@@ -170,6 +175,26 @@ def _ignore_containers(table: InputTable, taken: dict[str, Taken], pod: str) -> 
         if varies(rows, container.column, identity(rows, [job])):
             text = f"each row is read as a pod; if they are the containers of one, give --column pod={job}"
             rows.warn(container.column, "containers-as-pods", text)
+
+
+def _name_rows(table: InputTable, taken: dict[str, Taken]) -> None:
+    """Name jobs after a column such as ``pod_id`` or ``TaskName``, if its cells are unique and none names them."""
+    if "job" in taken or "service" in taken:
+        return
+    if any(table.columns.get(name) == "" for name in ("job", "task", "pod")):
+        return
+    rows = table.rows
+    unread = {*ignored_columns(table, taken), *table.counted} - rows.conflicting  # an ID may have paired events
+    columns = [column for key, column in rows.names.items() if key in unread]
+    if "task" in taken and "after" in taken:  # dependencies refer to the tasks
+        columns = [taken["task"].column]
+    elif "task" in taken:
+        columns.append(taken["task"].column)
+    ranks = {column: match.rank for column in columns if (match := match_phrases(column, ("job name",)))}
+    for column in sorted(ranks, key=ranks.__getitem__):
+        if len(rows.text(column).drop_null().unique()) == len(rows):
+            taken["job"] = Taken(MEANINGS["job"], column)
+            return
 
 
 def _name_after_pods(table: InputTable, taken: dict[str, Taken]) -> None:

@@ -6,16 +6,14 @@ No column of a table in memory fails: one that Arrow cannot hold becomes text.
 from __future__ import annotations
 
 import csv
-import inspect
 import io
 import os
 import re
 import struct
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import partial
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
@@ -24,11 +22,12 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, known_columns, read_lines, read_text
+from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, read_lines, read_text
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.jobs.batch_logs import read_log
 from ksched.traces.jobs.percent_cells import percent_columns
+from ksched.traces.jobs.sheets import SIGNATURES, Sheet, best_sheet, read_sheets
 from ksched.traces.jobs.slurm import rejoin_free_text, rejoin_lines
 from ksched.traces.jobs.usage_headers import parse_header
 from ksched.traces.known_files import refuse_known_file
@@ -42,7 +41,9 @@ class ArrowStream(Protocol):
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any: ...
 
 
-Table: TypeAlias = pd.DataFrame | ArrowStream | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
+Table: TypeAlias = (
+    pd.DataFrame | ArrowStream | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | os.PathLike[str] | str
+)
 """The tables that :func:`ksched.traces.from_jobs` accepts. A string is a path."""
 _JSON = re.compile(rb'(?:\xef\xbb\xbf)?[\s\[]*\{\s*"[^"]*"\s*:')
 _THOUSANDS_POINTS = re.compile(r"[1-9]\d{0,2}(\.\d{3})+")
@@ -50,11 +51,21 @@ _DECIMAL_COMMA = re.compile(r"[\d.]+,(\d\d?|\d{4,})")
 
 
 def rows_of(
-    table: Table, usual: Collection[str], *, called: str, decimal: str | None = None, has_options: bool = True
+    table: Table,
+    usual: Collection[str],
+    *,
+    called: str,
+    decimal: str | None = None,
+    has_options: bool = True,
+    subject: str | None = None,
 ) -> Rows:
-    """Read a table. ``called`` names one in memory; the ``usual`` column names identify the header row."""
+    """Read a table. ``called`` names one in memory; the ``usual`` column names identify the header row.
+
+    Of a workbook, the sheet that is named after the ``subject`` is preferred. That is ``called`` by default.
+    """
     if isinstance(table, str | os.PathLike):
-        rows = _file(Path(table), usual, decimal, called)
+        source = table if isinstance(table, Sheet) else Path(table)
+        rows = _file(source, usual, decimal, called, subject or called)
     else:
         rows = table if isinstance(table, Rows) else _rows(columns_of(table, called), called, None)
     return replace(rows, decimal=decimal or rows.decimal, has_options=has_options and rows.has_options)
@@ -74,7 +85,8 @@ def as_parquet(table: Table, *, called: str) -> bytes:
     return file.getvalue()
 
 
-def _file(path: Path, usual: Collection[str], decimal: str | None, called: str) -> Rows:
+def _file(source: Path | Sheet, usual: Collection[str], decimal: str | None, called: str, subject: str) -> Rows:
+    path = Path(source)
     if not path.exists():
         raise InputError("there is no such file", where=str(path))
     refuse_known_file(path, expected=called)
@@ -86,29 +98,19 @@ def _file(path: Path, usual: Collection[str], decimal: str | None, called: str) 
         start = file.read(256)
     if start.startswith(b"PAR1"):
         return _parquet(path)
-    if start.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
-        return _workbook(path, usual, decimal, is_measured=called == "usage")
+    if start.startswith(SIGNATURES):
+        return _workbook(source, usual, decimal, subject)
     if _JSON.match(start):
         raise InputError("is JSON, not a table", where=str(path), hint="convert it to CSV or Parquet")
     return file_rows(path, read_text(path, (), usual=usual, repair=Repair(rejoin_lines, rejoin_free_text)))
 
 
-def _workbook(path: Path, usual: Collection[str], decimal: str | None, *, is_measured: bool) -> Rows:
-    """Read the sheet with the most known columns, so that one workbook can hold both jobs and nodes."""
-    from python_calamine import CalamineError, CalamineWorkbook
-
-    try:
-        with path.open("rb") as file:
-            book = CalamineWorkbook.from_filelike(file)
-        get_sheet: Callable[..., Any] = book.get_sheet_by_name
-        # python-calamine warns without this argument from 0.12 on, and does not know it before.
-        if "load_merged_cells" in inspect.signature(get_sheet).parameters:
-            get_sheet = partial(get_sheet, load_merged_cells=False)
-        sheets = {name: get_sheet(name).to_python(skip_empty_area=False) for name in book.sheet_names}
-        best = max(sheets, key=lambda name: max([0, *(known_columns(r, usual) for r in sheets[name][:HEADER_WITHIN])]))
-    except (CalamineError, ValueError) as error:
-        raise InputError(f"is not a readable Excel workbook: {error}", where=str(path), hint="save it as CSV") from None
-    _restore_percentages(sheets[best], percent_columns(path, best), decimal, is_measured)
+def _workbook(source: Path | Sheet, usual: Collection[str], decimal: str | None, subject: str) -> Rows:
+    """Read the given sheet, or else the one that suits the table best."""
+    path = Path(source)
+    sheets = read_sheets(path)
+    best = source.name if isinstance(source, Sheet) else best_sheet(sheets, subject, usual)
+    _restore_percentages(sheets[best], percent_columns(path, best), decimal, is_measured=subject == "usage")
     # Numbers that were pasted as text follow the locale, unlike numeric cells.
     texts = {cell.strip() for row in sheets[best] for cell in row if isinstance(cell, str)}
     is_ambiguous = any(map(_THOUSANDS_POINTS.fullmatch, texts))
@@ -125,7 +127,7 @@ def _workbook(path: Path, usual: Collection[str], decimal: str | None, *, is_mea
 
 
 def _restore_percentages(
-    sheet: list[list[Any]], columns: Collection[int], decimal: str | None, is_measured: bool
+    sheet: list[list[Any]], columns: Collection[int], decimal: str | None, *, is_measured: bool
 ) -> None:
     """Write the usage in these ``columns`` as it is shown, so that 45% is not read as 0.45 cores."""
     for column in sorted(columns):

@@ -56,20 +56,24 @@ def array(*values):
 
 def workbook(path, *rows):
     """Write a sheet of numeric and text cells."""
+    return workbook_of(path, {"a": rows})
+
+
+def workbook_of(path, sheets):
+    """Write the rows of several sheets, by name."""
     kind = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
     cell = {True: '<c t="inlineStr"><is><t>{}</t></is></c>', False: "<c><v>{}</v></c>"}
-    body = "".join(f"<row>{''.join(cell[isinstance(one, str)].format(one) for one in row)}</row>" for row in rows)
+    root = f'<Relationship Id="r" Type="{kind}/officeDocument" Target="xl/workbook.xml"/>'
+    links = "".join(f'<Relationship Id="{n}" Type="{kind}/worksheet" Target="worksheets/{n}.xml"/>' for n in sheets)
+    listed = "".join(f'<sheet name="{name}" r:id="{name}"/>' for name in sheets)
     with zipfile.ZipFile(path, "w") as book:
-        for name, role, target in (
-            ("_rels/", "officeDocument", "xl/workbook"),
-            ("xl/_rels/workbook.xml", "worksheet", "worksheets/a"),
-        ):
-            link = f'<Relationship Id="r" Type="{kind}/{role}" Target="{target}.xml"/>'
-            book.writestr(f"{name}.rels", f"<Relationships>{link}</Relationships>")
-        book.writestr(
-            "xl/workbook.xml", f'<workbook xmlns:r="{kind}"><sheets><sheet name="a" r:id="r"/></sheets></workbook>'
-        )
-        book.writestr("xl/worksheets/a.xml", f"<worksheet><sheetData>{body}</sheetData></worksheet>")
+        book.writestr("_rels/.rels", f"<Relationships>{root}</Relationships>")
+        book.writestr("xl/_rels/workbook.xml.rels", f"<Relationships>{links}</Relationships>")
+        book.writestr("xl/workbook.xml", f'<workbook xmlns:r="{kind}"><sheets>{listed}</sheets></workbook>')
+        for name, rows in sheets.items():
+            lines = ("".join(cell[isinstance(one, str)].format(one) for one in row) for row in rows)
+            body = "".join(f"<row>{line}</row>" for line in lines)
+            book.writestr(f"xl/worksheets/{name}.xml", f"<worksheet><sheetData>{body}</sheetData></worksheet>")
     return path
 
 

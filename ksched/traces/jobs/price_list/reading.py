@@ -40,7 +40,8 @@ def read_prices(
     Raises:
         InputError: The file lacks types or prices, or a row that a node needs is invalid or contradicts another.
     """
-    rows = rows_of(file, usual_names([*NODE_COLUMNS, *PRICE_COLUMNS]), called="nodes", has_options=False)
+    usual = usual_names([*NODE_COLUMNS, *PRICE_COLUMNS])
+    rows = rows_of(file, usual, called="nodes", has_options=False, subject="prices")
     rows = rows.without_labelled_totals()
     own = assign(rows, PRICE_COLUMNS, {}, {})
     if "instance_type" not in own:
