@@ -17,6 +17,7 @@ import numpy.typing as npt
 
 from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
+from ksched.objects.node_labels import NODE_LABELS
 from ksched.objects.resources import amounts
 from ksched.objects.wellknown import PRICE_ANNOTATION
 from ksched.tables import unknown_names
@@ -221,7 +222,10 @@ class NodeView:
     def label(self, key: str) -> StrArray:
         """Return the value of label ``key``, U[n]; "" where the node has none."""
         self.reads |= NODE | SPECIFIC
-        return unknown_names.watched_label(key, self._table.labels[key].text(self._select))
+        labels = self._table.labels
+        if key not in labels and NODE_LABELS.get(key, key) in labels:  # a column such as zone has a well-known label
+            key = NODE_LABELS[key]
+        return unknown_names.watched_label(key, labels[key].text(self._select))
 
     def annotation(self, key: str) -> StrArray:
         """Return the value of annotation ``key``, U[n]; "" where the node has none."""

@@ -1086,6 +1086,33 @@ class RefuseWide:
 '''
 
 
+_BY_COLUMNS = '''
+class ByColumns:
+    """Fail if a cell is not its row's, and prefer the node whose number the job's name ends in."""
+
+    name = "ByColumns"
+    node_local = %s
+
+    def filter(self, cycle, pod, nodes):
+        for name, label in zip(nodes.names, nodes.column("label")):
+            assert label == name or name not in ("n0", "n1", "n2"), (name, label)
+        if not self.node_local:
+            assert pod.column("label") == pod.job, (pod.job, pod.column("label"))
+            assert list(cycle.running.column("label")) == list(cycle.running.job)
+        return nodes.column("weight") != -pod.column("weight")
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.column("label") == "n" + pod.column("label")[-1:])
+'''
+
+
+@feature(0.2)
+def own_columns(s, rng):
+    s.has_columns = True
+    s.files["by_columns.py"] = _BY_COLUMNS % (rng.random() < 0.5)
+    s.enable("by_columns.py:ByColumns")
+
+
 def _refuse_wide(s):
     s.files["refuse_wide.py"] = _REFUSE_WIDE
     s.strict_order |= s.has("kueue")  # an admitted job keeps its quota even if no node accepts it

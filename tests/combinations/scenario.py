@@ -127,6 +127,8 @@ class Scenario:
     """The jobs are a separately replayed window of a longer trace."""
     replicates: dict | None = None
     has_prices: bool = False
+    has_columns: bool = False
+    """Whether jobs and nodes have own columns: their ``label``, which is their name, and a ``weight``."""
 
     def has(self, *features: str) -> bool:
         return any(feature in self.features for feature in features)
@@ -209,6 +211,11 @@ class Scenario:
             name: table_of(TABLES[name], {key: [row[key] for row in table] for key in table[0]})
             for name, table in rows.items()
         }
+        if self.has_columns:
+            owners = {"nodes": self.nodes, "pods": [jobs[pod["workload_id"]] for pod in rows["pods"]]}
+            for name, of_rows in owners.items():
+                tables[name] = tables[name].append_column("x_label", [[owner.name for owner in of_rows]])
+                tables[name] = tables[name].append_column("x_weight", [[float(owner.cpu) for owner in of_rows]])
         return Trace.from_tables(Manifest(name="drawn", source=f"seed {self.seed}"), tables, "drawn")
 
 

@@ -19,6 +19,7 @@ from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
 from ksched.traces.usage_windows import concatenated, copy_windows
+from ksched.traces.validate import EXTENSION_PREFIX
 
 MOST_NAMED = 10
 
@@ -264,6 +265,10 @@ def _renamed(there: pa.Table, added: pa.Table, trace: str) -> pa.Table:
 
 
 def _below(first: pa.Table, second: pa.Table) -> pa.Table:
-    """Concatenate two tables on their common columns, unifying dictionaries."""
-    shared = [name for name in first.column_names if name in second.column_names]
-    return pa.concat_tables([first.select(shared), second.select(shared)]).unify_dictionaries()
+    """Concatenate two tables, unifying dictionaries. An own column that one of them lacks is empty in its rows."""
+    for name in set(first.column_names) & set(second.column_names):
+        if name.startswith(EXTENSION_PREFIX) and first[name].type != second[name].type:
+            header = name.removeprefix(EXTENSION_PREFIX)
+            hint = f"import one of the tables with --drop-column {header}"
+            raise InputError(f"the column {header} has numbers in one trace and text in the other", hint=hint)
+    return pa.concat_tables([first, second], promote_options="default").unify_dictionaries()

@@ -15,6 +15,7 @@ import pyarrow as pa
 from ksched.traces.analysis.load import concurrency
 from ksched.traces.edit.tables import ENDLESS, Tables, keep_nodes
 from ksched.traces.kubernetes.reduction import canonical
+from ksched.traces.own_columns import stored_name
 from ksched.traces.pools import NodePools, Row, numbered
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.times import last_time
@@ -87,7 +88,7 @@ def scaled(tables: Tables, counts: NodeCounts, wanted: int, factor: float) -> Ta
     chosen = np.flatnonzero(counts.count)
     for rows, share in _divided(chosen, counts.usual, wanted, [pools.pool]):
         if not counts.is_passing[rows].any():
-            parts = [numbered(pools.zones), _variants(pools)]
+            parts = [numbered(pools.zones), *_variants(pools)]
             for part, left in _divided(pools.by_preference(rows), counts.count, share, parts):
                 new[part] = np.clip(left - (np.cumsum(new[part]) - new[part]), 0, new[part])
                 if more := left - int(new[part].sum()):
@@ -127,9 +128,20 @@ def _times(factor: float, count: int) -> int:
     return max(math.floor(factor * count + 0.5), int(factor * count > 0))
 
 
-def _variants(pools: NodePools) -> Array:
-    """Tell apart the nodes of a pool by rack and labels, except in Kubernetes, where many labels are unique."""
-    return numbered(repr((row["rack"], row["labels"])) if row["details"] is None else "" for row in pools.rows)
+def _variants(pools: NodePools) -> tuple[Array, Array]:
+    """Tell apart the nodes of a pool by rack and labels, and then by the labels from own columns, which may be unique.
+
+    Kubernetes nodes are not told apart, since many of their labels are unique.
+    """
+    coarse = []
+    fine = []
+    for row in pools.rows:
+        is_recorded = row["details"] is not None
+        labels = () if is_recorded else row["labels"] or ()
+        given = [(key, value) for key, value in labels if key == "pool" or stored_name(key) not in row]
+        coarse.append("" if is_recorded else repr((row["rack"], given)))
+        fine.append(repr(labels))
+    return numbered(coarse), numbered(fine)
 
 
 def _divided(rows: Array, weights: Array, total: int, levels: Sequence[Array]) -> Iterator[tuple[Array, int]]:
