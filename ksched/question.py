@@ -119,6 +119,7 @@ class TraceTraits(NamedTuple):
         has_placed_services: Whether it is a table of services that says on which nodes they were running.
         has_lasting_usage: Whether it has the usage of services whose pods stay unless somebody replaces them.
         has_zones: Whether it has services, and nodes in several zones or regions.
+        has_speeds: Whether its run times depend on the node.
     """
 
     own_metric: str = ""
@@ -131,6 +132,7 @@ class TraceTraits(NamedTuple):
     has_placed_services: bool = False
     has_lasting_usage: bool = False
     has_zones: bool = False
+    has_speeds: bool = False
 
     @property
     def is_running_today(self) -> bool:

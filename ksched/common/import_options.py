@@ -45,6 +45,9 @@ IMPORT_OPTIONS = {
     for option in (
         ImportOption("nodes", Path, "node table or sinfo output; default: proposed nodes", "FILE"),
         ImportOption("usage", list[Path], "table of the pods' measured usage", "FILE"),
+        ImportOption(
+            "run_times", Path, "matrix of seconds, with a row for each job and a column for each node", "FILE"
+        ),
         ImportOption("columns", _BY_NAME, "select a column that is not recognized by name", "cpu=COLUMN", "column"),
         ImportOption("node_columns", _BY_NAME, "like `columns`, for the nodes", flag="column", prefix="nodes."),
         ImportOption("usage_columns", _BY_NAME, "like `columns`, for the usage", flag="column", prefix="usage."),
@@ -60,5 +63,8 @@ IMPORT_OPTIONS = {
         ),
         ImportOption("preempt", bool | None, "whether higher priorities preempt; default: inferred"),
         ImportOption("drop_faulty", bool, "drop invalid rows, such as an end before the start"),
+        ImportOption(
+            "drop_columns", list[str], "a column that is not kept for plugins, or * for all", "NAME", "drop-column"
+        ),
     )
 }

@@ -16,6 +16,7 @@ from ksched.traces.replaying.pod_metadata import seconds_text
 from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival, Replay
 from ksched.traces.replaying.run_time_history import RunTimeHistory
+from ksched.traces.speeds import has_speeds
 from ksched.traces.trace import Trace, column, valid
 from ksched.units import SECOND
 
@@ -66,6 +67,8 @@ class Estimates(Options):
 def default_estimates(trace: Trace) -> Estimates | None:
     """Return the estimates of a timestamp replay that sets none: a named workload may bring its own."""
     has_requests = valid(trace.workloads, "requested_runtime_us").any()
+    if has_speeds(trace) and not has_requests:  # a study of speeds takes the jobs' sizes as known
+        return Estimates()
     return Estimates(source="requested") if is_named_workload(trace) and has_requests else None
 
 

@@ -46,6 +46,7 @@ from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
 from ksched.tables.replica_counts import ReplicaCounts
 from ksched.tables.resource_columns import NONZERO_ROWS, POD_SLOTS, ResourceColumns, packed
+from ksched.tables.run_times import RunTimes, shown_run_times
 from ksched.tables.volumes import VolumeColumns
 
 NODE = 1
@@ -618,6 +619,11 @@ class NodeTable:
             values = readonly(np.array([node.metadata.annotations.get(key, "") for node in self.nodes], dtype=np.str_))
             self._annotations[key] = (self.logs[NODE].position, values)
         return values
+
+    @property
+    def run_times(self) -> RunTimes | None:
+        """The present run's model of run times by node; None if they do not depend on it."""
+        return shown_run_times()
 
     def own_column(self, name: str) -> AnyArray:
         """Return each row's value in a column of the node table, cached until a Node changes."""

@@ -19,7 +19,7 @@ from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
 from ksched.objects.node_labels import NODE_LABELS
 from ksched.objects.resources import amounts
-from ksched.objects.wellknown import PRICE_ANNOTATION
+from ksched.objects.wellknown import PRICE_ANNOTATION, REQUESTED_RUN
 from ksched.tables import unknown_names
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
@@ -40,6 +40,7 @@ from ksched.tables.node_table import (
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import HostPort, PodView
+from ksched.tables.run_times import annotated_speed
 from ksched.tables.unknown_names import note, note_column, watched_nodes
 from ksched.tables.usage_history import Unknown, history_of, query
 from ksched.tables.volumes import VolumeColumns
@@ -317,6 +318,35 @@ class NodeView:
         where unknown."""
         note("annotation", PRICE_ANNOTATION)
         return self._price
+
+    _speed = NodeField(np.float64, annotated_speed, "The column behind :meth:`speed` outside a replay.")
+
+    def speed(self, pod: PodView) -> FloatArray:
+        """Return the factor that divides a pod's run time on each node, float64[n]; 0 where it cannot run.
+
+        It assumes that the pod has no neighbours. In a real cluster, it is the annotation ``ksched.dev/speed``, or 1.
+        """
+        model = self._table.run_times
+        if model is None:
+            return self._speed
+        self.reads |= NODE | SPECIFIC
+        return model.speeds(pod, self._table)[self._select]
+
+    def run_time(self, pod: PodView) -> FloatArray:
+        """Return the seconds that a pod is expected to run on each node, float64[n].
+
+        That is its estimated run time, or else the requested one, over :meth:`speed`, plus the seconds that a run-time
+        model adds. It is infinite where the pod cannot run, and everywhere if it has neither.
+        """
+        work_s = pod.estimated_run_s
+        if work_s is None and REQUESTED_RUN in pod.plain_annotations:
+            work_s = pod.requested_run_s
+        speeds = self.speed(pod)
+        seconds = np.full(self.n, np.inf)
+        if work_s is not None:
+            np.divide(work_s, speeds, out=seconds, where=speeds > 0)
+        model = self._table.run_times
+        return seconds if model is None else seconds + model.added_seconds(pod, self._table)[self._select]
 
     def declares(self, resource: str) -> BoolArray:
         """Return whether status.allocatable lists ``resource``, even as 0, bool[n]."""

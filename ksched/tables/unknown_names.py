@@ -10,6 +10,7 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
@@ -230,6 +231,22 @@ def note_column(subject: str, name: str) -> None:
     """Record that a plugin has read an own column of a "job" or a "node"."""
     if _noted is not None:
         _noted.columns_read[subject].add(name)
+
+
+@contextmanager
+def reading_for_the_model() -> Iterator[None]:
+    """Keep the run times and columns that are read within the context from counting as a policy's knowledge."""
+    noted = _noted
+    if noted is None:
+        yield
+        return
+    of_policy = noted.run_times_read, noted.columns_read
+    noted.run_times_read = set()
+    noted.columns_read = defaultdict(set)
+    try:
+        yield
+    finally:
+        noted.run_times_read, noted.columns_read = of_policy
 
 
 def note_preference(key: str, value: str) -> None:

@@ -12,7 +12,14 @@ import pyarrow as pa
 
 from ksched.objects import Node, Taint
 from ksched.objects.protection import CANDIDATE, TO_BE_DELETED
-from ksched.objects.wellknown import BETA_ZONE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, OS_LABEL, ZONE_LABEL
+from ksched.objects.wellknown import (
+    BETA_ZONE_LABEL,
+    HOSTNAME_LABEL,
+    INSTANCE_TYPE_LABEL,
+    OS_LABEL,
+    SPEED_COLUMN_LABEL,
+    ZONE_LABEL,
+)
 from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
 from ksched.traces.kubernetes.reduction import at, canonical, selected_labels
 from ksched.traces.kubernetes.vendor_labels import CONTROL_PLANE, POOL_LABELS, has_mark
@@ -31,7 +38,17 @@ _PASSING_TAINTS = (
 )
 """The beginnings of taints that describe a node's state, and not its purpose."""
 _OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled", "created")
-_HARDWARE = ("cpu_milli", "gpu_count", "gpu_model", "gpu_mem_b", "max_pods", "extended", "partition", "platform")
+_HARDWARE = (
+    "cpu_milli",
+    "gpu_count",
+    "gpu_model",
+    "gpu_mem_b",
+    "max_pods",
+    "extended",
+    "partition",
+    "platform",
+    "speed",
+)
 
 
 class NodePools:
@@ -178,7 +195,9 @@ def _identity(row: Row, labels: Mapping[str, str], selected: set[str]) -> Hashab
     own = _own_names(row)
     chosen = sorted((k, v) for k, v in labels.items() if k in selected and k != HOSTNAME_LABEL and v not in own)
     devices = json.loads(row["details"] or "{}").get("deviceKinds")
-    hardware = repr([labels.get(OS_LABEL, "linux"), *(row[name] for name in _HARDWARE)])
+    hardware = repr(
+        [labels.get(OS_LABEL, "linux"), labels.get(SPEED_COLUMN_LABEL), *(row.get(name) for name in _HARDWARE)]
+    )
     return pool_label(labels), hardware, devices, tuple(taints), tuple(chosen)
 
 

@@ -229,6 +229,7 @@ NODES = TableSchema(
             "which is the default, `drain`, `consolidation` or `scale-down`).",
         ),
         Column("price", F64, "Price of one node; null: unknown.", "currency per hour", minimum=0),
+        Column("speed", F64, "The factor that divides the run times of its pods; null: 1.", minimum=0),
     ),
     required=True,
 )
@@ -347,6 +348,7 @@ PODS = TableSchema(
             "JSON of a Kubernetes pod's containers, init containers and overhead. Where their requests differ from "
             "the columns, the columns count.",
         ),
+        Column("speed_row", I32, "Row of `speeds`: its speed on each kind of node.", minimum=0),
         Column("quality", U16, "Bits: " + ", ".join(f"{q.value} {q.name}" for q in Quality) + ".", nullable=False),
     ),
     required=True,
@@ -456,12 +458,18 @@ PROFILES = TableSchema(
     ),
 )
 
+SPEEDS = TableSchema(
+    "speeds",
+    "One row per row of a matrix of run times. A node's label `ksched.dev/run-time-column` selects the entry.",
+    (Column("speeds", pa.list_(F64), "The factors that divide `run_us`; 0: it cannot run there.", nullable=False),),
+)
+
 PRICES = TableSchema(
     "prices",
     "One row per row of a price table. The instance type and the capacity type are labels; 0 CPU: the size is unknown. "
     "An `extended` resource of 0 is known to be absent, and one that is not listed is unknown.",
     (
-        *(column for column in NODES.columns if column.name != "gpu_count"),
+        *(column for column in NODES.columns if column.name not in ("gpu_count", "speed")),
         Column("gpu_count", I16, "Whole GPUs; 0: none; null: unknown.", "devices", minimum=0),
         Column("gpu_resource", DICTIONARY, "Their resource, such as `amd.com/gpu`; null: none or unknown."),
         Column("local_disk_b", I64, "Nominal size of all built-in disks; 0: none; null: unknown.", "bytes", minimum=0),
@@ -482,6 +490,7 @@ TABLES: dict[str, TableSchema] = {
         USAGE,
         POD_EVENTS,
         PROFILES,
+        SPEEDS,
         PRICES,
     )
 }
@@ -542,6 +551,9 @@ class Manifest(Options):
     cpu_scale: float = Field(default=1.0, description="The factor applied to the source's CPU.")
     mem_unit: Literal["bytes", "normalised"] = Field(default="bytes", description="The source's memory unit.")
     mem_scale: float = Field(default=1.0, description="The factor applied to the source's memory.")
+    reference_mips: float | None = Field(
+        default=None, description="The MIPS at which run times hold, if they come from lengths in instructions."
+    )
     replay_mode: ReplayMode = Field(default="timestamp", description="The mode a replay should use.")
     columns: dict[str, str] = Field(
         default_factory=dict, description="The source column and unit of each imported field."

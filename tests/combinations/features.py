@@ -45,6 +45,7 @@ REFUSED_PAIRS = (
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
+    ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
     # A rollout has one set of requests, and so no replicates but seeds.
     *(("rollout", name) for name in ("window", "window_of_replay", "period_of_replay", "separate_period")),
     *(("rollout", name) for name in ("draw_of_trace", "cell_of_trace")),
@@ -796,6 +797,30 @@ def run_time_model(s, rng):
         ]
     )
     s.configure(run_time=model | {"gangs": rng.choice(["each", "lockstep"])})
+
+
+@feature(0.15)
+def node_speeds(s, rng):
+    for node in s.nodes:
+        node.speed = rng.choice([0.5, 1, 2])
+    s.speeds = (s.speeds[0] * 0.5, s.speeds[1] * 2)
+
+
+@feature(0.5, needs="node_speeds")
+def run_time_matrix(s, rng):
+    s.speed_matrix = [[rng.choice([0.5, 1, 1.25]) for _ in range(2)] for _ in range(3)]
+    for node in s.nodes:
+        node.labels["ksched.dev/run-time-column"] = rng.choice("01")
+    for job in s.jobs:
+        job.speed_row = rng.randrange(3)
+    s.speeds = (s.speeds[0] * 0.5, s.speeds[1] * 1.25)
+
+
+@feature(0.3, needs="node_speeds")
+def added_seconds(s, rng):
+    s.files["transfer.py"] = "class Transfer:\n    def added_seconds(self, pod, node):\n        return 3\n"
+    s.configure(run_time={"model": "transfer.py:Transfer"})
+    s.speeds = (0, s.speeds[1])
 
 
 @feature(0.12, needs="gangs")

@@ -38,6 +38,7 @@ class Node:
     memory_gib: int | None = None
     """By default, two for each core."""
     departure: str | None = None
+    speed: float | None = None
 
 
 @dataclass
@@ -76,6 +77,7 @@ class Job:
     """For each replica: times since the submission, with the CPU and memory from then on as shares of the requests."""
     memory_limit: float | None = None
     """As a multiple of the request."""
+    speed_row: int | None = None
 
     @property
     def size(self) -> int:
@@ -127,6 +129,7 @@ class Scenario:
     """The jobs are a separately replayed window of a longer trace."""
     replicates: dict | None = None
     has_prices: bool = False
+    speed_matrix: list[list[float]] = field(default_factory=list)
     has_columns: bool = False
     """Whether jobs and nodes have own columns: their ``label``, which is their name, and a ``weight``."""
 
@@ -203,6 +206,8 @@ class Scenario:
                 window = {"t0": _us(job.submit + time), "t1": _us(job.submit + time + 1), "subject": 1, "unit": 1}
                 values = {"subject_id": pod["pod_id"], "cpu_mean": cpu, "mem_mean": memory}
                 rows.setdefault("usage", []).append(window | values)
+        if self.speed_matrix:
+            rows["speeds"] = [{"speeds": speeds} for speeds in self.speed_matrix]
         specs = [json.dumps(merged(self.template, job.placement)) for job in jobs]
         if set(specs) != {"{}"}:
             rows["templates"] = [{"spec_ref": specs.index(spec), "spec": spec} for spec in dict.fromkeys(specs)]
@@ -261,6 +266,7 @@ def _node_row(node: Node) -> dict:
         "labels": list(node.labels.items()) or None,
         "taints": node.taints or None,
         "count": 1,
+        "speed": node.speed,
         "details": node.departure and json.dumps({"departure": node.departure}),
     }
 
@@ -298,5 +304,6 @@ def _pod_row(job: Job, index: int, ids: dict[str, int]) -> dict:
         "censor_right": False,
         "gpu_count": math.ceil(job.gpu_milli / 1000),
         "gpu_milli": min(job.gpu_milli, 1000),
+        "speed_row": job.speed_row,
         "quality": 0,
     }

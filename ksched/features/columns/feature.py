@@ -36,7 +36,7 @@ class ColumnsFeature(Feature[None]):
     def transform(self, source: Source) -> Source:
         if source.replay is None or not self._columns.of_jobs:
             return source
-        replay = source.replay.changed(self._columns.register)
+        replay = source.replay.changed(self._columns.pods.register)
         if self.setup.is_served:
             replay = replay.changed(self._columns.annotated)
         return source._replace(replay=replay)

@@ -21,10 +21,11 @@ from ksched.tables.own_columns import Cell, OwnColumns, Subject, node_column_nam
 from ksched.tables.unknown_names import note
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.own_columns import columns_annotation, own_columns, stored_name
+from ksched.traces.replaying.pod_rows import PodRowIndex
 from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival
 
-_ESTIMATE = "pod.estimated_run_s or jobs.estimate_s, which follow the experiment's estimates"
+_ESTIMATE = "pod.estimated_run_s, nodes.run_time(pod) or jobs.estimate_s, which follow the experiment's estimates"
 _ACCESSORS = {
     **dict.fromkeys(("run", "end", "length"), _ESTIMATE),
     **dict.fromkeys(("job", "task", "pod", "service"), "pod.job or jobs.name"),
@@ -55,19 +56,7 @@ class TraceColumns(OwnColumns):
         self.of_jobs = own_columns(self._trace.pods)
         self.of_nodes = own_columns(self._trace.nodes)
         self._arrays: dict[str, AnyArray] = {}
-        # The arrivals so far, with an entry for each pod. They are indexed only if a plugin reads a column.
-        self._workloads: list[str] = []
-        self._indexes: list[int] = []
-        self._rows: list[int] = []
-        self._row_by_pod: dict[tuple[str, int | None], int] = {}
-        self._indexed = 0
-
-    def register(self, arrival: Arrival) -> Arrival:
-        """Note the rows of an arrival's pods."""
-        self._workloads += [arrival.workload] * len(arrival.pod_rows)
-        self._indexes += arrival.indexes
-        self._rows += arrival.pod_rows
-        return arrival
+        self.pods = PodRowIndex()
 
     def annotated(self, arrival: Arrival) -> Arrival:
         """Write the cells into the pods, for clients of the api-server. A template gets those of its first pod."""
@@ -84,22 +73,11 @@ class TraceColumns(OwnColumns):
         if values is None:
             self._note_if_empty("job", name, self.of_jobs[name])
             values = self._arrays[name] = self.of_jobs[name].to_numpy()
-        row = self._row_of(pod)
+        row = self.pods.row_of(pod)
         cell: Cell | None = None if row is None else values.item(row)
         if cell is None:  # a DaemonSet's pod has no row
             return "" if values.dtype == object else math.nan
         return cell
-
-    def _row_of(self, pod: PodView) -> int | None:
-        rows = self._row_by_pod
-        for position in range(self._indexed, len(self._rows)):
-            workload = self._workloads[position]
-            rows[workload, self._indexes[position]] = self._rows[position]
-            rows.setdefault((workload, None), self._rows[position])
-        self._indexed = len(self._rows)
-        row = rows.get((pod.workload, pod.index))
-        # The further workers of an elastic job are like its first pod.
-        return rows.get((pod.workload, None)) if row is None else row
 
     def job_dtype(self, name: str) -> npt.DTypeLike:
         if name not in self.of_jobs:
@@ -151,9 +129,9 @@ class TraceColumns(OwnColumns):
 
     def job_table(self) -> pa.Table:
         """Build the table ``job_columns``, with a row for each replica."""
-        keys: dict[str, Any] = {"workload": pa.array(self._workloads, pa.string())}
-        keys["replica"] = pa.array(self._indexes, pa.int64())
-        arrived = pa.table({**keys, "row": pa.array(self._rows, pa.int64())})
+        keys: dict[str, Any] = {"workload": pa.array(self.pods.workloads, pa.string())}
+        keys["replica"] = pa.array(self.pods.indexes, pa.int64())
+        arrived = pa.table({**keys, "row": pa.array(self.pods.rows, pa.int64())})
         # A feature may have gone through the arrivals before the replay did.
         distinct = arrived.group_by(list(keys), use_threads=False).aggregate([("row", "min")])
         table = distinct.select(list(keys))

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
+from contextlib import AbstractContextManager
+from functools import cached_property, partial
 from math import prod
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,7 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work
+from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work, checked_speed
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
@@ -27,16 +28,23 @@ from ksched.features.run_time.models import (
     Span,
     with_curves,
 )
+from ksched.features.run_time.node_speeds import ExpectedRunTimes, TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.framework.configure.registry import load_class, source_hash
 from ksched.framework.diagnostics.requirements import check_node_label
 from ksched.objects import Node
 from ksched.objects.scaling import WORKER_OF
-from ksched.runs.feature import Feature
+from ksched.objects.wellknown import SPEED_ANNOTATION, SPEED_COLUMN_LABEL
+from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
+from ksched.tables.run_times import showing_run_times
+from ksched.tables.unknown_names import reading_for_the_model
+from ksched.traces.speeds import has_speeds
+
+_METHODS = ("speed", "job_speed", "added_seconds")
 
 
 class RunTimeFeature(Feature[RunTimeOptions]):
@@ -45,7 +53,26 @@ class RunTimeFeature(Feature[RunTimeOptions]):
     key, options_type = "run_time", RunTimeOptions | None
     description = "the model that makes pods run faster or slower"
 
+    def __init__(self, setup: Setup) -> None:
+        super().__init__(setup)
+        self._has_options = self.options is not None
+        if not self._has_options:
+            self.options = RunTimeOptions.model_construct()
+
+    @cached_property
+    def _has_speeds(self) -> bool:
+        """Whether the trace's own run times depend on the node."""
+        if not self.setup.is_timed:
+            return False
+        return has_speeds(self.setup.trace()) if self.setup.traits is None else self.setup.traits.has_speeds
+
+    @property
+    def is_enabled(self) -> bool:
+        return self._has_options or self._has_speeds
+
     def check(self, replay: Mapping[str, Any]) -> None:
+        if self._has_speeds:
+            _check_every_node_has_a_speed(self.setup)
         run_time_model(self.options, self.setup.where((self.key,)))
         if keys := [key for key in self.options.span or () if key != NODE]:
             labels = {key for node in self.setup.possible_nodes() for key in node.metadata.labels}
@@ -79,6 +106,11 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         if self.options.scaling and not self.setup.is_timed:
             raise InputError("scaling applies only to a trace in mode timestamp", where=where, hint="remove it")
         models = _models(self.options, where)
+        self._of_trace = TraceSpeeds(self.setup.trace()) if self._has_speeds else None
+        by_node = [model for model in models if _depends_on_node(model)]
+        self._expected = ExpectedRunTimes(self._of_trace, by_node) if by_node or self._of_trace else None
+        if self._of_trace is not None:
+            models.append(self._of_trace)
         of_jobs = [model for model in models if hasattr(model, "job_speed")]
         lockstep = self.options.gangs != "each"
         self._work = Work(
@@ -88,17 +120,26 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             lockstep=lockstep,
             job_models=of_jobs,
             shares_cpu=self.options.overload,
+            delaying=next((model for model in models if hasattr(model, "added_seconds")), None),
         )
         cluster.processes.work = self._work
-        tables = Product([model for model in models if isinstance(model, Factors | MeasuredPairs)])
+        tables = Product([model for model in models if isinstance(model, Factors | MeasuredPairs | TraceSpeeds)])
         for scheduler in cluster.schedulers:
             if (level := getattr(scheduler, "jobs", None)) is not None:
                 level.planner.store.speed_of = partial(_profiled_speed, tables)
 
     def transform(self, source: Source) -> Source:
-        if source.replay is None or not self.options.scaling:
+        replay = source.replay
+        if replay is None:
             return source
-        return source._replace(replay=with_curves(source.replay, self.setup.trace(), self.options.curves))
+        if self.options.scaling:
+            replay = with_curves(replay, self.setup.trace(), self.options.curves)
+        if self._of_trace is not None and self._of_trace.matrix is not None:
+            replay = replay.changed(self._of_trace.pods.register)
+        return source._replace(replay=replay)
+
+    def shown_to_plugins(self) -> AbstractContextManager[None]:
+        return showing_run_times(self._expected)
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = RunTimeLog(self._work)
@@ -108,7 +149,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         if self.options == RunTimeOptions(overload=True) and self._has_usage:  # a good policy overloads no node
             return ()
         # Whether jobs grow or are spread is up to the policy.
-        if self.options.span or self.options.scaling:
+        if self.options.span or self.options.scaling or not self._has_options:
             return ()
         return of_kind("unused-run-time", self._log.warnings(), Rank.DECISIVE)
 
@@ -119,6 +160,34 @@ class RunTimeFeature(Feature[RunTimeOptions]):
 FEATURE = RunTimeFeature
 
 
+def _check_every_node_has_a_speed(setup: Setup) -> None:
+    """Refuse machines on offer for which the run times of the trace are unknown."""
+    trace = setup.trace()
+    has_matrix = "speeds" in trace.manifest.rows
+    if not has_matrix and trace.manifest.reference_mips is None:  # then a node has the nominal speed by default
+        return
+    for node in setup.possible_nodes():
+        if SPEED_COLUMN_LABEL not in node.metadata.labels and SPEED_ANNOTATION not in node.metadata.annotations:
+            text = f"the run times of the jobs are unknown on machines such as {node.name}"
+            raise InputError(text, where=trace.where, hint="let the autoscaler copy nodes of the node table")
+
+
+def _depends_on_node(model: object) -> bool:
+    if isinstance(model, OwnModel):
+        return hasattr(model, "speed") or hasattr(model, "added_seconds")
+    return isinstance(model, Factors | MeasuredPairs)
+
+
+class OwnModel:
+    """A user's model. What it reads describes the cluster, and is not something that the policy knows."""
+
+    def __init__(self, instance: object) -> None:
+        self.class_name = type(instance).__name__
+        for name in _METHODS:
+            if callable(method := getattr(instance, name, None)):
+                setattr(self, name, reading_for_the_model()(method))
+
+
 class Product:
     """The product of several models' speeds."""
 
@@ -126,7 +195,8 @@ class Product:
         self._models = models
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        return prod(model.speed(pod, node, neighbours) for model in self._models)
+        context = f"for pod {pod.key} on {node.name}"
+        return prod(checked_speed(model, "speed", context, pod, node, neighbours) for model in self._models)
 
 
 def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeModel:
@@ -168,24 +238,25 @@ def _models(options: RunTimeOptions, where: str) -> list[Any]:
     return models
 
 
-def _own(options: RunTimeOptions, where: str) -> RunTimeModel:
+def _own(options: RunTimeOptions, where: str) -> OwnModel:
     assert options.model is not None
     if ":" not in options.model:
         raise InputError(f"{options.model!r} names no class", where=where, hint="write path/to/file.py:Class")
     cls = load_class(options.model, where=where)
-    if not any(callable(getattr(cls, method, None)) for method in ("speed", "job_speed")):
+    if not any(callable(getattr(cls, method, None)) for method in _METHODS):
         raise InputError(
             f"{options.model} has no method speed",
             where=where,
-            hint="write def speed(self, pod, node, neighbours) or def job_speed(self, pods, nodes)",
+            hint="write def speed(self, pod, node, neighbours) or def job_speed(self, pods, nodes) or "
+            "def added_seconds(self, pod, node)",
         )
     try:
-        instance: RunTimeModel = cls(**options.args)
+        instance = cls(**options.args)
     except KschedError:
         raise
     except Exception as error:
         raise InputError(f"{options.model}: making it raised {type(error).__name__}: {error}", where=where) from error
-    return instance
+    return OwnModel(instance)
 
 
 _KINDS = {
@@ -218,7 +289,7 @@ class RunTimeLog:
             ran.pod.workload,
             ran.node,
             (ran.end - ran.begin) / SECOND,
-            work_s / ran.alone,
+            work_s / ran.alone + ran.added / SECOND,
             work_s,
         )
         for column, value in zip(self._columns.values(), row, strict=True):

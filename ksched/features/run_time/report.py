@@ -11,7 +11,7 @@ from ksched.report.metrics.registry import REDUCED, Guardrail, metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
 
-_NEED = feature_need("run_time", "a run-time model", "set the key `run_time` in an experiment file")
+_NEED = feature_need("run_time", "a run-time model", "give the nodes a column `speed`, or set the key `run_time`")
 
 
 @metric(
@@ -57,7 +57,7 @@ def run_time_factor(run: RunTables) -> float:
 
 def _slowdown(run: RunTables, statistic: str) -> float:
     rows = run.of_measured_jobs("run_times")
-    if rows is None:
+    if rows is None or not run.run.config["cluster"].get("run_time"):  # under a trace's speeds, nothing interferes
         return math.nan
     ran = rows[rows["alone_s"] > 0]
     return REDUCED[statistic][1]((ran["run_s"] / ran["alone_s"]).to_numpy()) if len(ran) else math.nan

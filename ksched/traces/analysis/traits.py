@@ -11,6 +11,7 @@ from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.nodes import VM_SLOTS, cluster_nodes
 from ksched.traces.schema import WorkloadKind
+from ksched.traces.speeds import has_speeds
 from ksched.traces.times import has_sampled_services
 from ksched.traces.trace import Trace, column
 from ksched.traces.usage_windows import has_pod_usage
@@ -30,6 +31,7 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_placed_services=has_sampled_services(trace.manifest) and bool(start_nodes(trace)),
         has_lasting_usage=_has_lasting_usage(trace),
         has_zones=has_services(trace) and _has_zones(trace),
+        has_speeds=has_speeds(trace),
     )
 
 

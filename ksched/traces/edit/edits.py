@@ -228,7 +228,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         products = {resource: applied.requests.get(resource, 1) * factor for resource, factor in factors.items()}
         applied = applied.altered(requests=applied.requests | products)
     if edits.nodes is not None:
-        apply(f"nodes {Path(edits.nodes).name}", other_machines, edits.nodes, data)
+        apply(f"nodes {Path(edits.nodes).name}", other_machines, manifest, edits.nodes, data)
     if edits.prices and edits.nodes is not None:
         apply("prices", priced, edits.prices)
     for number, mark in enumerate(edits.mark_nodes):

@@ -190,6 +190,8 @@ def joined(tables: Tables, manifest: Manifest, source: str, data: Path | None) -
     other = load_trace(source, data=data)
     if (manifest.time_quality == "none") != (other.manifest.time_quality == "none"):
         raise InputError("one of the traces has times, the other has none")
+    if "speeds" in other.manifest.rows or other.manifest.reference_mips != manifest.reference_mips:
+        raise InputError("its run times are those of its own nodes", hint="import all jobs from one table")
     added = {name: table for name, table in other.tables().items() if name in OWN_NUMBERS}
     later = _distance(tables, manifest, other)
     added["pods"] = moved(added["pods"], POD_TIMES, max(later, 0))

@@ -18,7 +18,7 @@ from ksched.traces.edit.scaling import NodeCounts, scaled
 from ksched.traces.edit.tables import Change, Tables, keep_nodes
 from ksched.traces.pools import NodePools, described, pool_label
 from ksched.traces.replaying.nodes import partition_label
-from ksched.traces.schema import NODES
+from ksched.traces.schema import NODES, Manifest
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, column
 from ksched.traces.validate import conform
@@ -28,13 +28,16 @@ _MOST_NAMED = 3
 _KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
 
 
-def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
+def other_machines(tables: Tables, manifest: Manifest, wanted: str, data: Path | None) -> Change:
     """Resize the cluster to ``50`` or ``50%`` nodes, or take those of a node table or trace."""
     nodes = tables["nodes"]
     there = int(column(nodes, "count").sum())
     number = wanted.strip().removesuffix("%")
     if not number.replace(".", "", 1).isdigit():
-        other, notes = _listed(wanted, data)
+        if "speeds" in tables:
+            hint = "import the jobs again, with these nodes and --run-times"
+            raise InputError("the trace's run times are those of its own nodes", hint=hint)
+        other, notes = _listed(wanted, manifest.reference_mips, data)
         # Another list has other kinds anyway, so only the GPU models that it lacks are named.
         models = _gpu_models(nodes)
         gone = _gone(nodes, (column(nodes, "gpu_count") > 0) & ~np.isin(models, _gpu_models(other)), models)
@@ -134,14 +137,18 @@ def _gpu_models(nodes: pa.Table) -> Array:
     return np.array([repr(row["gpu_count"] and row["gpu_model"]) for row in rows])
 
 
-def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[WarningRecord, ...]]:
+def _listed(name: str, reference_mips: float | None, data: Path | None) -> tuple[pa.Table, tuple[WarningRecord, ...]]:
     """Return the nodes of a file or a trace, and the notes on how the file was read."""
-    if Path(name).is_file():
-        from ksched.traces.jobs.cells import Clock
-        from ksched.traces.jobs.node_list import listed_nodes, read_nodes
+    if not Path(name).is_file():
+        other = load_trace(name, data=data)
+        if other.manifest.reference_mips != reference_mips:
+            raise InputError("the speeds of its nodes are on another scale", where=name, hint="give a node table")
+        return other.nodes, ()
 
-        table, taken = read_nodes(name, {}, {})
-        nodes, notes = listed_nodes(table, taken, Clock(), 0)
-        return conform(nodes, NODES, name), tuple(notes)
+    from ksched.traces.jobs.cells import Clock
+    from ksched.traces.jobs.node_list import listed_nodes, read_nodes
+    from ksched.traces.jobs.node_speeds import other_speeds
 
-    return load_trace(name, data=data).nodes, ()
+    table, taken = read_nodes(name, {}, {})
+    nodes, notes = listed_nodes(table, taken, Clock(), 0, other_speeds(table, taken, reference_mips))
+    return conform(nodes, NODES, name), tuple(notes)

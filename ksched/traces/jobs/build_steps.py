@@ -19,6 +19,7 @@ from ksched.traces.jobs.identities import named_containers, with_containers, wit
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
 from ksched.traces.jobs.node_list import NodeFit, listed_nodes, proposed_nodes
+from ksched.traces.jobs.node_speeds import with_matrix
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
@@ -119,7 +120,9 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
         nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
     else:
         stated = dict(listed.taken)
-        nodes, notes = listed_nodes(listed.table, listed.taken, jobs.clock, jobs.zero, options.dropped_columns)
+        nodes, notes = listed_nodes(
+            listed.table, listed.taken, jobs.clock, jobs.zero, listed.speeds, options.dropped_columns
+        )
         notes += assumed_node_units(listed.taken, stated)
         if options.infers and "disk" not in listed.taken:
             reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
@@ -152,7 +155,12 @@ def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -
 
 
 def build_tables(
-    jobs: JobRows, matched: MatchedJobs, nodes: BuiltNodes, measured: Measured, options: ImportOptions
+    jobs: JobRows,
+    matched: MatchedJobs,
+    listed: MatchedNodes | None,
+    nodes: BuiltNodes,
+    measured: Measured,
+    options: ImportOptions,
 ) -> BuiltTables:
     """Build all tables of the trace."""
     fit = NodeFit(jobs, nodes.table)
@@ -166,6 +174,8 @@ def build_tables(
     windows, usage_notes = usage_table(jobs, measured.samples, nodes.cpu_scale, containers)
     if windows is not None:
         tables["usage"] = windows
+    if listed is not None and listed.speeds.matrix is not None:
+        tables = with_matrix(tables, jobs, listed.speeds.matrix)
     kept = kept_job_columns(matched.table, jobs.rows, jobs.taken, options.dropped_columns)
     tables["pods"] = with_kept(tables["pods"], kept, jobs.row)
     return BuiltTables(tables, fit, list(usage_notes), tuple(kept))
@@ -175,12 +185,12 @@ def describe(
     jobs: JobRows, listed: MatchedNodes | None, nodes: BuiltNodes, measured: Measured, options: ImportOptions
 ) -> Manifest:
     """Build the manifest, without its notes. The caller's fields replace those that the tables give."""
-    rows = [jobs.rows]
+    files = [jobs.rows.source]
     taken = list(jobs.taken.values())
     if listed is not None:
-        rows.append(listed.table.rows)
+        files += [listed.table.rows.source, listed.matrix_source]
         taken += listed.taken.values()
-    sources = (*(table.source for table in rows if table.source is not None), *measured.sources)
+    sources = (*filter(None, files), *measured.sources)
 
     facts: dict[str, Any] = {
         "name": options.name or (Path(jobs.rows.where).name.split(".")[0] if jobs.rows.source else "jobs"),
@@ -190,6 +200,7 @@ def describe(
         "tz": jobs.clock.timezone,
         "columns": {column.option: str(column) for column in taken} | measured.columns,
         "has_proposed_nodes": listed is None,
+        "reference_mips": None if listed is None else listed.speeds.reference_mips,
         "unknown_values": jobs.unknown,
         "importer": "ksched.traces.from_jobs",
     }

@@ -28,6 +28,7 @@ def from_jobs(
     usage: Table | Sequence[Table] | None = None,
     usage_columns: Mapping[str, str] | None = None,
     usage_units: Mapping[str, str] | None = None,
+    run_times: Table | None = None,
     time_format: str | None = None,
     timezone: str | None = None,
     decimal: str | None = None,
@@ -58,6 +59,8 @@ def from_jobs(
         usage: A table with a row for each pod and time, or a list of such tables. Pods are matched by name.
         usage_columns: Like ``columns``, for the usage.
         usage_units: Like ``units``, for the usage, such as ``{"cpu_used": "%request"}``.
+        run_times: A matrix of seconds. Its first column names jobs or the values of a job column, and its other headers
+            nodes or the values of a node column. A job cannot run where its cell is empty.
         time_format: The ``strptime`` format of dates.
         timezone: The zone of dates without an offset.
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
@@ -100,13 +103,13 @@ def from_jobs(
     jobs, nodes = separate_sheets(jobs, nodes)
     table = read_job_table(jobs, columns or {}, units or {}, options)
     del jobs  # free the source of a large table
+    listed = read_node_table(nodes, run_times, table.table, options)
     matched = match_columns(table, usage, clock, options)
-    listed = read_node_table(nodes, options)
     check_dropped(options.drop_columns, matched.rows, matched.taken, None if listed is None else listed.table.rows)
     converted = convert_jobs(matched, listed, clock, options)
     measured = collect_samples(converted, matched)
     machines = build_nodes(converted, listed, measured, options)
-    built = build_tables(converted, matched, machines, measured, options)
+    built = build_tables(converted, matched, listed, machines, measured, options)
     notes = import_notes(converted, matched, listed, machines, measured, built, options)
     description = describe(converted, listed, machines, measured, options)
 

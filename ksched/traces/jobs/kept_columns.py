@@ -40,7 +40,8 @@ def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:
     """Read all columns of a node table."""
     if table.consumed:
         return {}
-    return _read(table.rows, table.rows.names, [name.removeprefix(_OF_NODES) for name in dropped])
+    written = [key for key in table.rows.names if key not in table.counted]
+    return _read(table.rows, written, [name.removeprefix(_OF_NODES) for name in dropped])
 
 
 def check_dropped(dropped: Collection[str], jobs: Rows, taken: Mapping[str, Taken], nodes: Rows | None) -> None:

@@ -28,6 +28,7 @@ from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
+from ksched.traces.jobs.node_speeds import Speeds
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
@@ -127,11 +128,12 @@ def _label_values(rows: Rows, taken: Taken) -> list[str | None]:
 
 
 def listed_nodes(
-    table: InputTable, taken: dict[str, Taken], clock: Clock, zero: int, dropped: Collection[str] = ()
+    table: InputTable, taken: dict[str, Taken], clock: Clock, zero: int, speeds: Speeds, dropped: Collection[str] = ()
 ) -> tuple[pa.Table, list[WarningRecord]]:
     """Build the table ``nodes`` from a user's, with all its columns but those ``dropped``; also return its notes."""
     kept = kept_node_columns(table, dropped)
-    nodes = node_table(table.rows, taken, clock, zero, kept, node_labels(table, taken, kept))
+    labels = node_labels(table, taken, kept) | speeds.labels()
+    nodes = node_table(table.rows, taken, clock, zero, kept, labels, speeds.of_nodes)
     return nodes, list(node_notes(table, taken, kept=kept))
 
 
@@ -142,6 +144,7 @@ def node_table(
     zero: int,
     kept: Kept | None = None,
     own_labels: Mapping[str, Sequence[str | None]] | None = None,
+    speeds: Array | None = None,
 ) -> pa.Table:
     """Build the table ``nodes``, and record the units in ``taken``. ``zero`` is the trace's origin (us)."""
     n = len(rows)
@@ -164,6 +167,8 @@ def node_table(
     }
     sizes = {"memory_b": "memory", "disk_b": "disk", "gpu_mem_b": "gpu_memory"}
     columns |= {column: wanted[name] for column, name in sizes.items() if name in wanted}
+    if speeds is not None:
+        columns["speed"] = speeds
     if "max_pods" in taken:
         columns["max_pods"] = masked(*rows.integers(taken["max_pods"].column))
     if "price" in taken:

@@ -16,10 +16,12 @@ from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.kept_columns import EVERY_COLUMN
 from ksched.traces.jobs.node_list import largest_node, read_nodes
+from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.pod_lists import lacks_times, take_times_from_usage
 from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, settle_columns, settle_rows
+from ksched.traces.jobs.run_time_matrix import read_matrix
 from ksched.traces.jobs.sheets import job_and_node_sheets, shared_workbook
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SINFO_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
@@ -28,6 +30,7 @@ from ksched.traces.jobs.usage_files import usage_tables
 from ksched.traces.jobs.usual_columns import Taken, UsualHeaders, assign, usual_names
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NAMING, NODE_COLUMNS
 from ksched.traces.rows import Rows
+from ksched.traces.schema import SourceFile
 
 
 @dataclass(frozen=True)
@@ -100,6 +103,8 @@ class MatchedNodes(NamedTuple):
     table: InputTable
     taken: dict[str, Taken]
     largest: Mapping[str, float]
+    speeds: Speeds
+    matrix_source: SourceFile | None
 
 
 def separate_sheets(jobs: Table, nodes: Table | None) -> tuple[Table, Table | None]:
@@ -192,12 +197,23 @@ def _job_rows(table: InputTable, taken: Mapping[str, Taken]) -> Rows:
     return rows
 
 
-def read_node_table(nodes: Table | None, options: ImportOptions) -> MatchedNodes | None:
-    """Read a node table, if there is one, and match its columns."""
+def read_node_table(
+    nodes: Table | None, run_times: Table | None, jobs: InputTable, options: ImportOptions
+) -> MatchedNodes | None:
+    """Read a node table, if there is one, and match its columns. Its speeds may give the ``jobs`` their run times."""
+    matrix = None
+    if run_times is not None:
+        matrix = read_matrix(run_times, list(jobs.rows.names.values()), options.decimal)
+        if nodes is None:
+            nodes = matrix_nodes(matrix)
     if nodes is None:
+        if jobs.columns.get("length"):
+            raise InputError("a length needs the MIPS of the nodes", where=jobs.rows.where, hint="give --nodes FILE")
         return None
     table, taken = read_nodes(nodes, options.node_columns, options.node_units, options.decimal)
     largest: dict[str, float] = {}
+    speeds = Speeds()
     if options.infers:
+        speeds = read_speeds(jobs, table, taken, matrix)
         largest = read_without_unreadable(table, taken, partial(largest_node, table.rows))
-    return MatchedNodes(table, taken, largest)
+    return MatchedNodes(table, taken, largest, speeds, None if matrix is None else matrix.rows.source)

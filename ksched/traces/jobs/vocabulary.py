@@ -177,6 +177,8 @@ JOB_COLUMNS = (
              "resources_used.walltime",
              ("duration [run job node time request actual]", "run time [job node request actual]",
               "burst [cpu time]", "run [job]")),
+    _meaning("length", "number", "million instructions for each core, which the `mips` of its node divide; also "
+             "`task_length`, `cloudlet_length` or `mi`"),
     _meaning("event", "text", "what happened to the job, if each event has a row: create, start, finish, fail ..."),
     _meaning("sampled", "time", "when the row was observed, if a pod has one for each time step", "sampled_at "
              "sample_time scrape_time scraped_at collected_at observed_at snapshot_time ts date datetime"),
@@ -265,6 +267,8 @@ NODE_COLUMNS = (
              "currency or another period: `Cost (USD/month)`, `$0.19/h`", "unit_price unit_cost node_price node_cost "
              "instance_price instance_cost price_per_node cost_per_node price_per_instance cost_per_instance "
              "price_per_unit cost_per_unit price_each cost_each cost list_price retail_price " + _ON_DEMAND_PRICE),
+    _meaning("speed", "number", "the factor that divides a job's run time; also `speed_factor` or `relative_speed`"),
+    _meaning("mips", "number", "million instructions that each core executes in a second, for jobs with a `length`"),
     _meaning("join", "time", "when it joined; empty: present from the start", "joined t_add add_time"),
     _meaning("leave", "time", "when it left; empty: never", "left t_remove remove_time"),
     _meaning("labels", "text", "node labels: `disk=ssd,team=a`", "node_labels"),
@@ -301,8 +305,11 @@ EXPORTED_COLUMNS = (
 
 NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
-FOUND_BY_CONTEXT = tuple(MEANINGS[name] for name in ("service", "cpu_peak", "memory_peak", *LIMITS))
-"""The meanings for which a header is not enough: see ``usage_headers.py`` and ``services.py``."""
+FOUND_BY_CONTEXT = (
+    *(MEANINGS[name] for name in ("service", "length", "cpu_peak", "memory_peak", *LIMITS)),
+    *(NODE_MEANINGS[name] for name in ("speed", "mips")),
+)
+"""The meanings for which a header is not enough: see ``usage_headers.py``, ``services.py`` and ``node_speeds.py``."""
 
 NAMING = ("namespace", "service", "job", "task", "pod")
 """The meanings by which a series finds its pod."""

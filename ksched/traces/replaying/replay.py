@@ -122,7 +122,7 @@ class Arrival:
     """The draws that break ties in the first attempts of its pods, if they were computed in advance."""
     nodes: tuple[str | None, ...] = ()
     pod_rows: Sequence[int] = field(default=(), compare=False, repr=False)
-    """The row of each pod in the trace's table ``pods``, by which its usage and own columns are found."""
+    """The row of each pod in the trace's table ``pods``, by which its usage, speeds and own columns are found."""
 
     def deletion_time(self, submitted_ns: int) -> int | None:
         """Return when to delete the objects. The wait for dependencies postpones that."""
@@ -519,7 +519,7 @@ class _Submissions:
         self.work = work
         self._nodes = nodes
         self._has_usage = bool(work.trace.manifest.rows.get("usage"))
-        self._keeps_rows = self._has_usage or bool(own_columns(work.trace.pods))
+        self._keeps_rows = self._has_usage or "speeds" in work.trace.manifest.rows or bool(own_columns(work.trace.pods))
         self._with_nodes = {workload for workload, _ in nodes}
         trace, rows = work.trace, work.rows
         pods, where, origin = trace.pods, trace.where, first_submission(trace)

@@ -21,7 +21,7 @@ from ksched.objects.gpu import node_devices
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
 from ksched.objects.scaling import SCALING
-from ksched.sim.kernel import Kernel, Timer
+from ksched.sim.kernel import SECOND, Kernel, Timer
 from ksched.tables.own_columns import node_cells
 from ksched.tables.pod_view import PodView
 
@@ -101,7 +101,8 @@ class Machine:
 class RunTimeModel(Protocol):
     """A deterministic model of pod speed: 1 is nominal, 0.5 takes twice as long.
 
-    It is evaluated whenever a pod on the node starts, stops or changes its usage.
+    It is evaluated whenever a pod on the node starts, stops or changes its usage. A model may also, or only, have
+    ``added_seconds(pod, node)``: the time that each pod spends on its node before its work begins, as for a transfer.
     """
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
@@ -113,6 +114,33 @@ class JobSpeedModel(Protocol):
 
     def job_speed(self, pods: Sequence[RunningPod], nodes: Sequence[Machine]) -> float:
         """Return a positive factor. ``nodes`` has the node of each of the job's running ``pods``."""
+
+
+def checked_speed(model: object, method: str, context: str, *args: object, may_be_zero: bool = False) -> float:
+    """Ask a model for a speed. Raise InputError if it fails, or gives no positive number."""
+    expected = "a number above 0: 1 is nominal speed, 0.5 takes twice as long"
+    return _checked(model, method, args, 0 if may_be_zero else 1e-9, context, expected)
+
+
+def added_seconds(model: object, pod: RunningPod, node: Machine) -> float:
+    """Ask a model for the time that a pod spends on a node before its work begins; 0 if it has no such method."""
+    if not hasattr(model, "added_seconds"):
+        return 0.0
+    return _checked(model, "added_seconds", (pod, node), 0, f"for pod {pod.key} on {node.name}", "seconds, 0 or more")
+
+
+def _checked(model: object, method: str, args: Sequence[object], lowest: float, context: str, expected: str) -> float:
+    name = f"{getattr(model, 'class_name', type(model).__name__)}.{method}"
+    try:
+        value: Any = getattr(model, method)(*args)
+        is_good = lowest <= value <= 1e9
+    except KschedError:
+        raise
+    except Exception as error:
+        raise InputError(f"{name} raised {type(error).__name__}: {error}, {context}", where="run_time") from error
+    if not is_good:
+        raise InputError(f"{name} gave {value!r} {context}", where="run_time", hint=f"expected {expected}")
+    return float(value)
 
 
 def cpu_demand(pod: RunningPod) -> int:
@@ -138,7 +166,7 @@ UNIT: Final = 10**15
 
 class Ran(NamedTuple):
     """A pod has run on ``node`` from ``begin`` to ``end``, and done ``work`` (ns). ``alone``: its speed there without
-    neighbours, as of the end."""
+    neighbours, as of the end. ``added``: the part of that time before its work began (ns)."""
 
     pod: RunningPod
     node: str
@@ -146,6 +174,7 @@ class Ran(NamedTuple):
     end: int
     work: int
     alone: float
+    added: int = 0
 
 
 class _Process:
@@ -159,14 +188,19 @@ class _Process:
 
 
 class _Run:
-    """A running pod: its ``clock`` as of ``since``, its ``own`` speed and its effective ``pace``."""
+    """A running pod: its ``clock`` as of ``since``, its ``own`` speed and its effective ``pace``.
 
-    __slots__ = ("began", "begin_clock", "clock", "gang", "node", "own", "pace", "processes", "since", "view")
+    The clock stands still for the first ``added`` ns, during which ``since`` lies in the future.
+    """
 
-    def __init__(self, view: RunningPod, node: str, now: int, clock: int) -> None:
+    __slots__ = ("added", "began", "begin_clock", "clock", "gang", "node", "own", "pace", "processes", "since", "view")
+
+    def __init__(self, view: RunningPod, node: str, now: int, clock: int, added: int) -> None:
         self.view = view
         self.node = node
-        self.began = self.since = now
+        self.began = now
+        self.added = added
+        self.since = now + added
         self.clock = self.begin_clock = clock
         self.own = self.pace = 0
         self.gang: tuple[str, str] | None = None
@@ -175,15 +209,17 @@ class _Run:
 
     def settle(self, now: int) -> None:
         """Move the clock on to ``now``."""
-        self.clock += self.pace * (now - self.since)
-        self.since = now
+        if now > self.since:
+            self.clock += self.pace * (now - self.since)
+            self.since = now
 
 
 class Work:
     """The work of all pods. ``find_node`` returns a Node by name, or None if deleted.
 
     With ``lockstep``, a gang runs at the speed of its slowest pod. ``on_stop`` callbacks receive a :class:`Ran`.
-    With ``shares_cpu``, the model depends on usage while a node's CPU is overloaded.
+    With ``shares_cpu``, the model depends on usage while a node's CPU is overloaded. ``delaying`` is the model that has
+    ``added_seconds``, if any.
     """
 
     def __init__(
@@ -195,7 +231,9 @@ class Work:
         lockstep: bool = False,
         job_models: Sequence[JobSpeedModel] = (),
         shares_cpu: bool = False,
+        delaying: object = None,
     ) -> None:
+        self._delaying = delaying
         self._shares_cpu = shares_cpu
         self._usage: Usage | None = None
         self._job_models = job_models
@@ -223,7 +261,11 @@ class Work:
         uid = pod.metadata.uid or ""
         run = self._runs.get(uid)
         if run is None:
-            run = self._runs[uid] = _Run(RunningPod(pod), node, now, self._stopped.pop(uid, 0))
+            view = RunningPod(pod)
+            added = 0
+            if self._delaying is not None and uid not in self._stopped:  # a restarted container has its data
+                added = round(added_seconds(self._delaying, view, self._machine(node, [view])) * SECOND)
+            run = self._runs[uid] = _Run(view, node, now, self._stopped.pop(uid, 0), added)
             self._on_node[node][uid] = run
             if (self._lockstep or self._job_models) and (run.view.gang or SCALING in pod.metadata.annotations):
                 run.gang = (run.view.namespace, run.view.gang or run.view.job)
@@ -329,7 +371,9 @@ class Work:
         if gang not in self._job_speeds:
             pods = [run.view for run in self._gangs[gang].values()]
             nodes = [self._machine(run.node, []) for run in self._gangs[gang].values()]
-            speeds = (self._call(model, "job_speed", f"for job {gang[1]}", pods, nodes) for model in self._job_models)
+            speeds = (
+                checked_speed(model, "job_speed", f"for job {gang[1]}", pods, nodes) for model in self._job_models
+            )
             self._job_speeds[gang] = prod(speeds)
         return self._job_speeds[gang]
 
@@ -356,26 +400,7 @@ class Work:
         process.then()
 
     def _asked(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> float:
-        return self._call(self._model, "speed", f"for pod {pod.key} on {node.name}", pod, node, neighbours)
-
-    def _call(self, model: object, method: str, context: str, *args: object) -> float:
-        try:
-            speed: Any = getattr(model, method)(*args)
-            is_good = 1e-9 <= speed <= 1e9
-        except KschedError:
-            raise
-        except Exception as error:
-            raise InputError(
-                f"{type(model).__name__}.{method} raised {type(error).__name__}: {error}, {context}",
-                where="run_time",
-            ) from error
-        if not is_good:
-            raise InputError(
-                f"{type(model).__name__}.{method} gave {speed!r} {context}",
-                where="run_time",
-                hint="expected a number above 0: 1 is nominal speed, 0.5 takes twice as long",
-            )
-        return float(speed)
+        return checked_speed(self._model, "speed", f"for pod {pod.key} on {node.name}", pod, node, neighbours)
 
     def _machine(self, name: str, pods: list[RunningPod]) -> Machine:
         node = self._find_node(name)
@@ -387,7 +412,9 @@ class Work:
 
     def _notify(self, run: _Run) -> None:
         alone = self._asked(run.view, self._machine(run.node, [run.view]), [])
-        ran = Ran(run.view, run.node, run.began, self._kernel.now, _ns(run.clock - run.begin_clock), alone)
+        now = self._kernel.now
+        added = min(run.added, now - run.began)
+        ran = Ran(run.view, run.node, run.began, now, _ns(run.clock - run.begin_clock), alone, added)
         for listener in self.on_stop:
             listener(ran)
 

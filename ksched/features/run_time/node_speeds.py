@@ -1,0 +1,119 @@
+"""The speeds that a trace gives its pods on each node, and what policies may expect of all models together."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import prod
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.cluster.kubelet.execution.work import Machine, RunningPod, RunTimeModel, added_seconds, checked_speed
+from ksched.errors import InputError
+from ksched.features.run_time.models import MeasuredPairs
+from ksched.objects import Node
+from ksched.objects.wellknown import SPEED_COLUMN_LABEL
+from ksched.tables import NODE, Memo, NodeTable, PodView
+from ksched.tables.arrays import FloatArray, IntArray, readonly
+from ksched.tables.run_times import annotated_speed
+from ksched.traces.replaying.pod_rows import PodRowIndex
+from ksched.traces.speeds import stored_speeds
+from ksched.traces.trace import Trace, column
+
+
+class _NodeColumns(NamedTuple):
+    """The factor and the column of the matrix for each node of a table, as of a ``position`` of its change log."""
+
+    table: NodeTable
+    position: int
+    factors: FloatArray
+    columns: IntArray
+
+
+class TraceSpeeds:
+    """A node's factor, times the entry of the trace's matrix for the pod and the node."""
+
+    def __init__(self, trace: Trace) -> None:
+        self.matrix = stored_speeds(trace)
+        self.pods = PodRowIndex()
+        self._matrix_rows = column(trace.pods, "speed_row", -1)
+        self._nodes: _NodeColumns | None = None
+
+    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
+        factor = annotated_speed(node.node)
+        row = self._row_of(pod)
+        return factor if row is None else factor * float(row[_matrix_column(node.node)])
+
+    def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
+        """Return :meth:`speed` on every node of a table."""
+        nodes = self._nodes
+        if nodes is None or nodes.table is not table or nodes.position != table.logs[NODE].position:
+            factors = readonly(np.array([annotated_speed(node) for node in table.nodes], dtype=np.float64))
+            columns = np.array([_matrix_column(node) for node in table.nodes], dtype=np.intp)
+            nodes = self._nodes = _NodeColumns(table, table.logs[NODE].position, factors, columns)
+        row = self._row_of(pod)
+        return nodes.factors if row is None else nodes.factors * row[nodes.columns]
+
+    def _row_of(self, pod: PodView) -> FloatArray | None:
+        if self.matrix is None:
+            return None
+        pod_row = self.pods.row_of(pod)
+        if pod_row is None or self._matrix_rows[pod_row] < 0:
+            return None
+        row: FloatArray = self.matrix[self._matrix_rows[pod_row]]
+        return row
+
+
+def _matrix_column(node: Node) -> int:
+    return int(node.metadata.labels.get(SPEED_COLUMN_LABEL, 0))
+
+
+class _Answers(NamedTuple):
+    """What the models that are asked node by node have said about a pod."""
+
+    speeds: FloatArray
+    added_seconds: FloatArray
+
+
+class ExpectedRunTimes:
+    """What a policy sees: a pod's run time on each node, if it has no neighbours there.
+
+    Args:
+        of_trace: The speeds of the trace, if it has any.
+        models: The others that depend on the node. They are asked once for each pod and node.
+    """
+
+    def __init__(self, of_trace: TraceSpeeds | None, models: Sequence[RunTimeModel]) -> None:
+        self._of_trace = of_trace
+        self._models = models
+        self._answers: Memo[tuple[str, int, int], _Answers] = Memo()
+
+    def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
+        if self._of_trace is None:
+            return self._ask(pod, table).speeds
+        speeds = self._of_trace.speeds(pod, table)
+        return speeds * self._ask(pod, table).speeds if self._models else speeds
+
+    def added_seconds(self, pod: PodView, table: NodeTable) -> FloatArray:
+        return self._ask(pod, table).added_seconds if self._models else np.zeros(table.n)
+
+    def _ask(self, pod: PodView, table: NodeTable) -> _Answers:
+        key = pod.uid, id(table), table.logs[NODE].position
+        if key not in self._answers:
+            running = RunningPod(pod.pod)
+            machines = [Machine(node, [running]) for node in table.nodes]
+            speeds = [prod(_speed_alone(model, running, machine) for model in self._models) for machine in machines]
+            added = [sum(added_seconds(model, running, machine) for model in self._models) for machine in machines]
+            self._answers[key] = _Answers(readonly(np.array(speeds, float)), readonly(np.array(added, float)))
+        return self._answers[key]
+
+
+def _speed_alone(model: RunTimeModel, pod: RunningPod, node: Machine) -> float:
+    if not hasattr(model, "speed"):
+        return 1.0
+    try:
+        return checked_speed(model, "speed", f"for pod {pod.key} on {node.name}", pod, node, [], may_be_zero=True)
+    except InputError:
+        if isinstance(model, MeasuredPairs):  # the job does not run on this GPU model
+            return 0.0
+        raise

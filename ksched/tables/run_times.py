@@ -1,0 +1,55 @@
+"""How the view of nodes reaches the run-time model of the run that is being simulated."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Protocol
+
+from ksched.objects import Node
+from ksched.objects.wellknown import SPEED_ANNOTATION
+from ksched.tables.arrays import FloatArray
+
+if TYPE_CHECKING:
+    from ksched.tables.node_table import NodeTable
+    from ksched.tables.pod_view import PodView
+
+
+class RunTimes(Protocol):
+    """What is known in advance of a pod's run time on each node of a table, if it runs there alone."""
+
+    def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
+        """Return its speed on each node, float64[n]; 0 where it cannot run."""
+
+    def added_seconds(self, pod: PodView, table: NodeTable) -> FloatArray:
+        """Return the time that passes on each node before its work begins, float64[n]."""
+
+
+_shown: RunTimes | None = None
+
+
+@contextmanager
+def showing_run_times(run_times: RunTimes | None) -> Iterator[None]:
+    """Let the views read this model within the context."""
+    global _shown
+    outer = _shown
+    _shown = run_times
+    try:
+        yield
+    finally:
+        _shown = outer
+
+
+def shown_run_times() -> RunTimes | None:
+    """Return the model of the present run; None if no run time depends on its node."""
+    return _shown
+
+
+def annotated_speed(node: Node) -> float:
+    """Read a node's speed. Anyone may annotate a node, so text that is no speed counts as 1."""
+    try:
+        speed = float(node.metadata.annotations[SPEED_ANNOTATION])
+    except (KeyError, ValueError):
+        return 1.0
+    return speed if 0 < speed < math.inf else 1.0

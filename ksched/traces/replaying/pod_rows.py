@@ -1,0 +1,38 @@
+"""Find the row of the trace's table ``pods`` from which a replayed pod was made."""
+
+from __future__ import annotations
+
+from ksched.tables import PodView
+from ksched.traces.replaying.replay import Arrival
+
+
+class PodRowIndex:
+    """The pods that have arrived, with an entry for each in ``workloads``, ``indexes`` and ``rows``.
+
+    Registering a pod only appends to these lists. They are indexed when a row is first asked for.
+    """
+
+    def __init__(self) -> None:
+        self.workloads: list[str] = []
+        self.indexes: list[int] = []
+        self.rows: list[int] = []
+        self._by_pod: dict[tuple[str, int | None], int] = {}
+        self._indexed = 0
+
+    def register(self, arrival: Arrival) -> Arrival:
+        """Note the rows of an arrival's pods, and pass it on."""
+        self.workloads += [arrival.workload] * len(arrival.pod_rows)
+        self.indexes += arrival.indexes
+        self.rows += arrival.pod_rows
+        return arrival
+
+    def row_of(self, pod: PodView) -> int | None:
+        """Return a pod's row; None for one that a controller has made up, as for a DaemonSet."""
+        for position in range(self._indexed, len(self.rows)):
+            workload = self.workloads[position]
+            self._by_pod[workload, self.indexes[position]] = self.rows[position]
+            self._by_pod.setdefault((workload, None), self.rows[position])
+        self._indexed = len(self.rows)
+        row = self._by_pod.get((pod.workload, pod.index))
+        # The further workers of an elastic job are like its first pod.
+        return self._by_pod.get((pod.workload, None)) if row is None else row
