@@ -15,13 +15,13 @@ from ksched.errors import PluginError
 from ksched.objects import Pod
 from ksched.runs.feature import Setup
 from ksched.runs.input_names import pod_keys
+from ksched.runs.pod_rows import PodRowIndex
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 from ksched.tables.own_columns import Cell, OwnColumns, Subject, node_column_names, refuse_column
 from ksched.tables.unknown_names import note
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.own_columns import columns_annotation, own_columns, stored_name
-from ksched.traces.replaying.pod_rows import PodRowIndex
 from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival
 

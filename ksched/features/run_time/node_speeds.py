@@ -13,10 +13,10 @@ from ksched.errors import InputError
 from ksched.features.run_time.models import MeasuredPairs
 from ksched.objects import Node
 from ksched.objects.wellknown import SPEED_COLUMN_LABEL
+from ksched.runs.pod_rows import PodRowIndex
 from ksched.tables import NODE, Memo, NodeTable, PodView
 from ksched.tables.arrays import FloatArray, IntArray, readonly
 from ksched.tables.run_times import annotated_speed
-from ksched.traces.replaying.pod_rows import PodRowIndex
 from ksched.traces.speeds import stored_speeds
 from ksched.traces.trace import Trace, column
 

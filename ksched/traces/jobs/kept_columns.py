@@ -13,12 +13,11 @@ from ksched.common.csv_files import column_key
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.objects.validation.names import label_value, qualified_name
-from ksched.tables.own_columns import column_text
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.own_columns import stored_name
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, Rows, cell_text, matches
 
 EVERY_COLUMN = "*"
 _OF_NODES = "nodes."
@@ -99,7 +98,7 @@ def node_labels(table: InputTable, taken: Mapping[str, Taken], kept: Kept) -> di
         header = rows.names[key]
         if header not in kept or qualified_name(header) is not None:
             continue
-        values = [column_text("" if cell is None else cell) for cell in kept[header].to_pylist()]
+        values = [cell_text(cell) or "" for cell in kept[header].to_pylist()]
         if rows.is_text(key) and pa.types.is_floating(kept[header].type):
             # A selector names a version as it was written: 1.10 is not 1.1.
             written = rows.text(key).fill_null("").to_pylist()
