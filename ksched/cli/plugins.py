@@ -72,10 +72,10 @@ def check(
     for warning in (*warnings, printed.warning()):
         if warning is not None:
             typer.echo(warning_line(warning), err=True)
-    if checks[0].subject.needed_column is None:
+    if checks[0].subject.needed_input is None:
         typer.echo(f"{found.name} passes all {len(checks)} checks")
     else:
-        typer.echo(f"{found.name} passes the checks that need no column of your tables")
+        typer.echo(f"{found.name} passes the checks that need none of your columns or signals")
     for note in cost_notes(read_plugin(found.make(arguments, where="--args"))):
         typer.echo(f"speed: {note}")
     if trace is not None:

@@ -8,6 +8,7 @@ from types import ModuleType
 
 NAMES = (
     "columns",
+    "forecast",
     "faults",
     "outages",
     "traffic",

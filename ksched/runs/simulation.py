@@ -181,6 +181,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
+        "inputs_read": sorted(simulation.unknown_names.inputs_read),
         **feature_facts,
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),

@@ -41,7 +41,8 @@ from ksched.tables.node_table import (
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import HostPort, PodView
 from ksched.tables.run_times import annotated_speed
-from ksched.tables.unknown_names import note, note_column, watched_nodes
+from ksched.tables.signals import Forecast, shown_signals
+from ksched.tables.unknown_names import note, note_column, note_input, watched_nodes
 from ksched.tables.usage_history import Unknown, history_of, query
 from ksched.tables.volumes import VolumeColumns
 
@@ -220,6 +221,37 @@ class NodeView:
         note_column("node", name)
         return values[self._select]
 
+    @property
+    def signals(self) -> frozenset[str]:
+        """The names of the signals that the input has."""
+        return frozenset(shown_signals().names)
+
+    def signal(self, name: str) -> FloatArray:
+        """Return the present value of a signal, float64[n]: "carbon" (g/kWh), "price" (per kWh), or another header.
+
+        When it changes, waiting pods are tried again and job policies are called.
+
+        Raises:
+            PluginError: There is no such signal, or it does not cover the present time.
+        """
+        self.reads |= NODE | SPECIFIC
+        values = shown_signals().present(name, self._table)
+        note_input(f"signal {name}")
+        return values[self._select]
+
+    def forecast(self, name: str, seconds: float) -> Forecast:
+        """Return the values of a :meth:`signal` in the next ``seconds``, or until it ends. This is not node-local.
+
+        The result has ``times_s``, float64[k + 1], which begin now, and the ``values`` between them, float64[n, k],
+        with their ``mean`` over the nodes. They are exact unless the experiment sets ``forecast: {error: ...}``, and
+        the summary names that foresight.
+        """
+        self.reads |= ELSEWHERE
+        forecast = shown_signals().forecast(name, self._table, self._select, seconds)
+        note_input(f"signal {name}")
+        note_input("forecast")
+        return forecast
+
     def label(self, key: str) -> StrArray:
         """Return the value of label ``key``, U[n]; "" where the node has none."""
         self.reads |= NODE | SPECIFIC
@@ -330,6 +362,7 @@ class NodeView:
         if model is None:
             return self._speed
         self.reads |= NODE | SPECIFIC
+        note_input("run times by node")
         return model.speeds(pod, self._table)[self._select]
 
     def run_time(self, pod: PodView) -> FloatArray:

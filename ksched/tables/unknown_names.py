@@ -99,6 +99,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         """The annotations with an estimated or requested run time whose value a plugin was given."""
         self.columns_read: defaultdict[str, set[str]] = defaultdict(set)
         """The own columns that plugins have read, of a "job" or a "node"."""
+        self.inputs_read: set[str] = set()
+        """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME" or "forecast"."""
         self.node_copies: dict[str, tuple[Node, Node]] = {}
         """By name, a node and its copy that notes missing keys."""
         self.watches_values = False
@@ -227,6 +229,12 @@ def note_run_time(key: str) -> None:
         _noted.run_times_read.add(key)
 
 
+def note_input(name: str) -> None:
+    """Record that a plugin was given an input that shows what its policy is for."""
+    if _noted is not None:
+        _noted.inputs_read.add(name)
+
+
 def note_column(subject: str, name: str) -> None:
     """Record that a plugin has read an own column of a "job" or a "node"."""
     if _noted is not None:
@@ -235,18 +243,19 @@ def note_column(subject: str, name: str) -> None:
 
 @contextmanager
 def reading_for_the_model() -> Iterator[None]:
-    """Keep the run times and columns that are read within the context from counting as a policy's knowledge."""
+    """Keep what is read within the context from counting as a policy's knowledge."""
     noted = _noted
     if noted is None:
         yield
         return
-    of_policy = noted.run_times_read, noted.columns_read
+    of_policy = noted.run_times_read, noted.columns_read, noted.inputs_read
     noted.run_times_read = set()
+    noted.inputs_read = set()
     noted.columns_read = defaultdict(set)
     try:
         yield
     finally:
-        noted.run_times_read, noted.columns_read = of_policy
+        noted.run_times_read, noted.columns_read, noted.inputs_read = of_policy
 
 
 def note_preference(key: str, value: str) -> None:

@@ -28,13 +28,23 @@ _FIT = "NodeResourcesFit"
 
 
 def foresight(results: Results) -> dict[str, tuple[str, ...]]:
-    """List the policies that read the "exact" run times, and those that read estimates "derived" from them."""
+    """List the policies by what they knew of the future.
+
+    That is the "exact" run times, estimates "derived" from them, an exact "forecast" of a signal, or a "noisy" one.
+    """
     readers = {}
-    for kind in ("exact", "derived"):
+    for kind in ("exact", "derived", "forecast", "noisy"):
         by_policy = _by_policy(results).items()
-        if names := [name for name, runs in by_policy if any(run.facts.get("foresight") == kind for run in runs)]:
+        if names := [name for name, runs in by_policy if any(kind in _foresight_of(run) for run in runs)]:
             readers[kind] = tuple(names)
     return readers
+
+
+def _foresight_of(run: Run) -> list[str]:
+    kinds = [run.facts.get("foresight", "")]
+    if forecast := run.facts.get("forecast"):
+        kinds.append("noisy" if forecast["error"] else "forecast")
+    return kinds
 
 
 def preference_warnings(results: Results) -> list[WarningRecord]:

@@ -349,7 +349,7 @@ class Assumptions:
     """What the runs took for granted.
 
     Attributes:
-        foresight: The policies that read the "exact" run times, or estimates "derived" from them.
+        foresight: The policies that read the "exact" run times, estimates "derived" from them, or a "forecast".
         suspension_costs_s: What it cost to suspend a job that resumes, if some policy did.
         mismatches: Where the replay differs from the record.
         places_afresh: Whether the running pods of a cluster were all placed again.

@@ -67,7 +67,12 @@ _OBSTACLES = {
     Obstacle.OTHER_RULES: "No winner: {details}",
     Obstacle.UNDEFINED: "No winner: fewer than two policies have a value of {details}.",
 }
-_FORESIGHT = {"exact": "the exact run times", "derived": "estimates made from the true run times"}
+_FORESIGHT = {
+    "exact": "the exact run times",
+    "derived": "estimates made from the true run times",
+    "forecast": "the exact future of a signal",
+    "noisy": "the future of a signal with the errors of the key `forecast`",
+}
 
 
 class Advised(NamedTuple):
@@ -840,11 +845,12 @@ def _node_pools(answer: Answer) -> Iterator[Sentence]:
 
 
 def foresight(readers: Mapping[str, Sequence[str]]) -> list[str]:
-    """Name the policies that read true run times, or estimates made from them."""
-    return [
-        f"{names(policies)} read {_FORESIGHT[kind]}, which a real scheduler does not know."
-        for kind, policies in readers.items()
-    ]
+    """Name the policies that read true run times, estimates made from them, or forecasts."""
+    sentences = []
+    for kind, policies in readers.items():
+        limit = "" if kind == "noisy" else ", which a real scheduler does not know"
+        sentences.append(f"{names(policies)} read {_FORESIGHT[kind]}{limit}.")
+    return sentences
 
 
 def names(policies: Sequence[str]) -> str:

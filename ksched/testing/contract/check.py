@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TextIO
+from typing import Any, NoReturn, TextIO
 
 from ksched.errors import InputError, KschedError
 from ksched.framework.configure.private_copy import PrivateCopy
@@ -30,6 +30,7 @@ from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
 from ksched.tables.network import showing_network
 from ksched.tables.own_columns import OwnColumns, showing_columns
+from ksched.tables.signals import Signals, showing_signals
 from ksched.testing.contract.clauses import CLAUSES, Clause, Subject
 from ksched.testing.contract.clusters import complete_node
 from ksched.testing.contract.network import InventedNetwork
@@ -90,31 +91,36 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
         if not subject.endless:
             with _invented_inputs(subject):
                 warnings += detect(subject)
-    if names and subject.needed_column is not None:
+    if names and subject.needed_input is not None:
         warnings.append(
-            f'the clusters of this check have no column "{subject.needed_column}", so the clauses that need it were '
+            f"the clusters of this check have no {subject.needed_input}, so the clauses that need it were "
             "skipped; try the plugin on your tables with `ksched compare`"
         )
     return [*warnings, *subject.run_warnings]
 
 
-class _ColumnNeeded(BaseException):
-    """Ends a check that reads a user's column, whose type and values cannot be invented. No plugin should catch it."""
+class _InputNeeded(BaseException):
+    """Ends a check that reads a user's column or signal, whose type and values cannot be invented. No plugin should catch it."""
 
 
 class _NoColumns(OwnColumns):
     def check_absent(self, subject: str, name: str, present: Collection[str]) -> None:
-        raise _ColumnNeeded(name)
+        raise _InputNeeded(f'column "{name}"')
+
+
+class _NoSignals(Signals):
+    def refuse(self, name: str) -> NoReturn:
+        raise _InputNeeded(f'signal "{name}"')
 
 
 @contextmanager
 def _invented_inputs(subject: Subject) -> Iterator[None]:
-    """Show plugins an invented network, and skip the rest of the block if one reads a user's column."""
+    """Show plugins an invented network, and skip the rest of the block if one reads a column or a signal."""
     try:
-        with showing_network(InventedNetwork()), showing_columns(_NoColumns()):
+        with showing_network(InventedNetwork()), showing_columns(_NoColumns()), showing_signals(_NoSignals()):
             yield
-    except _ColumnNeeded as needed:
-        subject.needed_column = str(needed)
+    except _InputNeeded as needed:
+        subject.needed_input = str(needed)
 
 
 def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> list[PluginCheck]:

@@ -78,8 +78,8 @@ class Subject:
         self.args = args
         self.endless = False
         """Whether a call timed out, after which the plugin must not be called again."""
-        self.needed_column: str | None = None
-        """A column of a user's table that the plugin reads, which ends the clauses that call it."""
+        self.needed_input: str | None = None
+        """A user's column or signal that the plugin reads, which ends the clauses that call it."""
         self.run_warnings: list[str] = []
         """The warnings of the simulation in which :func:`job_plans` has checked a job policy."""
         self._initial_state: dict[str, Any] | None = None

@@ -149,7 +149,7 @@ def _node_factors(nodes: InputTable, taken: dict[str, Taken]) -> Array | None:
     rows.note(column, "a job's run time is divided by its node's speed; --column nodes.speed= turns that off")
     if np.isnan(factors).any():
         rows.warn(
-            column, "missing-speed", f"an empty cell is read as 1; first: {rows.place(np.isnan(factors).argmax())}"
+            column, "missing-speed", f"an empty cell is read as 1; first: {rows.place(int(np.isnan(factors).argmax()))}"
         )
     return np.nan_to_num(factors, nan=1)
 

@@ -2,30 +2,62 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import numpy as np
 from pydantic import Field, NonNegativeFloat
 
+from ksched.common.signals import CARBON
 from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView
+from ksched.tables.arrays import FloatArray
+from ksched.tables.signals import shown_signals
 from ksched_plugins.plugin_args import PluginArgs
+
+_HOUR_S = 3600
+_SOLAR_DAY = (400,) * 9 + (200,) * 7 + (400,) * 8
+_USUAL_DELAY_S = 8 * _HOUR_S
+_PRECISION_S = 1e-3
 
 
 class CarbonDelayArgs(PluginArgs):
     """The forecast, and how flexible jobs are."""
 
-    intensity: tuple[NonNegativeFloat, ...] = Field(
-        (400,) * 9 + (200,) * 7 + (400,) * 8,
+    signal: str = Field(CARBON, description="the signal to keep low, such as `price`")
+    intensity: tuple[NonNegativeFloat, ...] | None = Field(
+        None,
         min_length=1,
-        description="g CO2 per kWh in each step from time 0, repeated; the default is a stylised solar day",
+        description="g CO2 per kWh in each step from time 0, repeated, in place of the signal; 24 hourly values begin "
+        "at midnight if the trace has dates. Without either, a stylised solar day",
     )
-    step_seconds: float = Field(3600, ge=1, description="the length of a step")
-    max_delay_seconds: float = Field(8 * 3600, ge=0, le=366 * 86400, description="the longest that a job is held")
+    step_seconds: float = Field(3600, ge=1, description="the length of a step of `intensity`")
+    max_delay_seconds: float | None = Field(
+        None,
+        ge=0,
+        le=366 * 86400,
+        description="the longest that a job is held; default: 8 hours, or under a signal until its deadline",
+    )
+    interrupts: bool = Field(False, description="suspend a job between the cleanest steps, instead of only delaying it")
+
+
+class _Curve(NamedTuple):
+    """A step function: ``values[i]`` holds from ``times_s[i]`` to ``times_s[i + 1]``. It begins now."""
+
+    times_s: FloatArray
+    values: FloatArray
+
+
+class _Turn(NamedTuple):
+    """A job runs from ``start_s`` until ``stop_s``, when it is planned again."""
+
+    start_s: float
+    stop_s: float = np.inf
 
 
 class CarbonDelay:
     """Holds each job until the start that gives its estimated run the lowest carbon intensity, within its deadline.
 
-    It only holds jobs, so it combines with any queue policy.
+    It reads the forecast of the signal, as the mean over the nodes. It combines with any queue policy and any score.
 
     Source: Wiesner et al., Let's Wait Awhile, Middleware 2021
     Claimed: lower emissions from jobs that can wait for some hours
@@ -38,25 +70,77 @@ class CarbonDelay:
 
     def __init__(self, args: CarbonDelayArgs) -> None:
         self._args = args
-        self._times = np.arange(len(args.intensity) + 1) * args.step_seconds
-        self._integral = np.cumsum([0, *args.intensity])
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         start_s = plan.memory("start", np.nan)
-        deadline_s = jobs.gather("deadline_s")  # optional: jobs.deadline_s would warn of a trace without any
-        for row in np.flatnonzero(np.isnan(start_s)).tolist():
-            run_s = jobs.estimate_s[row] if np.isfinite(jobs.estimate_s[row]) else self._args.step_seconds
-            latest_s = min(jobs.submit_s[row] + self._args.max_delay_seconds, deadline_s[row] - run_s)
-            start_s[row] = self._cleanest_start(plan.now_s, max(latest_s, plan.now_s), run_s)
+        stop_s = plan.memory("stop", -np.inf)
+        for row in np.flatnonzero(stop_s <= plan.now_s).tolist():
+            start_s[row], stop_s[row] = self._next_turn(plan.now_s, jobs, row, nodes)
         held = start_s > plan.now_s
-        plan.hold(held, "waiting for a lower carbon intensity")
-        plan.wake_at(start_s[held].min(initial=np.inf))
+        reason = "waiting for a lower carbon intensity"
+        if self._args.interrupts:
+            plan.suspend(held & jobs.running, reason)
+        plan.hold(held, reason)
+        plan.wake_at(np.where(held, start_s, stop_s).min(initial=np.inf))
 
-    def _cleanest_start(self, now_s: float, latest_s: float, run_s: float) -> float:
-        """Compare the starts at which the run begins or ends with a step: the optimum is among them."""
-        step = self._args.step_seconds
-        steps = np.arange(now_s // step, latest_s // step + 2) * step
-        starts = np.unique(np.clip([steps, steps - run_s % step], now_s, latest_s))
-        periods, rest = np.divmod([starts, starts + run_s], self._times[-1])
-        before, after = periods * self._integral[-1] + np.interp(rest, self._times, self._integral)
-        return float(starts[(after - before).round(6).argmin()])
+    def _next_turn(self, now_s: float, jobs: JobTable, row: int, nodes: NodeView) -> _Turn:
+        args = self._args
+        has_signal = args.intensity is None and (args.signal in nodes.signals or args.signal != CARBON)
+        is_known = np.isfinite(jobs.estimate_s[row])
+        run_s = jobs.estimate_s[row] if is_known else args.step_seconds
+        deadline_s = jobs.gather("deadline_s")[row]  # optional: jobs.deadline_s would warn of a trace without any
+        delay_s = args.max_delay_seconds
+        if delay_s is None:
+            delay_s = np.inf if has_signal and np.isfinite(deadline_s) else _USUAL_DELAY_S
+        end_s = min(jobs.submit_s[row] + delay_s + run_s, deadline_s)
+        if args.interrupts and is_known:
+            run_s = jobs.left_s[row]
+        if end_s - run_s <= now_s or not len(nodes):
+            return _Turn(now_s)
+
+        if has_signal:
+            forecast = nodes.forecast(args.signal, end_s - now_s)
+            curve = _Curve(forecast.times_s, forecast.mean)
+        else:
+            curve = self._repeated_curve(now_s, end_s)
+        if curve.times_s[-1] - run_s <= now_s:  # the signal ends too soon to compare starts
+            return _Turn(now_s)
+        return _cleanest_steps(curve, run_s) if args.interrupts and is_known else _Turn(_cleanest_start(curve, run_s))
+
+    def _repeated_curve(self, now_s: float, end_s: float) -> _Curve:
+        step_s = self._args.step_seconds
+        values = np.array(self._args.intensity or _SOLAR_DAY, dtype=np.float64)
+        is_daily = len(values) == len(_SOLAR_DAY) and step_s == _HOUR_S
+        offset_s = shown_signals().day_offset_s if is_daily else 0
+        steps = np.arange((now_s + offset_s) // step_s, np.ceil((end_s + offset_s) / step_s) + 1)
+        return _Curve(np.clip(steps * step_s - offset_s, now_s, end_s), values[steps[:-1].astype(int) % len(values)])
+
+
+def _cleanest_start(curve: _Curve, run_s: float) -> float:
+    """Compare the starts at which the run begins or ends with a step: the optimum is among them."""
+    times_s = curve.times_s
+    starts = np.unique(np.clip([times_s, times_s - run_s], times_s[0], times_s[-1] - run_s))
+    integral = np.append(0, np.cumsum(curve.values * np.diff(times_s))) / _HOUR_S
+    totals = np.interp(starts + run_s, times_s, integral) - np.interp(starts, times_s, integral)
+    return float(starts[totals.round(6).argmin()])
+
+
+def _cleanest_steps(curve: _Curve, run_s: float) -> _Turn:
+    """Fill the cleanest steps with the run, and return the first stretch of them."""
+    lengths_s = np.diff(curve.times_s)
+    order = np.argsort(curve.values, kind="stable")
+    used_s = np.empty(len(order))
+    used_s[order] = np.clip(run_s - (np.cumsum(lengths_s[order]) - lengths_s[order]), 0, lengths_s[order])
+    is_used = np.append(used_s > _PRECISION_S, False)
+    if not is_used.any():
+        return _Turn(curve.times_s[0])
+
+    first = last = int(is_used.argmax())
+    start_s = curve.times_s[first]
+    if is_used[first + 1]:  # a step that is used only in part joins the next one
+        start_s = curve.times_s[first + 1] - used_s[first]
+    while is_used[last + 1]:
+        last += 1
+    if not is_used[last + 1 :].any():  # a job that takes longer than expected is not interrupted again
+        return _Turn(start_s)
+    return _Turn(start_s, start_s + used_s[first : last + 1].sum())

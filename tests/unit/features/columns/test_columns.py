@@ -151,7 +151,7 @@ def test_the_contract_check_skips_what_needs_a_column():
     check_plugin(CachedNear)
     checks = ksched.testing.plugin_checks(Near)
     assert not any(check.violation() for check in checks)
-    assert checks[0].subject.needed_column == "site"
+    assert checks[0].subject.needed_input == 'column "site"'
 
 
 def drawn_tables(seed):

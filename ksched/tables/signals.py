@@ -1,0 +1,83 @@
+"""How the view of nodes reaches the signals of the run that is being simulated, or of a real scheduler."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, NoReturn
+
+import numpy as np
+
+from ksched.common.nouns import did_you_mean
+from ksched.errors import PluginError
+from ksched.tables.arrays import FloatArray, IntArray
+
+if TYPE_CHECKING:
+    from ksched.tables.node_table import NodeTable
+
+
+class Forecast:
+    """The coming values of a signal on n nodes, in k steps.
+
+    Attributes:
+        times_s: The bounds of the steps, in seconds on the clock of ``plan.now_s``, float64[k + 1]. The first is now.
+    """
+
+    def __init__(self, times_s: FloatArray, series: FloatArray, of_nodes: IntArray) -> None:
+        self.times_s = times_s
+        self._series = series
+        self._of_nodes = of_nodes
+
+    @property
+    def values(self) -> FloatArray:
+        """Each node's value in each step, float64[n, k]. The first step has the present values."""
+        return self._series[self._of_nodes]
+
+    @property
+    def mean(self) -> FloatArray:
+        """The mean of :attr:`values` over the nodes, float64[k]; much faster for a large cluster."""
+        used, counts = np.unique(self._of_nodes, return_counts=True)
+        return np.asarray(np.average(self._series[used], axis=0, weights=counts))
+
+
+class Signals:
+    """The signals that plugins can read. This base class has none."""
+
+    names: Collection[str] = ()
+    day_offset_s: float = 0
+    """The local time of day at time 0, if the workload has dates."""
+
+    def present(self, name: str, table: NodeTable) -> FloatArray:
+        """Return the value on each node of a table."""
+        self.refuse(name)
+
+    def forecast(self, name: str, table: NodeTable, rows: IntArray | slice, seconds: float) -> Forecast:
+        """Return the values on some rows of a table for the next ``seconds``, or until the signal ends."""
+        self.refuse(name)
+
+    def refuse(self, name: str) -> NoReturn:
+        """Raise the error for an unknown signal."""
+        hint = "give --signals FILE"
+        if self.names:
+            hint = did_you_mean(name, self.names) or f"there are: {', '.join(self.names)}"
+        raise PluginError(f'a plugin reads the signal "{name}", which the input does not have', hint=hint)
+
+
+_shown = Signals()
+
+
+@contextmanager
+def showing_signals(signals: Signals) -> Iterator[None]:
+    """Let the views read these signals within the context."""
+    global _shown
+    outer = _shown
+    _shown = signals
+    try:
+        yield
+    finally:
+        _shown = outer
+
+
+def shown_signals() -> Signals:
+    """Return the signals of the present run."""
+    return _shown
