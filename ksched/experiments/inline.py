@@ -144,7 +144,7 @@ def _is_job_tables(given: Any) -> bool:
             return os.path.isfile(given) and not dump_paths(given)
         return glob.has_magic(os.fspath(given))
     if _is_list_of(given, str | os.PathLike):
-        return all(is_job_table(Path(path)) for path in given)
+        return all(is_job_table(Path(path)) for path in given) or not dump_paths(given)
     return True
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import json
 import os
 from collections.abc import Iterator, Mapping
@@ -56,6 +57,9 @@ def import_options(keys: Options) -> dict[str, Any]:
 
 def table_source(jobs: str, options: Mapping[str, Any], folder: Path) -> str:
     """Return the source of a job table's trace. Paths are relative to ``folder``."""
+    if glob.has_magic(jobs) and not os.path.exists(folder / jobs):
+        hint = "list the tables, as in jobs: [seed1.csv, seed2.csv]"
+        raise InputError("an experiment file takes no wildcards", where=jobs, hint=hint)
     located = dict(options)
     for key, value in options.items():
         if IMPORT_OPTIONS[key].type is Path:
