@@ -6,7 +6,7 @@ and stores the choice. For any other, a report asks after them. A metric names i
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, Literal, NamedTuple, Protocol
 
 from ksched.common import features
@@ -91,6 +91,46 @@ _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
 _OF_FINAL_STATE = ("stranded_final.{resource}", "imbalance_final.{resource}", "allocation_final.{resource}")
 _OF_THE_END = ("makespan", "failed_pods")
+
+
+class Goal(NamedTuple):
+    """What a policy is for, as an input that it reads shows.
+
+    Attributes:
+        input: Its name in a run's fact ``inputs_read``.
+        noun: The same in a sentence.
+        metric: The primary metric.
+        rival: The built-in policy with the same goal.
+        delaying_rival: The one for a policy that chooses when jobs run, if that is another.
+        batch: The metric and the rival if all jobs are submitted at once, if these are others.
+    """
+
+    input: str
+    noun: str
+    metric: str
+    rival: str
+    delaying_rival: str = ""
+    batch: tuple[str, str] | None = None
+
+
+GOALS = (
+    Goal("signal carbon", "carbon intensity", "carbon", "CleanestNode", "CarbonDelay"),
+    Goal("signal price", "the price of electricity", "energy_price", "cheapest-electricity", "price-delay"),
+    Goal("watts", "the nodes' watts", "energy", "PowerAware"),
+    Goal("deadlines", "deadlines", "deadline_misses", "edf"),
+    Goal("run times by node", "run times by node", MEAN_JCT, "mct", batch=("makespan", "lp-rounding")),
+)
+"""Of several, the first counts: a policy that saves carbon also reads deadlines and run times, as its constraints."""
+
+
+def goal_of(inputs_read: Collection[str], metric: str = "") -> Goal | None:
+    """Return the goal that the user's ``metric`` names or, without one, that a policy's inputs show."""
+    for goal in GOALS:
+        if not metric and goal.input in inputs_read:
+            return goal
+        if metric in (goal.metric, *(goal.batch or ())[:1]):
+            return goal
+    return None
 
 
 class Declared(Protocol):

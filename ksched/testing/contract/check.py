@@ -100,7 +100,7 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
 
 
 class _InputNeeded(BaseException):
-    """Ends a check that reads a user's column or signal, whose type and values cannot be invented. No plugin should catch it."""
+    """Ends a check that reads a user's column or signal, which cannot be invented. No plugin should catch it."""
 
 
 class _NoColumns(OwnColumns):
