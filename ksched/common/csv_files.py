@@ -11,10 +11,12 @@ import codecs
 import csv
 import io
 import json
+import math
 import re
 import unicodedata
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -49,6 +51,9 @@ END = "\x03"
 """A sentinel last line: a row that contains it has an unclosed quote."""
 
 _NOT_A_TABLE = "if this is a log or a report rather than a table, convert it to CSV with a header"
+
+_BIDDING_ZONE = "BZN|"
+"""ENTSO-E ends a header with the name of the zone, which has no cells."""
 
 ROW_NAMES = "(rows)"
 """If this is among the usual columns, a first column without a header is kept under this name."""
@@ -102,6 +107,19 @@ def read_text(
     Raises:
         InputError: The file is unreadable or not CSV, lacks a column, or has a row of the wrong width.
     """
+    with _decoded(path) as lines:
+        return read_lines(path, lines, required, usual, repair)
+
+
+def read_text_pieces(path: Path, usual: Collection[str], max_cells: int) -> Iterator[TextTable]:
+    """Read a file like :func:`read_text`, in consecutive tables of about ``max_cells``."""
+    with _decoded(path) as lines:
+        yield from _pieces(path, lines, (), usual, None, max_cells)
+
+
+@contextmanager
+def _decoded(path: Path) -> Iterator[Iterator[str]]:
+    """Open the lines of a text file, and turn the errors of decoding and splitting them into InputError."""
     try:
         with opened(path) as file:
             start = file.read(4)
@@ -110,7 +128,7 @@ def read_text(
                     raise InputError(f"is {kind}, not CSV text", where=str(path), hint="save the table as CSV UTF-8")
             file.seek(0)
             with io.TextIOWrapper(file, json.detect_encoding(start), _WINDOWS_SPACES, newline="") as lines:
-                return read_lines(path, lines, required, usual, repair)
+                yield lines
     except csv.Error as error:
         raise InputError(f"not CSV: {error}", where=str(path)) from None
     except UnicodeError as error:
@@ -135,6 +153,17 @@ def read_lines(
     path: Path, lines: Iterator[str], required: Sequence[str], usual: Collection[str], repair: Repair | None = None
 ) -> TextTable:
     """Read decoded lines like :func:`read_text`. Without ``required`` columns, they may be aligned with spaces."""
+    return next(_pieces(path, lines, required, usual, repair, math.inf))
+
+
+def _pieces(
+    path: Path,
+    lines: Iterator[str],
+    required: Sequence[str],
+    usual: Collection[str],
+    repair: Repair | None,
+    max_cells: float,
+) -> Iterator[TextTable]:
     head = list(islice(lines, HEADER_WITHIN))
     separator, above = _layout(head, [column_key(name) for name in required] or usual, exact=bool(required))
 
@@ -151,6 +180,8 @@ def read_lines(
     header = next(reader)
     if ROW_NAMES in usual and header and not column_key(header[0]):
         header[0] = ROW_NAMES
+    if header and header[-1].startswith(_BIDDING_ZONE):
+        header.pop()
     keys = _header(header, required, f"{path}:{reader.line_num}")
     if header == [END]:
         raise InputError("has no rows", where=str(path))
@@ -160,9 +191,21 @@ def read_lines(
     is_doubtful = bool(usual) and not required and known_columns(keys, usual) < len(keys) / 2
     hint = f"line {reader.line_num} was read as the header; {_NOT_A_TABLE}"
     rows = _rows(body, reader.line_num, keys, path, repair, hint if is_doubtful else None)
+    yield _next_piece(rows, keys, names, separator, max_cells)
+    while len((piece := _next_piece(rows, keys, names, separator, max_cells)).lines):
+        yield piece
+
+
+def _next_piece(
+    rows: Iterator[tuple[int, Sequence[str]]],
+    keys: Sequence[str],
+    names: dict[str, str],
+    separator: str,
+    max_cells: float,
+) -> TextTable:
     chunks: list[list[pa.Array]] = []
     starts, blank = array("i"), 0
-    while batch := list(islice(rows, BATCH)):
+    while len(starts) * len(keys) < max_cells and (batch := list(islice(rows, BATCH))):
         filled = [row for _, row in batch if row]
         blank += len(batch) - len(filled)
         starts.extend(line for line, row in batch if row)

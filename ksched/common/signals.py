@@ -21,6 +21,8 @@ PRICE: Final = "price"
 """The name of the signal with the price per kWh."""
 BY_NODE: Final = "node"
 """The ``column`` of a signal that has a series for each node, by its name."""
+ENDLESS_US: Final = 2**61
+"""The end of a series that has a single value."""
 
 Floats = npt.NDArray[np.float64]
 
@@ -47,6 +49,13 @@ class Series:
     def shifted(self, by_us: int) -> Series:
         """Return the series on a clock that is ``by_us`` ahead."""
         return Series(self.times_us + by_us, self.values, self.end_us + by_us)
+
+    def cut(self, begin_us: int, end_us: int) -> Series:
+        """Return the values that hold at some time from ``begin_us`` to ``end_us``."""
+        first, last = self._steps([begin_us, end_us]).tolist()
+        is_last = last + 1 == len(self.values)
+        until_us = self.end_us if is_last else int(self.times_us[last + 1])
+        return Series(self.times_us[first : last + 1], self.values[first : last + 1], until_us)
 
     def _steps(self, times_us: npt.ArrayLike) -> npt.NDArray[np.intp]:
         return np.asarray(np.maximum(np.searchsorted(self.times_us, times_us, side="right") - 1, 0))
@@ -87,3 +96,15 @@ def signals_of(table: pa.Table | None, origin_us: int = 0) -> dict[str, Signal]:
         columns[facts["name"]] = facts["column"] or ""
         series.setdefault(facts["name"], {})[facts["key"] or ""] = stored.shifted(-origin_us) if origin_us else stored
     return {name: Signal(columns[name], series[name]) for name in series}
+
+
+def signal_table(signals: Mapping[str, Signal]) -> pa.Table:
+    """Build the table that :func:`signals_of` reads."""
+    rows = [(name, signal.column, key) for name, signal in signals.items() for key in signal.series]
+    series = [signals[name].series[key] for name, _, key in rows]
+    offsets = pa.array(np.cumsum([0, *(len(one.values) for one in series)]), pa.int32())
+    texts = [pa.array(column, pa.utf8()) for column in zip(*rows, strict=True)]
+    times = pa.ListArray.from_arrays(offsets, np.concatenate([one.times_us for one in series]))
+    values = pa.ListArray.from_arrays(offsets, np.concatenate([one.values for one in series]))
+    ends = pa.array([one.end_us for one in series], pa.int64())
+    return pa.table([*texts, times, values, ends], ["name", "column", "key", "times", "values", "t_end"])

@@ -17,6 +17,7 @@ from pydantic import Field
 from ksched.common.documents import validated
 from ksched.common.options import Options
 from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, TABLE, WARMED_UP, ResultDirectory
+from ksched.common.signals import ENDLESS_US, signals_of
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
@@ -46,6 +47,7 @@ from ksched.traces.named.named_workloads import named_workload_of, origin_of
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.replaying.service_identity import recorded_calls
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.signals.coverage import earliest_end, require_series, require_span
 from ksched.traces.table_source import import_options, table_source, with_import_keys
 from ksched.traces.times import first_submission
 from ksched.traces.trace import per_trace
@@ -236,6 +238,8 @@ class Workloads:
             traits = trace.question_traits._replace(allows_cells=_allows_cells(self.load(trace)))
             trace = replace(trace, question_traits=traits)
         whole = RunWorkload(trace, replay.resolved(trace.replay_mode, where=fragment.where()), seed)
+        if trace.question_traits.signals:
+            _check_signals(self.load(trace), whole.replay)
         with _located(fragment):
             found = self._warmed_up(whole) if options is None else self._replicate(whole, options, seed)
         if unit == "rollouts" and found.replicate is not None:
@@ -381,6 +385,15 @@ class Workloads:
 
 def _horizon_us(replay: dict[str, Any]) -> int | None:
     return None if replay.get("horizon") is None else int(replay["horizon"]) // 1000
+
+
+def _check_signals(trace: Trace, replay: dict[str, Any]) -> None:
+    """Raise InputError unless a trace's signals cover its nodes, and the shortest replay that it can have."""
+    require_series(signals_of(trace.table("signals")), [*cluster_nodes(trace), *later_nodes(trace)], trace.where)
+    end_us = first_submission(trace)
+    if replay["mode"] == "timestamp":
+        end_us = min(earliest_end(trace), end_us + (_horizon_us(replay) or ENDLESS_US))
+    require_span(trace, end_us)
 
 
 def _assumed(trace: Trace) -> dict[str, Any]:

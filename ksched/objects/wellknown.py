@@ -24,6 +24,12 @@ SPEED_ANNOTATION: Final = "ksched.dev/speed"
 """The factor by which a node is faster than the run times of its pods assume."""
 SPEED_COLUMN_LABEL: Final = "ksched.dev/run-time-column"
 """The number of a node's column in a matrix of run times."""
+POWER_ANNOTATIONS: Final = {
+    "idle_watts": "ksched.dev/idle-watts",
+    "max_watts": "ksched.dev/max-watts",
+    "pue": "ksched.dev/pue",
+}
+"""A node's power when idle and at full load, and the PUE of its site, by their columns in a trace."""
 COLUMNS_ANNOTATION: Final = "ksched.dev/columns"
 """The cells of a node or a pod in its user's table, as a JSON object."""
 WORKLOAD_ANNOTATION: Final = "ksched.dev/workload"

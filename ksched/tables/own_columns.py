@@ -134,6 +134,12 @@ def node_cells(nodes: Sequence[Node], name: str) -> AnyArray:
     return column_array([math.nan if cell is None else cell for cell in cells], _shown.node_dtype(name))
 
 
+def node_text(node: Node, name: str) -> str:
+    """Return a node's cell as text; "" if it has none."""
+    cell = _node_cell(node, name)
+    return "" if cell is None else column_text(cell)
+
+
 def node_column_names(nodes: Iterable[Node]) -> set[str]:
     """Collect the columns of the nodes of a table, and the labels and annotations of others."""
     names: set[str] = set()

@@ -17,6 +17,7 @@ from ksched.objects.wellknown import (
     HOSTNAME_LABEL,
     INSTANCE_TYPE_LABEL,
     OS_LABEL,
+    POWER_ANNOTATIONS,
     SPEED_COLUMN_LABEL,
     ZONE_LABEL,
 )
@@ -48,6 +49,7 @@ _HARDWARE = (
     "partition",
     "platform",
     "speed",
+    *POWER_ANNOTATIONS,
 )
 
 

@@ -16,7 +16,7 @@ from ksched.common.options import Options
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.edit.resampling import Unit, describe_parts
+from ksched.traces.edit.resampling import Unit, covers_draws, describe_parts
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.edit.tables import pods_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
@@ -369,7 +369,7 @@ def suggest_replicates(trace: Trace, draws: int, *, method: str = "windows") -> 
         with suppress(InputError):
             choose_windows(trace, ReplicateOptions(periods=PERIODS[method].number))
             return {method: PERIODS[method].number}
-    if method != "windows" and arrivals >= _MIN_WINDOW_JOBS:
+    if method != "windows" and arrivals >= _MIN_WINDOW_JOBS and covers_draws(trace.tables()):
         with suppress(InputError):
             describe_parts(trace.tables(), "days")
             return {"draws": draws} if config is None else {"draws": draws, "resample": "days"}

@@ -21,6 +21,7 @@ from ksched.common.files import file_sha256
 from ksched.common.options import Options
 from ksched.common.stored_notes import note_records
 from ksched.common.warning_record import WarningRecord, inference
+from ksched.objects.wellknown import POWER_ANNOTATIONS
 from ksched.traces.applied_edits import AppliedEdits
 
 
@@ -230,6 +231,9 @@ NODES = TableSchema(
         ),
         Column("price", F64, "Price of one node; null: unknown.", "currency per hour", minimum=0),
         Column("speed", F64, "The factor that divides the run times of its pods; null: 1.", minimum=0),
+        Column("idle_watts", F64, "Power of one idle node, with its GPUs; null: unknown.", "W", minimum=0),
+        Column("max_watts", F64, "Its power at full load.", "W", minimum=0),
+        Column("pue", F64, "Power usage effectiveness of its site; null: unknown.", minimum=1),
     ),
     required=True,
 )
@@ -469,11 +473,23 @@ PRICES = TableSchema(
     "One row per row of a price table. The instance type and the capacity type are labels; 0 CPU: the size is unknown. "
     "An `extended` resource of 0 is known to be absent, and one that is not listed is unknown.",
     (
-        *(column for column in NODES.columns if column.name not in ("gpu_count", "speed")),
+        *(column for column in NODES.columns if column.name not in ("gpu_count", "speed", *POWER_ANNOTATIONS)),
         Column("gpu_count", I16, "Whole GPUs; 0: none; null: unknown.", "devices", minimum=0),
         Column("gpu_resource", DICTIONARY, "Their resource, such as `amd.com/gpu`; null: none or unknown."),
         Column("local_disk_b", I64, "Nominal size of all built-in disks; 0: none; null: unknown.", "bytes", minimum=0),
         Column("supply", I32, "How many such machines are reserved; null: not stated.", "nodes", minimum=0),
+    ),
+)
+SIGNALS = TableSchema(
+    "signals",
+    "One row per series of a fact about nodes that changes with time. A value holds until the next one.",
+    (
+        Column("name", pa.utf8(), "`carbon` (g/kWh), `price` (per kWh), or a name of the user's.", nullable=False),
+        Column("column", pa.utf8(), "The nodes' column that selects the series; `node`: the name; empty: all nodes."),
+        Column("key", pa.utf8(), "The value of that column."),
+        Column("times", pa.list_(I64), "When each value begins, ascending; may be negative.", "us", nullable=False),
+        Column("values", pa.list_(F64), "The values.", nullable=False),
+        Column("t_end", I64, "When the last value ends.", "us", nullable=False),
     ),
 )
 TABLES: dict[str, TableSchema] = {
@@ -492,6 +508,7 @@ TABLES: dict[str, TableSchema] = {
         PROFILES,
         SPEEDS,
         PRICES,
+        SIGNALS,
     )
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)

@@ -350,7 +350,7 @@ def _publish(staging: Path, directory: Path, tables: Mapping[str, pa.Table]) -> 
 
 def _write_table(table: pa.Table, schema: TableSchema, path: Path) -> None:
     # Earlier releases reject unknown columns, so one that they lack is left out if it is empty.
-    for name in ("price", "node", "cpu_rates", "container", "speed", "speed_row"):
+    for name in ("price", "node", "cpu_rates", "container", "speed", "speed_row", "idle_watts", "max_watts", "pue"):
         if name in table.column_names and table[name].null_count == len(table):
             table = table.drop_columns(name)
     integers = [c.name for c in schema.columns if c.type in (pa.int64(), pa.int32())]

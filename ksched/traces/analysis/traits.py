@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import numpy as np
+
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 from ksched.question import TraceTraits
 from ksched.traces.edit.rollouts import has_rollouts
@@ -12,8 +14,8 @@ from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.nodes import VM_SLOTS, cluster_nodes
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.speeds import has_speeds
-from ksched.traces.times import has_sampled_services
-from ksched.traces.trace import Trace, column
+from ksched.traces.times import has_sampled_services, observed_span
+from ksched.traces.trace import Trace, column, valid
 from ksched.traces.usage_windows import has_pod_usage
 
 _SIZES = {"gpu": "gpu_count", "cpu": "cpu_milli", "memory": "memory_b"}
@@ -32,7 +34,23 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_lasting_usage=_has_lasting_usage(trace),
         has_zones=has_services(trace) and _has_zones(trace),
         has_speeds=has_speeds(trace),
+        signals=signal_names(trace),
+        is_packing=is_packing(trace),
     )
+
+
+def signal_names(trace: Trace) -> tuple[str, ...]:
+    """List the names of a trace's signals."""
+    signals = trace.table("signals")
+    return () if signals is None else tuple(signals["name"].unique().to_pylist())
+
+
+def is_packing(trace: Trace) -> bool:
+    """Return whether all pods arrive at once, and nothing is known of any later time."""
+    pods = trace.pods
+    if valid(pods, "run_us").any() or valid(pods, "t_end").any() or observed_span(trace):
+        return False
+    return not np.ptp(column(pods, "t_submit")) and not has_pod_usage(trace)
 
 
 def _has_zones(trace: Trace) -> bool:

@@ -22,6 +22,7 @@ from ksched.traces.edit.requests import RequestFactors, scaled_requests
 from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
+from ksched.traces.signals.coverage import shifted_signals
 from ksched.traces.times import has_sampled_services, last_time
 from ksched.traces.trace import Trace, column, workload_rows
 from ksched.traces.usage_windows import copy_windows
@@ -33,6 +34,9 @@ def faster(tables: Tables, factor: float) -> Change:
 
     A pod's usage moves with it. The table pod_events is dropped, since it was recorded at the original rate.
     """
+    if "signals" in tables:
+        hint = "change the load with the edits nodes or sample, or leave out the signals"
+        raise InputError("jobs would arrive at other times of day, but the signals keep theirs", hint=hint)
     submit = column(tables["workloads"], "t_submit")
     by = np.rint(submit / factor).astype(np.int64) - submit
     owners = workload_rows(tables)
@@ -190,6 +194,8 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         except InputError as error:
             raise InputError(f"{name}: {error.message}", where=error.where, hint=error.hint) from None
         tables = change.tables
+        if change.zero and "signals" in tables:
+            tables = tables | {"signals": shifted_signals(tables["signals"], -change.zero)}
         observed_us = min(observed_us - change.zero, change.end)
         if not tables["pods"].num_rows:
             raise InputError(f"{name}: no job is left", where=trace.where)

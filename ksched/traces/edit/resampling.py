@@ -50,6 +50,7 @@ def resampled(tables: Tables, by: Unit, draw: int, blocks: int | None = None) ->
     tables, services = _replicas_apart(tables)
     workloads = tables["workloads"]
     group, stays, offsets = _arrivals(tables)
+    _require_whole_days(tables, offsets, _QUARTERS if by == "users" else blocks or _QUARTERS)
     rows = np.flatnonzero(~stays)
     random = np.random.Generator(np.random.PCG64([draw, 3]))
     users = _users(workloads, group)[rows] if by == "users" else None
@@ -66,10 +67,27 @@ def describe_parts(tables: Tables, by: Unit) -> dict[str, int]:
     """Return the number of ``parts`` that a replicate's draw consists of, and for blocks their length ``block_us``."""
     tables, _ = _replicas_apart(tables)
     group, stays, offsets = _arrivals(tables)
+    _require_whole_days(tables, offsets, _QUARTERS if by == "users" else BLOCKS)
     if by == "users":
         return {"parts": len(np.unique(_users(tables["workloads"], group)[~stays]))}
     step, count = _steps(offsets, (_DAY, BLOCKS))
     return {"parts": BLOCKS, "block_us": count * step // BLOCKS}
+
+
+def _require_whole_days(tables: Tables, offsets: Array, days: int) -> None:
+    """Raise InputError if a trace with signals has fewer ``days``, so that a draw moves jobs by shorter steps."""
+    if "signals" in tables and offsets.max() < (days - 1) * _DAY:
+        problem = f"with signals, a draw must keep each job's time of day, which takes arrivals on {days} days"
+        raise InputError(problem, hint="use windows or seeds instead of draws")
+
+
+def covers_draws(tables: Tables) -> bool:
+    """Return whether the signals of a trace, if it has any, last until its longest job ends in every draw of days."""
+    if "signals" not in tables:
+        return True
+    submit = column(tables["pods"], "t_submit")
+    last_arrival_us = submit.min() + math.ceil((np.ptp(submit) + 1) / _DAY) * _DAY
+    return bool(last_arrival_us + column(tables["pods"], "run_us").max() <= column(tables["signals"], "t_end").min())
 
 
 def _replicas_apart(tables: Tables) -> tuple[Tables, Array]:

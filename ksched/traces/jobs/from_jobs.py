@@ -29,6 +29,7 @@ def from_jobs(
     usage_columns: Mapping[str, str] | None = None,
     usage_units: Mapping[str, str] | None = None,
     run_times: Table | None = None,
+    signals: Table | Sequence[Table] | None = None,
     time_format: str | None = None,
     timezone: str | None = None,
     decimal: str | None = None,
@@ -61,6 +62,8 @@ def from_jobs(
         usage_units: Like ``units``, for the usage, such as ``{"cpu_used": "%request"}``.
         run_times: A matrix of seconds. Its first column names jobs or the values of a job column, and its other headers
             nodes or the values of a node column. A job cannot run where its cell is empty.
+        signals: A table of values that change with time, such as carbon intensity, or a list of such tables. It has a
+            time, and may have a column such as ``zone``, or a column for each zone.
         time_format: The ``strptime`` format of dates.
         timezone: The zone of dates without an offset.
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
@@ -116,8 +119,14 @@ def from_jobs(
     where = matched.rows.where
     meanings = set(converted.taken)
     tables = built.tables
+    zero_us = converted.zero
     del table, matched, converted, measured, machines, built  # free them before the tables are validated
-    return _finish(Trace.from_tables(description, tables, where), meanings, notes, options)
+    trace = _finish(Trace.from_tables(description, tables, where), meanings, notes, options)
+    if signals is None or (isinstance(signals, list | tuple) and not signals):
+        return trace
+    from ksched.traces.signals.attaching import with_signals  # that package uses the readers of this one
+
+    return with_signals(trace, signals, clock, decimal, zero_us)
 
 
 def _finish(trace: Trace, meanings: Collection[str], notes: list[WarningRecord], options: ImportOptions) -> Trace:

@@ -28,6 +28,7 @@ from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
+from ksched.traces.jobs.node_power import power_columns
 from ksched.traces.jobs.node_speeds import Speeds
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.prices import hourly_prices, unit_price
@@ -173,6 +174,7 @@ def node_table(
         columns["max_pods"] = masked(*rows.integers(taken["max_pods"].column))
     if "price" in taken:
         columns["price"], taken["price"] = hourly_prices(rows, taken["price"])
+    columns |= power_columns(rows, taken)
     for name in TEXTS:
         if name in taken:
             columns[name] = renamed(rows, taken[name].column, valid_label)

@@ -10,7 +10,7 @@ import io
 import os
 import re
 import struct
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -22,7 +22,14 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, read_lines, read_text
+from ksched.common.csv_files import (
+    HEADER_WITHIN,
+    Repair,
+    column_key,
+    read_lines,
+    read_text,
+    read_text_pieces,
+)
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.jobs.batch_logs import read_log
@@ -46,6 +53,8 @@ Table: TypeAlias = (
 )
 """The tables that :func:`ksched.traces.from_jobs` accepts. A string is a path."""
 _JSON = re.compile(rb'(?:\xef\xbb\xbf)?[\s\[]*\{\s*"[^"]*"\s*:')
+_LARGE_BYTES = 1 << 22
+_PIECE_CELLS = 1 << 19
 _THOUSANDS_POINTS = re.compile(r"[1-9]\d{0,2}(\.\d{3})+")
 _DECIMAL_COMMA = re.compile(r"[\d.]+,(\d\d?|\d{4,})")
 
@@ -69,6 +78,25 @@ def rows_of(
     else:
         rows = table if isinstance(table, Rows) else _rows(columns_of(table, called), called, None)
     return replace(rows, decimal=decimal or rows.decimal, has_options=has_options and rows.has_options)
+
+
+def row_pieces(table: Table, usual: Collection[str], *, called: str, decimal: str | None = None) -> Iterator[Rows]:
+    """Read a table like :func:`rows_of`, but a large CSV file in pieces, so that its text is never all in memory."""
+    if not isinstance(table, str | os.PathLike) or not _is_large_text(Path(table)):
+        yield rows_of(table, usual, called=called, decimal=decimal, has_options=False)
+        return
+    source = SourceFile.of(Path(table))
+    for piece in read_text_pieces(Path(table), usual, _PIECE_CELLS):
+        rows = Rows(str(table), piece.columns, piece.names, piece.lines, piece.separator, source)
+        yield replace(rows, decimal=decimal, has_options=False)
+
+
+def _is_large_text(path: Path) -> bool:
+    if not path.is_file() or path.stat().st_size < _LARGE_BYTES:
+        return False
+    with opened(path) as file:
+        start = file.read(256)
+    return not start.startswith((b"PAR1", *SIGNATURES)) and not _JSON.match(start)
 
 
 def as_parquet(table: Table, *, called: str) -> bytes:

@@ -15,7 +15,7 @@ from ksched.common.csv_files import column_key
 from ksched.traces.jobs.header_words import words_of
 from ksched.traces.schema import EndState
 
-Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration", "price"]
+Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration", "price", "power"]
 
 UNITS: dict[str, dict[str, float]] = {
     "cpu": {"cores": 1000, "core": 1000, "cpus": 1000, "vcpus": 1000, "millicores": 1, "milli": 1, "m": 1, "%": 10,
@@ -27,10 +27,11 @@ UNITS: dict[str, dict[str, float]] = {
     "time": {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "sec": 1, "secs": 1, "seconds": 1, "min": 60, "mins": 60,
              "minutes": 60, "h": 3600, "hours": 3600, "days": 86400, "second": 1, "minute": 60, "hour": 3600,
              "hr": 3600, "hrs": 3600, "day": 86400},
+    "power": {"w": 1, "watt": 1, "watts": 1, "kw": 1000},
     "price": {"hourly": 1, "hour": 1, "hr": 1, "h": 1, "daily": 1 / 24, "day": 1 / 24, "monthly": 1 / 730,
               "month": 1 / 730, "mo": 1 / 730, "yearly": 1 / 8760, "year": 1 / 8760},
 }  # fmt: skip
-"""Each unit in millicores, bytes, GPUs, seconds or prices per hour. All memory units are powers of 1024."""
+"""Each unit in millicores, bytes, GPUs, seconds, watts or prices per hour. All memory units are powers of 1024."""
 UNITS["duration"] = dict(UNITS["time"])
 UNITS["time"]["excel"] = 86400
 
@@ -98,6 +99,12 @@ class Meaning:
 
 def _meaning(name: str, kind: Kind, doc: str, aliases: str = "", phrases: tuple[str, ...] = ()) -> Meaning:
     return Meaning(name, kind, doc, tuple(aliases.split()), phrases)
+
+
+def _of_power(levels: str) -> str:
+    """List the headers of a node's power at some level of load, such as ``idle_power`` and ``p_idle``."""
+    words = ("power", "watts", "watt", "w", "kw", "p", "power_consumption", "power_draw")
+    return " ".join(f"{level}_{word} {word}_{level}" for level in levels.split() for word in words)
 
 
 def _of_jobs(subject: str, qualifiers: str) -> tuple[str, ...]:
@@ -269,6 +276,9 @@ NODE_COLUMNS = (
              "price_per_unit cost_per_unit price_each cost_each cost list_price retail_price " + _ON_DEMAND_PRICE),
     _meaning("speed", "number", "the factor that divides a job's run time; also `speed_factor` or `relative_speed`"),
     _meaning("mips", "number", "million instructions that each core executes in a second, for jobs with a `length`"),
+    _meaning("idle_watts", "power", "power of one idle node, with its GPUs", _of_power("idle min static base")),
+    _meaning("max_watts", "power", "its power at full load", _of_power("max peak full full_load busy") + " tdp"),
+    _meaning("pue", "number", "power usage effectiveness of its site", "power_usage_effectiveness"),
     _meaning("join", "time", "when it joined; empty: present from the start", "joined t_add add_time"),
     _meaning("leave", "time", "when it left; empty: never", "left t_remove remove_time"),
     _meaning("labels", "text", "node labels: `disk=ssd,team=a`", "node_labels"),

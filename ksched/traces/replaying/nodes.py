@@ -16,7 +16,7 @@ from ksched.objects.apis.devices import ResourceSlice
 from ksched.objects.core.storage import CSINode
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
-from ksched.objects.wellknown import HOSTNAME_LABEL, PRICE_ANNOTATION, SPEED_ANNOTATION
+from ksched.objects.wellknown import HOSTNAME_LABEL, POWER_ANNOTATIONS, PRICE_ANNOTATION, SPEED_ANNOTATION
 from ksched.traces.own_columns import columns_annotation
 from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.schema import Departure, NodeEventKind
@@ -268,6 +268,9 @@ def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str
         node["metadata"].setdefault("annotations", {})[PRICE_ANNOTATION] = str(row["price"])
     if row.get("speed") is not None:
         node["metadata"].setdefault("annotations", {})[SPEED_ANNOTATION] = str(row["speed"])
+    for name, annotation in POWER_ANNOTATIONS.items():
+        if row.get(name) is not None:
+            node["metadata"].setdefault("annotations", {})[annotation] = str(row[name])
     if cells := columns_annotation(row):
         node["metadata"].setdefault("annotations", {}).update(cells)
     if "kubeletVersion" in details:

@@ -25,7 +25,7 @@ from ksched.traces.rows import Array, Rows, matches
 
 WHOLE = r"\+?\d{1,9}(?:[.,]0*)?|\d[.,]\d+e\+0\d"
 """A count, also as spreadsheets write it."""
-_OF_SINGLE_NODES = ("name", "join", "leave", "pool", "rack", "partition")
+_OF_SINGLE_NODES = ("name", "join", "leave", "pool", "rack", "partition", "idle_watts", "max_watts", "pue")
 """The columns of a node table that say nothing about an instance type."""
 _DISK_IN_WORDS = r"(?i)ebs|ssd|hdd|nvme|\d\s*[x*\x{d7}]\s*\d"
 

@@ -1,0 +1,65 @@
+"""Read the idle and maximum watts of nodes, and their PUE."""
+
+from __future__ import annotations
+
+import re
+
+import numpy as np
+import pyarrow.compute as pc
+
+from ksched.errors import InputError
+from ksched.traces.jobs.usual_columns import Taken, column_option
+from ksched.traces.jobs.vocabulary import UNITS
+from ksched.traces.rows import Array, Rows, matches
+
+_WATTS = ("idle_watts", "max_watts")
+
+
+def power_columns(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
+    """Read the columns, with NaN for an empty cell.
+
+    Releases up to 0.13 ignored them, so those that cannot be read only get a warning, and leave ``taken``.
+    """
+    columns: dict[str, Array] = {}
+    for names, read in ((_WATTS, _watts), (("pue",), _pue)):
+        present = [name for name in names if name in taken]
+        if not present:
+            continue
+        try:
+            columns |= read(rows, taken)
+        except InputError as error:
+            text = f"not read as {' and '.join(present)} ({error.where}: {error.message})"
+            for name in present:
+                column = taken.pop(name).column
+                rows.warn(column, "unreadable-power", f"{text}; {error.hint or 'correct it'}")
+    return columns
+
+
+def _watts(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
+    for name in _WATTS:
+        if name not in taken:
+            hint = f"add it, or name it with {column_option(f'nodes.{name}', 'COLUMN')}"
+            raise InputError(f"no column has {name}", where=rows.where, hint=hint)
+    idle, full = (_in_watts(rows, taken[name]) for name in _WATTS)
+    rows.refuse(idle < 0, taken["idle_watts"].column, "is negative")
+    rows.refuse(full < idle, taken["max_watts"].column, "is less than the idle power")
+    rows.refuse(np.isnan(full) != np.isnan(idle), taken["max_watts"].column, "goes with an empty cell", "give both")
+    return {"idle_watts": idle, "max_watts": full}
+
+
+def _in_watts(rows: Rows, taken: Taken) -> Array:
+    column = taken.column
+    unit = taken.unit or ("kw" if re.search(r"(?i)kw", column) else "w")
+    factors = np.full(len(rows), UNITS["power"][unit])
+    if rows.is_text(column):  # a cell may have its own unit
+        text = rows.text(column)
+        factors[matches(text, r"(?i)\d ?w(atts?)?$")] = 1
+        factors[matches(text, r"(?i)\d ?kw$")] = 1000
+        rows = rows.with_columns({column: pc.replace_substring_regex(text, r"(?i) ?k?w(atts?)?$", "")})
+    return np.asarray(rows.numbers(column) * factors)
+
+
+def _pue(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
+    values = rows.numbers(taken["pue"].column)
+    rows.refuse(values < 1, taken["pue"].column, "is less than 1")
+    return {"pue": values}

@@ -1,0 +1,409 @@
+"""Import tables of signals: find the series in each, match them to nodes, and put them on one clock.
+
+A table has a time, and either a column that names a place (long form), a column for each place (wide form), or values
+for all nodes. A place is a node, or a value of one of the nodes' columns, such as a zone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.common.csv_files import column_key
+from ksched.common.nouns import count, first_of
+from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal, signal_table
+from ksched.common.warning_record import WarningRecord, inference
+from ksched.errors import InputError
+from ksched.traces.jobs.cells import Clock
+from ksched.traces.jobs.table_files import Table
+from ksched.traces.rows import Array
+from ksched.traces.schema import SourceFile
+from ksched.traces.signals import headers
+from ksched.traces.signals.headers import Quantity
+from ksched.traces.signals.samples import Samples, read_samples
+from ksched.units import US_PER_HOUR
+
+NodeValues = Mapping[str, Collection[str]]
+"""The values that nodes have in each of their columns, as text. Their names are under ``BY_NODE``."""
+
+_MAX_PRICE_PER_KWH = 5
+"""A median price above this is taken to be per MWh, unless its header says otherwise."""
+_MIN_GRAMS_PER_KWH = 2
+_MAX_GAP_STEPS = 4
+_MAX_NAMED = 5
+
+
+class ReadSignals(NamedTuple):
+    """Signals, with the notes and warnings on how they were read. ``is_dated`` ones are on Unix time."""
+
+    signals: dict[str, Signal]
+    is_dated: bool
+    notes: list[WarningRecord]
+    sources: tuple[SourceFile, ...]
+
+
+@dataclass(frozen=True)
+class _Part:
+    """What one column of a table says about one place.
+
+    Attributes:
+        column: The column of the nodes that has ``key``. None if none has it, and empty if the values name no place.
+        rows: The rows of the table that belong to the place.
+    """
+
+    samples: Samples
+    header: str
+    name: str
+    factor: float
+    column: str | None
+    key: str
+    rows: Array = field(repr=False)
+
+
+def read_signals(
+    signals: Table | Sequence[Table],
+    *,
+    nodes: NodeValues | None = None,
+    time_format: str | None = None,
+    timezone: str | None = None,
+    decimal: str | None = None,
+) -> pa.Table:
+    """Read signals without a trace, as a table ``signals`` on Unix time.
+
+    Args:
+        signals: A file or a table in memory, or a list of these.
+        nodes: The values of the nodes' columns, which select the series. Without them, all series are kept, their
+            column is the header of the file's own, and a column for each place stands for a ``zone``.
+        time_format: The ``strptime`` format of dates.
+        timezone: The zone of dates without an offset.
+        decimal: The decimal mark.
+
+    Raises:
+        InputError: A table is invalid, or has no dates.
+    """
+    read = import_signals(signals, nodes, Clock(time_format, timezone), decimal)
+    if not read.is_dated:
+        where = ", ".join(source.name for source in read.sources) or "signals"
+        raise InputError("the times are not dates", where=where, hint="write dates, or Unix times")
+    return signal_table(read.signals)
+
+
+def import_signals(
+    given: Table | Sequence[Table], nodes: NodeValues | None, clock: Clock, decimal: str | None
+) -> ReadSignals:
+    """Read tables of signals on their own clock. The series of places that have no node are left out."""
+    tables = [read_samples(table, clock, decimal, nodes or ()) for table in _listed(given)]
+    for table in tables:
+        if table.is_dated != tables[0].is_dated:
+            problem = f"only one of this table and {tables[0].rows.where} has dates"
+            raise InputError(problem, where=table.rows.where, hint="write the times of all signals in one way")
+    by_name: dict[str, list[_Part]] = {}
+    for table in tables:
+        for part in _parts(table, nodes):
+            by_name.setdefault(part.name, []).append(part)
+    signals = {name: _signal(name, parts, nodes) for name, parts in by_name.items()}
+    notes = [note for table in tables for note in _notes(table)]
+    sources = tuple(table.rows.source for table in tables if table.rows.source is not None)
+    return ReadSignals(signals, tables[0].is_dated, notes, sources)
+
+
+def _listed(given: Table | Sequence[Table]) -> list[Table]:
+    if not isinstance(given, list | tuple) or not given:
+        return [given]  # type: ignore[list-item]
+    first = given[0]
+    is_record = isinstance(first, Mapping) and all(np.ndim(value) == 0 for value in first.values())
+    return [given] if is_record else list(given)
+
+
+def _notes(table: Samples) -> Iterator[WarningRecord]:
+    name = Path(table.rows.where).name
+    for note, columns in table.rows.notes.items():
+        record = note if isinstance(note, WarningRecord) else inference(note)
+        subject = f"{name}, column {first_of(columns, _MAX_NAMED)}" if columns else name
+        yield replace(record, text=f"{subject}: {record.text}", subject="signals")
+    if table.ignored:
+        text = f"{name}, ignored columns without numbers: {first_of(table.ignored, _MAX_NAMED)}"
+        yield inference(text)
+
+
+# --- the series in a table ----------------------------------------------------------------------------------------
+
+
+def _parts(table: Samples, nodes: NodeValues | None) -> list[_Part]:
+    if table.places:
+        return _long_parts(table, nodes)
+    every_row = np.arange(len(table.time.codes), dtype=np.int32)
+    column, places = _places_in_headers(table, nodes)
+    if not places:
+        quantities = _quantities(table, list(table.values))
+        return [_Part(table, h, name, factor, "", "", every_row) for h, (name, factor) in quantities.items()]
+
+    quantities = {header: _wide_quantity(table, header, rest) for header, (_, rest) in places.items()}
+    parts = []
+    for name in dict.fromkeys(quantity.name for quantity in quantities.values()):
+        own = {header: quantity for header, quantity in quantities.items() if quantity.name == name}
+        for header, factor in _factors(table, own).items():
+            parts.append(_Part(table, header, name, factor, column, places[header][0], every_row))
+    return parts + _parts_beside_places(table, places, {part.name for part in parts}, every_row)
+
+
+def _parts_beside_places(
+    table: Samples, places: Mapping[str, tuple[str, str]], names: Collection[str], rows: Array
+) -> list[_Part]:
+    """Read the other columns of a wide table: they are places without nodes, or values for all nodes."""
+    rests = {rest for _, rest in places.values()}
+    shared = []
+    for header in table.values:
+        if header in places:
+            continue
+        quantity = headers.quantity_of(header)
+        if quantity is None:
+            is_place = any(rest in rests for _, rest in headers.splits(header))
+        else:
+            is_place = quantity.name in names
+        if is_place:
+            table.rows.note(header, "left out, since no node is there")
+        else:
+            shared.append(header)
+    return [_Part(table, h, name, factor, "", "", rows) for h, (name, factor) in _quantities(table, shared).items()]
+
+
+def _long_parts(table: Samples, nodes: NodeValues | None) -> list[_Part]:
+    header, column = _place_column(table, nodes)
+    cells, codes = table.places[header]
+    spellings = _spellings(nodes[column]) if nodes and column else {}
+    quantities = _quantities(table, list(table.values))
+    order = np.argsort(codes, kind="stable").astype(np.int32)
+    parts = []
+    for cell, rows in zip(cells.to_pylist(), np.split(order, np.cumsum(np.bincount(codes))[:-1]), strict=True):
+        if not cell and len(cells) > 1:
+            raise table.rows.fault(int(rows[0]), header, "is empty", "name the place in every row")
+        key = spellings.get(_normalized(cell))
+        own_column = column if key is not None or nodes is None else None
+        for value_header, (name, factor) in quantities.items():
+            parts.append(_Part(table, value_header, name, factor, own_column, key or cell, rows))
+    return parts
+
+
+def _place_column(table: Samples, nodes: NodeValues | None) -> tuple[str, str | None]:
+    """Choose the header that names the places, and the column of the nodes that has most of them."""
+    finest = max(table.places, key=lambda header: (len(table.places[header].cells), column_key(header).endswith("id")))
+    if nodes is None:
+        key = column_key(finest)
+        if key.startswith(("node", "host")):
+            return finest, BY_NODE
+        return finest, "zone" if key.startswith("zone") else finest
+    scores = {}
+    for header, (cells, _) in table.places.items():
+        places = set(map(_normalized, cells.to_pylist()))
+        for column, values in nodes.items():
+            is_namesake = column_key(header) == column_key(column)
+            matched = places & _spellings(values).keys()
+            # Numbers match too many columns by chance.
+            if matched and (is_namesake or column == BY_NODE or not all(map(str.isdecimal, matched))):
+                scores[header, column] = (len(places), is_namesake, len(matched) / len(values))
+    return max(scores, key=scores.__getitem__, default=(finest, None))
+
+
+def _places_in_headers(table: Samples, nodes: NodeValues | None) -> tuple[str, dict[str, tuple[str, str]]]:
+    """Find the column of the nodes that most headers name. Return it, and the place and the rest of each header."""
+    if nodes is None:
+        return "zone", _guessed_places(table)
+    best: tuple[str, dict[str, tuple[str, str]]] = ("", {})
+    for column, values in nodes.items():
+        spellings = _spellings(values)
+        places = {}
+        for header in table.values:
+            for place, rest in headers.splits(header):
+                is_chance = place.isdecimal() and bool(rest) and headers.quantity_of(rest) is None
+                if _normalized(place) in spellings and not is_chance:
+                    places.setdefault(header, (spellings[_normalized(place)], rest))
+        if len(places) > len(best[1]):
+            best = (column, places)
+    return best
+
+
+def _guessed_places(table: Samples) -> dict[str, tuple[str, str]]:
+    """Take the headers for zones if there are several, and none names a quantity."""
+    if len(table.values) < 2 or any(map(headers.quantity_of, table.values)):
+        return {}
+    return {header: (header, "") for header in table.values}
+
+
+def _normalized(place: str) -> str:
+    """Ignore the case and the separators of a name, which the import of nodes may have changed."""
+    return column_key(place).removesuffix(".0")
+
+
+def _spellings(values: Collection[str]) -> dict[str, str]:
+    return {_normalized(value): value for value in sorted(values) if value}
+
+
+# --- quantities and units -----------------------------------------------------------------------------------------
+
+
+def _file_quantity(table: Samples) -> Quantity | None:
+    return None if table.rows.source is None else headers.quantity_of(table.rows.source.name.partition(".")[0])
+
+
+def _wide_quantity(table: Samples, header: str, rest: str) -> Quantity:
+    if rest:
+        return headers.quantity_of(rest) or Quantity(rest, 1.0)
+    if quantity := _file_quantity(table):
+        return quantity
+    text = f"read as carbon intensity; for another signal, write headers such as '{next(iter(table.values))} price'"
+    table.rows.warn(header, "assumed-signal", text)
+    return Quantity(CARBON)
+
+
+def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple[str, float]]:
+    """Give each column its signal's name and its factor. Of several for one quantity, the others keep their header."""
+    known = {header: quantity for header in value_headers if (quantity := headers.quantity_of(header))}
+    if not known and (of_file := _file_quantity(table)):
+        known = {header: of_file for header in value_headers if len(table.values) == 1 or headers.is_vague(header)}
+    result = {header: (header, 1.0) for header in value_headers}
+    for name in (CARBON, PRICE):
+        candidates = [header for header, quantity in known.items() if quantity.name == name]
+        if not candidates:
+            continue
+        chosen = min(candidates, key=lambda header: (column_key(header) != name, headers.is_forecast(header)))
+        result[chosen] = (name, _factors(table, {chosen: known[chosen]})[chosen])
+        if len(candidates) > 1:
+            others = first_of([header for header in candidates if header != chosen], _MAX_NAMED)
+            table.rows.warn(chosen, "assumed-signal", f"read as {name}, rather than {others}; remove it to change that")
+    for header, (name, _) in result.items():
+        if name not in (CARBON, PRICE):
+            table.rows.note(header, "for plugins only, since the header names neither carbon nor a price")
+    return result
+
+
+def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, float]:
+    """Return the factor of each column of one signal. Those that state no unit share one."""
+    unstated = [header for header, quantity in quantities.items() if quantity.factor is None]
+    medians = [np.nanmedian(np.abs(_thinned(table.values[header]))) for header in unstated]
+    usual = float(np.median(medians)) if medians else 0.0
+    factors = {}
+    for header, (name, stated) in quantities.items():
+        warn = partial(table.rows.warn, header, "unit")
+        factors[header] = stated or 1.0
+        if name == PRICE and stated is None and usual > _MAX_PRICE_PER_KWH:
+            factors[header] = 1e-3
+            warn("read as a price per MWh; if that is wrong, add the unit to the header, as in 'price (ct/kWh)'")
+        elif name == CARBON and stated is None and 0 < usual < _MIN_GRAMS_PER_KWH:
+            warn("read as g/kWh; if that is wrong, add the unit to the header, as in 'carbon (kg/kWh)'")
+        elif name in (CARBON, PRICE):
+            unit = "carbon intensity in g/kWh" if name == CARBON else "the price per kWh"
+            scaled = "" if factors[header] == 1 else f", after multiplying by {factors[header]:.4g}"
+            table.rows.note(header, f"read as {unit}{scaled}")
+    return factors
+
+
+def _thinned(values: Array) -> Array:
+    present = values[~np.isnan(values)]
+    return np.asarray(present[:: len(present) // 10_000 + 1])
+
+
+# --- one signal from its parts ------------------------------------------------------------------------------------
+
+
+def _signal(name: str, parts: list[_Part], nodes: NodeValues | None) -> Signal:
+    """Join the parts of a signal, which may be several places, and several periods of each."""
+    if not any(part.column for part in parts) or (nodes is None and _is_one_region(parts)):
+        parts = _for_all_nodes(name, parts)
+    matched = [part for part in parts if part.column is not None]
+    first = matched[0]
+    by_key: dict[str, list[_Part]] = {}
+    for part in matched:
+        if part.column != first.column:
+            problem = f"{name} is given {_scope(part)}, but {_scope(first)} in {first.samples.rows.where}"
+            raise InputError(problem, where=part.samples.rows.where, hint="give it in one way")
+        by_key.setdefault(part.key, []).append(part)
+    series = {key: series for key, own in by_key.items() if (series := _series(own)) is not None}
+    if not series:
+        raise InputError(f"column {first.header} has no value for any node", where=first.samples.rows.where)
+    return Signal(first.column or "", series)
+
+
+def _is_one_region(parts: Sequence[_Part]) -> bool:
+    return len({part.key for part in parts}) == 1 and parts[0].column != BY_NODE
+
+
+def _for_all_nodes(name: str, parts: list[_Part]) -> list[_Part]:
+    """Apply a signal whose place no node names to all nodes, unless it has several places."""
+    keys = list(dict.fromkeys(part.key for part in parts if part.key))
+    rows = parts[0].samples.rows
+    if len(keys) > 1:
+        problem = f"{name} is given for {first_of(keys, _MAX_NAMED)}, but no column of the nodes has any of these"
+        raise InputError(problem, where=rows.where, hint="add a column such as zone to the node table")
+    if keys:
+        rows.note(parts[0].header, f"the values for {keys[0]} apply to all nodes")
+    return [replace(part, column="", key="") for part in parts]
+
+
+def _scope(part: _Part) -> str:
+    return f"for each {part.column}" if part.column else "for all nodes"
+
+
+def _series(parts: Sequence[_Part]) -> Series | None:
+    """Sort the values of one place. An empty cell is skipped, so the value before it holds. None if all are empty."""
+    times_us = np.concatenate([part.samples.times_of(part.rows) for part in parts])
+    values = np.concatenate([part.samples.values[part.header][part.rows] * part.factor for part in parts])
+    order = np.flatnonzero(~np.isnan(values))
+    order = order[np.argsort(times_us[order], kind="stable")]
+    if not len(order):
+        return None
+    is_repeated = np.diff(times_us[order]) == 0
+    differs = is_repeated & (np.diff(values[order]) != 0)
+    if differs.any():
+        at = int(differs.argmax())
+        raise _conflict(parts, int(order[at]), int(order[at + 1]))
+    order = order[np.append(True, ~is_repeated)]
+    if parts[0].name == CARBON and (values[order] < 0).any():
+        part, row = _origin(parts, int(order[(values[order] < 0).argmax()]))
+        raise part.samples.rows.fault(row, part.header, "a carbon intensity is negative", "leave an unknown one empty")
+    times_us = times_us[order]
+    if len(order) == 1:
+        return Series(times_us, values[order], ENDLESS_US)
+
+    steps_us = np.diff(times_us)
+    usual_us = int(np.median(steps_us))
+    _warn_of_gaps(parts, order, steps_us, usual_us)
+    return Series(times_us, values[order], int(times_us[-1]) + usual_us)
+
+
+def _origin(parts: Sequence[_Part], position: int) -> tuple[_Part, int]:
+    """Find the part and the row of the table at a position in the joined parts."""
+    for part in parts:
+        if position < len(part.rows):
+            break
+        position -= len(part.rows)
+    return part, int(part.rows[position])
+
+
+def _conflict(parts: Sequence[_Part], first: int, second: int) -> InputError:
+    earlier, earlier_row = _origin(parts, first)
+    part, row = _origin(parts, second)
+    time = part.samples.time.cells[int(part.samples.time.codes[row])]
+    problem = f"the time {time} has another value at {earlier.samples.rows.place(earlier_row)}"
+    hint = "keep one row for each time and place; if daylight saving ends then, give --timezone"
+    return part.samples.rows.fault(row, part.header, problem, hint)
+
+
+def _warn_of_gaps(parts: Sequence[_Part], order: Array, steps_us: Array, usual_us: int) -> None:
+    is_gap = steps_us > max(_MAX_GAP_STEPS * usual_us, US_PER_HOUR)
+    if not is_gap.any():
+        return
+    longest = int(steps_us.argmax())
+    part, row = _origin(parts, int(order[longest]))
+    rows = part.samples.rows
+    if any(isinstance(note, WarningRecord) and note.kind == "signal-gap" for note in rows.notes):
+        return  # the other places of a table mostly have the same gaps
+    hours = steps_us[longest] / US_PER_HOUR
+    text = f"{count(int(is_gap.sum()), 'long gap')}: the value at {rows.place(row)} is held for {hours:,.4g} h"
+    rows.warn(part.header, "signal-gap", text)
