@@ -8,6 +8,7 @@ from ksched.tables import NodeTable
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster, origins_of
+from ksched.traces.own_columns import own_columns
 from ksched.traces.replaying.pod_metadata import metadata_keys
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.schema import ReplayMode
@@ -20,7 +21,15 @@ def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
         known.add_spec(spec)
     known.is_imported = is_cluster(trace)
     known.names["pod label"], known.names["pod annotation"] = pod_keys(trace, mode)
+    known.kept_columns = {"pod": own_columns(trace.pods).keys(), "node": own_columns(trace.nodes).keys()}
+    known.dropped_columns = {"pod": dropped_columns(trace, "jobs"), "node": dropped_columns(trace, "nodes")}
     return known
+
+
+def dropped_columns(trace: Trace, table: str) -> set[str]:
+    """Collect the headers that the import left out of the table of "jobs" or of "nodes"."""
+    records = (record for record in trace.manifest.records if record.kind == "ignored-columns")
+    return {name for record in records if record.subject == table for name in record.names}
 
 
 def pod_keys(trace: Trace, mode: ReplayMode) -> tuple[set[str], set[str]]:

@@ -293,8 +293,8 @@ class Simulation:
         return self._driver.replay.pods
 
     def feature_facts(self) -> dict[str, Any]:
-        """Collect what the features disclose about this run."""
-        facts = {}
+        """Collect the inputs that the policy lacked, and what the features disclose about this run."""
+        facts: dict[str, Any] = {"lacked_inputs": self.unknown_names.lacked_inputs(self._known_names)}
         for feature in feature_classes():
             facts.update(feature.run_facts(self._setup, self.cluster, self.unknown_names))
         return facts

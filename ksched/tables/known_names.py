@@ -56,7 +56,7 @@ COLUMN_KEYS = {
     "requested run time": REQUESTED_RUN,
 }
 """The optional columns of a trace, and the label or annotation in which a pod carries each."""
-_OWNERS = ("queue", "tenant", "user")
+OWNERS = ("queue", "tenant", "user")
 _WORDING: dict[Kind, tuple[str, str, str]] = {
     "resource": ("node", "a resource", ": it reads as 0 everywhere"),
     "label": ("node", "a label", ': it reads as "" everywhere'),
@@ -67,6 +67,15 @@ _WORDING: dict[Kind, tuple[str, str, str]] = {
 }
 """What lacks a name, what the name is, and the effect."""
 _MOST_LISTED = 8
+_IMPORT_MEANINGS = {"requested run time": "time_limit", "owner": "user"}
+"""The names that ``--column`` has for optional columns, where they differ."""
+_REMEDIES: dict[Kind, str] = {
+    "label": "give the nodes that label, or the node table a column of that name",
+    "annotation": "give the nodes that annotation",
+    "pod label": "give the pods that label, or read a column of the job table with pod.column",
+    "pod annotation": "give the pods that annotation, or read a column of the job table with pod.column",
+}
+DROPPED_COLUMN = "the import dropped that column: import a plain table without --drop-column"
 
 
 class KnownNames:
@@ -76,6 +85,10 @@ class KnownNames:
         self.names: defaultdict[Kind, set[str]] = defaultdict(set)
         self.is_imported = False
         """Whether an import has removed the annotations that are not on its allow-list."""
+        self.kept_columns: dict[str, Collection[str]] = {}
+        """The headers of the own columns, by "node" or "pod"."""
+        self.dropped_columns: dict[str, Collection[str]] = {}
+        """Likewise, those that the import left out."""
         self._requested: set[str] = set()
         self._preferences: list[NodeSelectorRequirement] = []
         self._labels = table.labels
@@ -112,7 +125,7 @@ class KnownNames:
             of_key = (one for one in self._preferences if one.key == key)
             return any(requirement_matches(one.operator, one.values, value) for one in of_key)
         if kind == "column":
-            wanted = _OWNERS if name == "owner" else (name,)
+            wanted = OWNERS if name == "owner" else (name,)
             return any(column in wanted for column in self._columns())
         if kind == "estimate":
             return ESTIMATED_RUN in self.names["pod annotation"]
@@ -176,6 +189,8 @@ class KnownNames:
             return f"no node has a price, so nodes.price reads as 0 everywhere: {fix}"
         holder, noun, effect = _WORDING[kind]
         text = f'no {holder} has {noun} "{name}"'
+        if remedy := self._column_remedy(holder, name):
+            return f"{text}; {remedy}"
         present_names = self.names[kind]
         if kind in ("annotation", "pod annotation"):
             present_names = {key for key in present_names if not key.startswith("ksched.dev/")}
@@ -187,6 +202,27 @@ class KnownNames:
         if close is not None:
             return f'{text}; did you mean "{close}"?'
         return f"{text}{effect}; {holder}s have: {_listed(present_names)}"
+
+    def describe_with_remedy(self, kind: Kind, name: str) -> str:
+        """Say that a name is missing and how to provide it, unless the description itself has the remedy."""
+        text = self.describe_missing(kind, name)
+        if kind == "column":
+            meaning = _IMPORT_MEANINGS.get(name, name)
+            return f"{text}; add that column to the job table, or name it with --column {meaning}=HEADER"
+        if kind not in _REMEDIES or name == PRICE_ANNOTATION or self._column_remedy(_WORDING[kind][0], name):
+            return text
+        if _closest_name(name, self.names[kind]) or (self.is_imported and kind.endswith("annotation")):
+            return text
+        return f"{text}; {_REMEDIES[kind]}"
+
+    def _column_remedy(self, holder: str, name: str) -> str:
+        """Say what became of a column of this name in the table of a "node" or a "pod"; "" if there was none."""
+        if name in self.kept_columns.get(holder, ()):
+            view = "nodes" if holder == "node" else "pod"
+            return f'it is a column: read {view}.column("{name}")'
+        if name in self.dropped_columns.get(holder, ()):
+            return DROPPED_COLUMN
+        return ""
 
 
 def preferred_labels(spec: PodSpec) -> list[NodeSelectorRequirement]:

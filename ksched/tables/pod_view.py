@@ -237,6 +237,8 @@ class PodView:
         """Return the full text of the label that holds a trace's ``column``; internal."""
         value = self.plain_labels.get(key)
         if value is not None:
+            if unknown_names.watches_pods and column is not None:
+                unknown_names.note_owner(column)
             return self._texts().get(key, value)
         if unknown_names.watches_pods and column is not None:
             note_optional("column", column)

@@ -25,7 +25,7 @@ from ksched.objects.machinery.base import KubeModel
 from ksched.objects.resources import CPU, MEMORY
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables.arrays import StrArray
-from ksched.tables.known_names import Kind, KnownNames
+from ksched.tables.known_names import OWNERS, Kind, KnownNames
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
@@ -52,6 +52,18 @@ _SHIPPED = (_CORE, "ksched_plugins.")
 _KUBERNETES = "ksched_plugins.kubernetes."
 """Its plugins read the labels that pods and volumes name, and those Kubernetes spreads pods over by default; and CPU
 and memory, whether a trace provides them or not."""
+_DECISIVE: tuple[Kind, ...] = (
+    "label",
+    "annotation",
+    "pod label",
+    "pod annotation",
+    "column",
+    "empty column",
+    "estimate",
+)
+"""Without an input of these kinds, a user's policy did not do what it was written for. A resource that reads as 0 is a
+true value, and so is a label value that does not occur."""
+_RUN_TIMES = ("estimated_run_s", "requested run time")
 _ANNOTATIONS = {"annotation": "node.metadata.annotations", "pod annotation": "pod.annotations"}
 _DROPPED_FIELDS = {
     name: f"node.{part}.{name}"
@@ -101,6 +113,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         """The own columns that plugins have read, of a "job" or a "node"."""
         self.inputs_read: set[str] = set()
         """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME" or "forecast"."""
+        self.read_by_user: set[tuple[Kind, str]] = set()
+        """The names that the user's own policy has read, rather than a built-in plugin or a run-time model."""
         self.node_copies: dict[str, tuple[Node, Node]] = {}
         """By name, a node and its copy that notes missing keys."""
         self.watches_values = False
@@ -127,6 +141,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
     def add(self, kind: Kind, name: str, frame: FrameType) -> None:
         """Record the first read of a name."""
         plugin = self._calling_plugin(frame)
+        if not _module(frame).startswith(_SHIPPED):
+            self.read_by_user.add((kind, name))
         while "." not in _function(frame) and frame.f_back is not None:  # a helper: its caller has the plugin's name
             frame = frame.f_back
         place = f"{_function(frame)}, {Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
@@ -158,7 +174,7 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         warnings = []
         labels: set[tuple[str, str]] = set()
         for unknown, plugin in self._unreported:
-            if unknown.name in self.seen[unknown.kind] or known.has(unknown.kind, unknown.name):
+            if not self._is_missing(unknown.kind, unknown.name, known):
                 continue
             if unknown.kind in ("label value", "preference"):
                 # A plugin may ask for many values of one label, and the first warning lists those that exist.
@@ -172,6 +188,39 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
             warnings.append(WarningRecord("missing-input", text) if plugin is None else about_plugin(plugin, text))
         self._unreported = []
         return warnings
+
+    def lacked_inputs(self, known_names: Callable[[], KnownNames]) -> dict[str, str]:
+        """Decide which missing inputs leave the policy without a verdict, and describe each with its remedy.
+
+        Usage and calls count whoever reads them, and the report has their remedies. Other inputs count only if the
+        user's code reads them, since built-in plugins probe for optional ones.
+        """
+        lacked = {}
+        if ("usage", CPU) in self or ("usage", MEMORY) in self:
+            lacked["usage"] = ""
+        if ("traffic", "calls") in self:
+            lacked["calls"] = ""
+        read = [(kind, name) for kind, name in self if kind in _DECISIVE and (kind, name) in self.read_by_user]
+        if not read:
+            return lacked
+        known = known_names()
+        for kind, name in read:
+            if self._is_missing(kind, name, known) and not self._got_substitute(kind, name, known):
+                lacked[f"{kind} {name}"] = known.describe_with_remedy(kind, name)
+        return lacked
+
+    def _is_missing(self, kind: Kind, name: str, known: KnownNames) -> bool:
+        return name not in self.seen[kind] and not known.has(kind, name)
+
+    def _got_substitute(self, kind: Kind, name: str, known: KnownNames) -> bool:
+        """Return whether the policy fell back on another run time or owner, as in ``pod.tenant or pod.user``."""
+        if kind not in ("column", "estimate"):
+            return False
+        if name in _RUN_TIMES:
+            return bool(self.run_times_read)
+        if name in OWNERS:
+            return any(("column", owner) in self.read_by_user and known.has("column", owner) for owner in OWNERS)
+        return False
 
 
 _noted: UnknownNames | None = None
@@ -217,6 +266,14 @@ def note_optional(kind: Kind, name: str) -> None:
         _noted.add(kind, name, frame)
 
 
+def note_owner(column: str) -> None:
+    """Record that a user's code was given a pod's queue, tenant or user."""
+    if _noted is None or column not in OWNERS or ("column", column) in _noted.read_by_user:
+        return
+    if not _module(_reader()).startswith(_SHIPPED):
+        _noted.read_by_user.add(("column", column))
+
+
 def note_present(kind: Kind, names: Iterable[str]) -> None:
     """Record names that an object has."""
     if _noted is not None:
@@ -248,14 +305,15 @@ def reading_for_the_model() -> Iterator[None]:
     if noted is None:
         yield
         return
-    of_policy = noted.run_times_read, noted.columns_read, noted.inputs_read
+    of_policy = noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user
+    noted.read_by_user = set()
     noted.run_times_read = set()
     noted.inputs_read = set()
     noted.columns_read = defaultdict(set)
     try:
         yield
     finally:
-        noted.run_times_read, noted.columns_read, noted.inputs_read = of_policy
+        noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user = of_policy
 
 
 def note_preference(key: str, value: str) -> None:

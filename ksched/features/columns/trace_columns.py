@@ -14,10 +14,11 @@ import pyarrow as pa
 from ksched.errors import PluginError
 from ksched.objects import Pod
 from ksched.runs.feature import Setup
-from ksched.runs.input_names import pod_keys
+from ksched.runs.input_names import dropped_columns, pod_keys
 from ksched.runs.pod_rows import PodRowIndex
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
+from ksched.tables.known_names import DROPPED_COLUMN
 from ksched.tables.own_columns import Cell, OwnColumns, Subject, node_column_names, refuse_column
 from ksched.tables.unknown_names import note
 from ksched.traces.kubernetes.recorded import is_cluster
@@ -103,12 +104,15 @@ class TraceColumns(OwnColumns):
             text = f'a plugin reads the column "{name}", which ksched itself reads as {meaning}'
             raise PluginError(text, hint=f"{hint}; to keep it as a column of your own, give --column {meaning}=")
         remedy = ""
-        if subject == "job" and name in self._node_names:
+        if name in dropped_columns(self._trace, f"{subject}s"):
+            remedy = DROPPED_COLUMN
+        elif subject == "job" and name in self._node_names:
             remedy = "the nodes have it: write nodes.column"
         elif subject == "node" and name in self._job_names:
             remedy = "the jobs have it: write pod.column"
         elif is_cluster(self._trace):
-            remedy = f"an import removes an annotation unless given --keep-annotation {name}"
+            command = f"ksched traces import FILE --keep-annotation {name} -o TRACE"
+            remedy = f"if it is an annotation, keep it with `{command}`, and give TRACE in place of FILE"
         refuse_column(subject, name, known, remedy)
 
     @cached_property

@@ -198,7 +198,7 @@ class TrafficFeature(Feature[TrafficOptions]):
 
     @classmethod
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
-        facts: dict[str, Any] = {"lacked_calls": ("traffic", "calls") in missing}
+        facts: dict[str, Any] = {}
         for feature in cast("AssembledCluster", cluster).features:
             if isinstance(feature, cls):
                 members = feature._members

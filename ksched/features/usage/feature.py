@@ -88,8 +88,7 @@ class UsageFeature(Feature[UsageOptions]):
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, bool]:
         assert setup.scheduler is not None
         sized_without_risk = setup.scheduler.sets_requests and cluster.processes.usage is None
-        read_in_vain = any(("usage", resource) in missing for resource in ("cpu", "memory"))
-        return {"lacked_usage": sized_without_risk or read_in_vain}
+        return {"lacked_usage": sized_without_risk}
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         recorder.on_sample.append(lambda t_us: self._samples.append(cluster.kernel.now))

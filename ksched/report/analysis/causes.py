@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import numpy as np
 import pandas as pd
 
 from ksched.report.data.job_classes import OWNERS, Floats, positions
+from ksched.report.data.own_columns import PREFIX, cell_labels, few_valued, own_cells, own_headers
 from ksched.report.data.results import RunTables
 
 SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
@@ -28,12 +29,14 @@ _PERIODS = {"second": (1, (1, 10, 30)), "minute": (_MINUTE, (1, 5, 10, 30)), "ho
 _PERIODS |= {"day": (_DAY, (1, 3, 7, 14, 30, 90, 365))}
 _MOST_PERIODS = 16
 _MOST_OWNERS = 12
+_MAX_OWN_COLUMNS = 3
 
 
 def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFrame:
     """Split the differences between a policy's runs and the baseline's by job size, run time, owner and period.
 
-    The owners are the users, or without several of them the tenants, or else the queues.
+    The owners are the users, or without several of them the tenants, or else the queues. Up to three of
+    the job table's own columns split them too, if they have few values. Those that a policy read come first.
 
     Returns:
         A row per metric, grouping (``by``) and group. ``part_s`` sums to the difference over the groups of one
@@ -41,19 +44,24 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         ``largest_job_s`` the part of its one job that has the largest in the direction of the group's.
     """
     found: dict[str, list[pd.DataFrame]] = {metric: [] for metric in SPLIT}
+    headers: list[str] | None = None
     for own, baseline in pairs:
+        if headers is None:
+            headers = _splitting_headers(own, baseline)
         jobs, others = own.measured.jobs, baseline.measured.jobs
+        labels = _own_labels(own, jobs, headers)
         rows = positions(jobs["job"], others["job"])
         for metric, column in SPLIT.items():
             change = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
             if (common := ~np.isnan(change)).any():
                 kept = jobs.loc[common, ["gpus", "cores", "nominal_s", *OWNERS, "submitted"]]
+                kept = kept.assign(**{name: values[common] for name, values in labels.items()})
                 found[metric].append(kept.assign(job_share=1 / len(kept), part_s=change[common] / len(kept)))
     parts = []
     for metric, replicates in found.items():
         if replicates:
             jobs = pd.concat(replicates, ignore_index=True)
-            for by, groups in _groupings(jobs).items():
+            for by, groups in _groupings(jobs, headers or ()).items():
                 grouped = jobs[["job_share", "part_s"]].groupby(groups, observed=True)
                 sums = grouped.sum()
                 sums["largest_job_s"] = grouped["part_s"].max().where(sums["part_s"] > 0, grouped["part_s"].min())
@@ -63,11 +71,25 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
     return pd.concat(parts, ignore_index=True) if parts else pd.DataFrame(columns=COLUMNS)
 
 
+def _splitting_headers(own: RunTables, baseline: RunTables) -> list[str]:
+    read = {name for one in (own, baseline) for name in one.run.facts.get("columns_read", {}).get("job", ())}
+    return few_valued(own.run, "jobs", read, _MOST_OWNERS)[:_MAX_OWN_COLUMNS]
+
+
+def _own_labels(run: RunTables, jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
+    """Name each job's value in the own columns. The table of another replicate may lack some."""
+    present = [header for header in headers if header in own_headers(run.run, "jobs")]
+    if not present:
+        return {}
+    cells = own_cells(run.run, "jobs", jobs, present)
+    return {PREFIX + header: cell_labels(cells[header].to_pandas()).to_numpy() for header in present}
+
+
 def _times(jobs: pd.DataFrame, column: str) -> Floats:
     return np.asarray(jobs[column].where(jobs["t_start_us"].notna()).to_numpy(dtype="float64", na_value=np.nan))
 
 
-def _groupings(jobs: pd.DataFrame) -> dict[str, Any]:
+def _groupings(jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
     run_s = jobs["nominal_s"].to_numpy(dtype="float64", na_value=np.nan)
     names = [*(f"jobs that run {text}" for text in _RUN_TIMES.values()), "services"]
     found = {
@@ -77,17 +99,21 @@ def _groupings(jobs: pd.DataFrame) -> dict[str, Any]:
     }
     for owner in OWNERS:
         if jobs[owner].nunique() > 1:
-            found[owner] = _owners(jobs, owner)
+            found[owner] = _largest_parts(jobs, owner, f"jobs of {owner}", f"jobs of other {owner}s")
             break
+    for header in headers:
+        column = PREFIX + header
+        if column in jobs and jobs[column].nunique() > 1:
+            by = column if header in found else header
+            found[by] = _largest_parts(jobs, column, f"jobs with {header}", f"jobs with another {header}")
     return found
 
 
-def _owners(jobs: pd.DataFrame, owner: str) -> pd.Categorical[Any]:
-    """Give each of the owners with the largest parts a group, and all others one."""
-    weight = jobs["part_s"].groupby(jobs[owner]).sum().abs().sort_values(ascending=False, kind="stable")
-    named = {name: f"jobs of {owner} {name}" for name in weight.index[:_MOST_OWNERS]}
-    others = f"jobs of other {owner}s"
-    labels = jobs[owner].map(named).fillna(others)
+def _largest_parts(jobs: pd.DataFrame, column: str, opening: str, others: str) -> pd.Categorical[Any]:
+    """Give each of a column's values with the largest parts a group, and all others one."""
+    weight = jobs["part_s"].groupby(jobs[column]).sum().abs().sort_values(ascending=False, kind="stable")
+    named = {name: f"{opening} {name}" for name in weight.index[:_MOST_OWNERS]}
+    labels = jobs[column].map(named).fillna(others)
     return pd.Categorical(labels, [*named.values(), others])
 
 

@@ -8,9 +8,10 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.rules import (
     EVICTION_KEY,
     HANDOVER,
-    INPUT_ADVICE,
     KEY,
+    MissingInput,
     Rules,
+    lacked_inputs,
     move_differently,
     preempt_differently,
 )
@@ -22,20 +23,17 @@ _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart",
 
 def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
     """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
-    for workload in workloads or comparison.workloads:
-        if _has_nothing_to_judge(comparison, workload):
-            return _missing_inputs(comparison, workload)
     if conflict := _preemption_conflict(comparison, workloads):
         return f"{conflict}. Set {KEY}."
     return _move_conflict(comparison, workloads) or _handover_conflict(comparison, workloads)
 
 
 def lacks_input(comparison: Comparison, policy: str, workload: str) -> bool:
-    """Return whether a policy read usage or calls that the replay did not have."""
+    """Return whether a policy read an input that the replay did not have."""
     return bool(rules_by_seed(comparison.work.get((policy, workload), {})).lacked)
 
 
-def _has_nothing_to_judge(comparison: Comparison, workload: str) -> bool:
+def has_nothing_to_judge(comparison: Comparison, workload: str) -> bool:
     """Return whether the baseline lacked an input, or every policy that the summary could be about."""
     if lacks_input(comparison, comparison.baseline, workload):
         return True
@@ -45,13 +43,24 @@ def _has_nothing_to_judge(comparison: Comparison, workload: str) -> bool:
     return bool(others) and all(lacks_input(comparison, policy, workload) for policy in studied or others)
 
 
-def _missing_inputs(comparison: Comparison, workload: str) -> str:
-    """Name the first input that some policies lacked, and say how to get it; empty if there is none."""
-    rules = _rules(comparison, workload)
-    for name, advice in INPUT_ADVICE.items():
-        if readers := [policy for policy in rules if name in rules[policy].lacked]:
-            return f"this replay has no {name} for {listed(readers)} to read or to be judged by: {advice}."
-    return ""
+def missing_inputs(comparison: Comparison) -> list[MissingInput]:
+    """List the inputs that leave policies without a verdict, in the order of the policies and of their reads."""
+    readers: dict[tuple[str, str], list[tuple[str, str]]] = {}
+    for policy in comparison.policies:
+        for workload in comparison.workloads:
+            lacked = rules_by_seed(comparison.work.get((policy, workload), {})).lacked
+            remedies: dict[str, str] = {}
+            for run in comparison.runs[workload].get(policy, ()):
+                remedies = lacked_inputs(run) | remedies
+            for name, remedy in remedies.items():
+                if name in lacked:
+                    readers.setdefault((name, remedy), []).append((policy, workload))
+    inputs = []
+    for (name, remedy), cells in readers.items():
+        policies = tuple(dict.fromkeys(policy for policy, _ in cells))
+        workloads = tuple(dict.fromkeys(workload for _, workload in cells))
+        inputs.append(MissingInput(name, remedy, policies, workloads))
+    return inputs
 
 
 def _move_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
@@ -115,10 +124,6 @@ def rule_warnings(comparison: Comparison) -> list[str]:
     if conflict := _handover_conflict(comparison):
         found.append(f"The rules differ: {conflict}")
     for workload in comparison.workloads:
-        missing = _missing_inputs(comparison, workload)
-        # If no policy can be judged, the summary opens with this.
-        if missing and not _has_nothing_to_judge(comparison, workload):
-            found.append(f"Not every policy can be ranked, because {missing}")
         if exemption := _handover_exemption(comparison, workload):
             found.append(exemption)
         splits = {policy: rules.splits_gpu_shares for policy, rules in _rules(comparison, workload).items()}

@@ -25,7 +25,7 @@ Floats = npt.NDArray[np.float64]
 KEY = "on_preemption"
 USAGE_ADVICE = "give a job table its usage with --usage FILE, take google-overcommitted, or set the key `usage`"
 INPUT_ADVICE = {"usage": USAGE_ADVICE, "calls": "take the workload bytedance, or give --calls or the key `traffic`"}
-"""How to get each input without which a policy that reads it has no verdict."""
+"""How to get usage and calls. A run stores the remedies for the other inputs that its policy lacked."""
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
 """The note of a comparison that this makes incomparable."""
 EVICTION_KEY = "on_eviction"
@@ -69,6 +69,15 @@ class Violation(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.evidence}; {self.advice}"
+
+
+class MissingInput(NamedTuple):
+    """An input that some policies read, and that these workloads lack. ``remedy`` says how to provide it."""
+
+    name: str
+    remedy: str
+    policies: tuple[str, ...]
+    workloads: tuple[str, ...]
 
 
 class Quotas(NamedTuple):
@@ -141,19 +150,27 @@ def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
         _handover_s(run),
         _violations(run, quotas),
         _moves(run),
-        lacked_inputs(run.run),
+        frozenset(lacked_inputs(run.run)),
     )
 
 
-def lacked_inputs(run: Run) -> frozenset[str]:
-    """Return the keys of :data:`INPUT_ADVICE` that a run's policy read, and did not get."""
-    return frozenset(name for name in INPUT_ADVICE if run.facts.get(f"lacked_{name}"))
+def lacked_inputs(run: Run) -> dict[str, str]:
+    """Map each input that a run's policy needed, and did not get, to the remedy."""
+    lacked = dict(run.facts.get("lacked_inputs", {}))
+    for name, advice in INPUT_ADVICE.items():
+        # Earlier releases stored a fact for each of these, and so does a sizing policy that no usage can judge.
+        if name in lacked or run.facts.get(f"lacked_{name}"):
+            lacked[name] = advice
+    return lacked
 
 
 def combined(runs: Iterable[Rules]) -> Rules:
     """Merge the rules of one policy's replicates."""
     merged = Rules()
-    for rules in runs:
+    for position, rules in enumerate(runs):
+        lacked = merged.lacked | rules.lacked
+        if position:  # one draw may lack a rare label or deadline that the workload has
+            lacked = (merged.lacked & rules.lacked) | lacked.intersection(INPUT_ADVICE)
         splits = merged.splits_gpu_shares if rules.splits_gpu_shares is None else rules.splits_gpu_shares
         merged = Rules(
             rules.settings,
@@ -162,7 +179,7 @@ def combined(runs: Iterable[Rules]) -> Rules:
             rules.handover_s,
             merged.violations + rules.violations,
             merged.moves.merged(rules.moves),
-            merged.lacked | rules.lacked,
+            lacked,
         )
     return merged
 
@@ -182,7 +199,8 @@ def move_differently(a: Rules, b: Rules) -> bool:
 def difference_in_rules(a: Rules, b: Rules) -> str:
     """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
     if lacked := a.lacked | b.lacked:
-        return f"one side reads {' and '.join(sorted(lacked))} that the replay lacks"
+        inputs = " and ".join(sorted(lacked)) if lacked.issubset(INPUT_ADVICE) else "an input"
+        return f"one side reads {inputs} that the replay lacks"
     if preempt_differently(a, b):
         return DIFFERENT_RULES
     if move_differently(a, b):

@@ -10,7 +10,7 @@ from dataclasses import replace
 from ksched.common import features
 from ksched.question import FILL, WAITS, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.analysis.conflicts import lacks_input, rule_conflict
+from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs, rule_conflict
 from ksched.report.analysis.risks import Harm, risk_metrics
 from ksched.report.analysis.work import harmed_services
 from ksched.report.answer.assumptions import assumptions_of
@@ -87,6 +87,7 @@ def build_answer(comparison: Comparison) -> Answer:
         key_columns=rows,
         service_columns=rows if _is_about_services(comparison, findings) else (),
         curves=curves_of(comparison, column, subjects) if subjects else (),
+        missing_inputs=tuple(missing_inputs(comparison)),
     )
 
 
@@ -119,6 +120,8 @@ def _obstacle(comparison: Comparison, column: MetricColumn) -> tuple[Obstacle | 
         return Obstacle.ONE_POLICY, comparison.policies[0]
     if not len(comparison.frame):
         return Obstacle.NO_PAIRS, ""
+    if all(has_nothing_to_judge(comparison, workload) for workload in comparison.workloads):
+        return Obstacle.MISSING_INPUT, ""
     if conflict := rule_conflict(comparison):
         return Obstacle.OTHER_RULES, conflict
     differences = [from_baseline(comparison, *cell, column) for cell in cells_of(comparison)]
@@ -152,7 +155,7 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
         return False
     baseline = comparison.baseline
     for workload in comparison.workloads:
-        if gaps_beside(comparison, baseline, workload, column):
+        if gaps_beside(comparison, baseline, workload, column) or has_nothing_to_judge(comparison, workload):
             return False
         if overtakers(comparison, workload, column, baseline, comparison.policies[1:]):
             return False
@@ -232,6 +235,7 @@ def _against_rival(comparison: Comparison, result: Difference, is_study: bool) -
     """Compare a policy with the best of those that are neither under study nor the baseline."""
     studied = focused_policies(comparison) if is_study else [result.policy]
     rivals = [name for name in standings(comparison, result.workload, result.column) if name not in studied]
+    rivals = [name for name in rivals if not lacks_input(comparison, name, result.workload)]
     if not rivals:
         return None
     passing = overtakers(comparison, result.workload, result.column, result.policy, rivals)

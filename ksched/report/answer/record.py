@@ -12,6 +12,7 @@ from ksched.common.warning_record import WarningRecord, warning_line
 from ksched.report.analysis.diagnosis import Refusals
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.risks import Harm
+from ksched.report.analysis.rules import MissingInput
 from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import COUNTED, Metric, without_code
 from ksched.report.page.numbers import FEW, Change, rounds_away
@@ -382,6 +383,7 @@ class Assumptions:
         rollout: The rollout of new requests, if all workloads have the same.
         routing: Where kube-proxy sends a request, by each rule of the runs, if the question is traffic.
         traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
+        columns_read: The own columns that each policy read, by "job" or "node".
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -417,6 +419,7 @@ class Assumptions:
     rollout: Rollout | None = None
     routing: tuple[str, ...] = ()
     traffic_units: tuple[str, ...] = ()
+    columns_read: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
 
 
 class Obstacle(Enum):
@@ -427,6 +430,7 @@ class Obstacle(Enum):
     NO_PAIRS = "no run can be paired with one of the baseline"
     NO_DIFFERENCE = "every metric is equal under all policies"
     OTHER_RULES = "the policies ran under different rules"
+    MISSING_INPUT = "the baseline, or every policy under study, read an input that the replay lacks"
     UNDEFINED = "the metric is not defined under two policies"
 
 
@@ -452,6 +456,7 @@ class Answer:
         service_columns: Equal to ``columns`` if risks are measured per service; otherwise empty.
         warnings: What may make the result wrong, the most important first. Each has a ``kind`` and a ``text``.
         curves: The sweeps of a decision time, and the other sweeps that cross the baseline.
+        missing_inputs: What policies read and the workloads lack. These policies get no verdict.
 
     Examples:
         >>> results = ksched.open_results("results/example")
@@ -479,6 +484,7 @@ class Answer:
     service_columns: tuple[MetricColumn, ...] = ()
     warnings: tuple[WarningRecord, ...] = ()
     curves: tuple[Curve, ...] = ()
+    missing_inputs: tuple[MissingInput, ...] = ()
 
     @property
     def policies(self) -> list[str]:

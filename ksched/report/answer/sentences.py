@@ -12,13 +12,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from ksched.common.nouns import count
+from ksched.common.nouns import count, first_of
 from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.question import SUGGESTED_CELLS
 from ksched.report.analysis.comparison import INCOMPARABLE
 from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.risks import Risk
-from ksched.report.analysis.rules import Violation
+from ksched.report.analysis.rules import INPUT_ADVICE, Violation
 from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.record import (
     MAX_NAMED_REGRESSIONS,
@@ -58,6 +58,7 @@ VERDICT_NAMES = {
 }
 """Display names of the verdicts in the comparison table."""
 _MOST_NAMED = 3
+_MAX_NAMED_COLUMNS = 6
 _DISAGREE = "no winner without prices"
 _OBSTACLES = {
     Obstacle.NO_VALUE: "No result: no run has a value of {details}.",
@@ -148,10 +149,10 @@ def _findings_of(answer: Answer, policy: str) -> list[Finding]:
 
 def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
     """State the results. Unless ``with_values``, the values of the regressions are left to the table."""
-    lead = [*mismatch(answer), *_refusals(answer), *_violations(answer)]
+    lead = [*_missing_inputs(answer), *mismatch(answer), *_refusals(answer), *_violations(answer)]
     if answer.compared:
         lead.append(f"Comparing values of {listed(answer.compared)}.")
-    if answer.obstacle:
+    if answer.obstacle and answer.obstacle is not Obstacle.MISSING_INPUT:
         lead.append(_OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline))
     if answer.is_baseline_best:
         condition = " with the same work and rules" if answer.bars else ""
@@ -627,6 +628,28 @@ def _places(answer: Answer, workloads: Sequence[str]) -> str:
 # --- what voids or qualifies the result ---------------------------------------------------------------------------
 
 
+def _missing_inputs(answer: Answer) -> Iterator[str]:
+    """Name the first input that each group of policies lacked, with the remedy. The warnings list the others."""
+    named: set[str] = set()
+    for missing in answer.missing_inputs:
+        if named.issuperset(missing.policies):
+            continue
+        readers = names(missing.policies)
+        is_everywhere = len(missing.workloads) == len(answer.workloads)
+        scope = "" if is_everywhere else f" on {_places(answer, missing.workloads)}"
+        opening = f"No verdict{scope}"
+        if answer.obstacle is Obstacle.MISSING_INPUT and not named:
+            opening = f"No winner{scope}"
+        elif not scope:
+            opening = f"No verdict on {readers}"
+        problem = f"an input that {readers} read is missing"
+        if missing.name in INPUT_ADVICE:
+            problem = f"this replay has no {missing.name} for {readers} to read or to be judged by"
+        stop = "" if missing.remedy.endswith("?") else "."
+        yield f"{opening}: {problem}: {missing.remedy}{stop}"
+        named.update(missing.policies)
+
+
 def mismatch(answer: Answer) -> list[str]:
     """Warn if the baseline's replay is further from the record than from the policy of the answer."""
     if not answer.assumptions.mismatches:
@@ -779,6 +802,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     yield from _guessed_bounds(answer)
     yield from _node_pools(answer)
     yield from foresight(assumptions.foresight)
+    yield from _columns_read(assumptions.columns_read)
     if any(assumptions.suspension_costs_s):
         yield f"A suspension costs {' or '.join(f'{cost_s:g} s' for cost_s in assumptions.suspension_costs_s)}."
     elif assumptions.suspension_costs_s:
@@ -851,6 +875,19 @@ def foresight(readers: Mapping[str, Sequence[str]]) -> list[str]:
         limit = "" if kind == "noisy" else ", which a real scheduler does not know"
         sentences.append(f"{names(policies)} read {_FORESIGHT[kind]}{limit}.")
     return sentences
+
+
+def _columns_read(by_policy: Mapping[str, Mapping[str, Sequence[str]]]) -> Iterator[str]:
+    """Name the own columns that each policy read. Policies that read the same share a clause."""
+    readers: dict[str, list[str]] = {}
+    for policy, by_subject in by_policy.items():
+        parts = []
+        for subject, headers in by_subject.items():
+            noun = "column" if len(headers) == 1 else "columns"
+            parts.append(f"the {subject} {noun} {first_of(headers, _MAX_NAMED_COLUMNS)}")
+        readers.setdefault(" and ".join(parts), []).append(policy)
+    if readers:
+        yield "; ".join(f"{names(policies)} read {columns}" for columns, policies in readers.items()) + "."
 
 
 def names(policies: Sequence[str]) -> str:

@@ -42,6 +42,9 @@ CLASSES: Mapping[str, str] = {
 """Classes of jobs and their limits. A job is of three: GPU or CPU, small or large, short or long; of the last pair only
 if its nominal run time is known."""
 
+ADDED_COLUMNS = ("submitted", "waited", "ran", "ended", "cores", "gpus", "slowdown", "deadline", *OWNERS, *CLASSES)
+"""The columns that :attr:`RunTables.jobs` adds to the table ``jobs``."""
+
 
 def job_numbers(run: RunTables) -> Arrays:
     """Compute the columns of :attr:`RunTables.jobs` that follow from the table ``jobs`` alone."""

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
@@ -37,6 +37,7 @@ from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES
 from ksched.errors import InputError
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.job_classes import classify_jobs, positions
+from ksched.report.data.own_columns import KEYS, own_cells, own_names
 from ksched.report.data.windows import row_times, whole_replay
 
 if TYPE_CHECKING:
@@ -170,6 +171,11 @@ class Run:
             **{name: self._read(name) for name in ("losses", "run_times") if name in self.counts},
         )
 
+    def column_names(self, table: str) -> list[str]:
+        """List the columns of a stored table without reading its rows; internal."""
+        with self._open(table) as file:
+            return list(file.schema_arrow.names)
+
     def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
         """Stream those of ``columns`` that a stored table has, in bounded memory."""
         with self._open(table) as file:
@@ -245,6 +251,10 @@ class InMemoryRun(Run):
             raise _never_written(self, _known_table(table))
         found: pa.Table = self.tables[table]
         return found if columns is None else found.select(columns)
+
+    def column_names(self, table: str) -> list[str]:
+        """List the columns of a table."""
+        return list(self._read(table).column_names)
 
     def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
         """Yield those of ``columns`` that the table has."""
@@ -531,6 +541,49 @@ class RunTables:
         return limited
 
 
+class TablesWithOwnColumns(RunTables):
+    """The tables as a user's metric sees them, with the columns of the user's job and node tables.
+
+    Built-in metrics read the ``plain`` tables, so that no header can change or slow them.
+    """
+
+    def __init__(self, plain: RunTables) -> None:
+        super().__init__(plain.run)
+        self.plain = plain
+        self._optional = plain._optional
+        self._unmeasured = plain._unmeasured
+
+    @property
+    def replay(self) -> RunTables:
+        return TablesWithOwnColumns(self.plain.replay)
+
+    @property
+    def measured(self) -> RunTables:
+        measured = self.plain.measured
+        return self if measured is self.plain else TablesWithOwnColumns(measured)
+
+    @property
+    def with_warm_up(self) -> RunTables:
+        return self if self._unmeasured is None else TablesWithOwnColumns(self._unmeasured)
+
+    def limited_to(self, kept: npt.NDArray[np.bool_]) -> RunTables:
+        return TablesWithOwnColumns(self.plain.limited_to(kept))
+
+    @cached_property
+    def jobs(self) -> pd.DataFrame:
+        return self._extended("jobs", self.plain.jobs)
+
+    def _table(self, table: str) -> pd.DataFrame:
+        return self._extended(table, getattr(self.plain, "job_records" if table == "jobs" else table))
+
+    def _extended(self, table: str, rows: pd.DataFrame) -> pd.DataFrame:
+        names = own_names(self.run, table, self.run.axes)
+        if not names:
+            return rows
+        cells = own_cells(self.run, table, rows, list(names.values())).rename_columns(list(names))
+        return pd.concat([rows, to_pandas(cells).set_axis(rows.index)], axis=1)
+
+
 def is_among(names: pd.Series[Any], others: pd.Series[Any]) -> npt.NDArray[np.bool_]:
     """Test each name for being in ``others``."""
     return positions(names, others) >= 0
@@ -665,7 +718,8 @@ class Results:
         """Concatenate one table of all runs.
 
         A window of a replay has the rows of the jobs submitted in it or, in a table with ``t_us``, those of its time.
-        Runs without an optional table, such as ``job_events``, add no rows.
+        Runs without an optional table, such as ``job_events``, add no rows. The own columns of a user's job table
+        follow those of ``jobs``, ``replicas`` and ``pods``, and the columns of a node table those of ``nodes``.
 
         Args:
             name: The table's name.
@@ -693,7 +747,7 @@ class Results:
         runs = [run for run in self.finished if all(run.axes.get(axis) == str(value) for axis, value in where.items())]
         if name not in _ACCOUNTS:
             runs = [run for run in runs if name in run.counts] or runs
-        for run, rows in _rows_by_cell(runs, name, columns):
+        for run, rows in _rows_by_cell(runs, name, columns, {*self.axes, *self.axis_columns.values()}):
             frame = rows.rename(columns=displaced_columns(name, self.axis_columns.values()))
             free = axis_columns(self.axis_columns.values(), list(frame.columns))
             for position, (axis, column) in enumerate(self.axis_columns.items()):
@@ -704,11 +758,32 @@ class Results:
         )
 
 
-def _rows_by_cell(runs: Sequence[Run], name: str, columns: Sequence[str] | None) -> Iterator[tuple[Run, pd.DataFrame]]:
+def _with_own_columns(run: Run, name: str, columns: Sequence[str] | None, axes: Collection[str]) -> pa.Table:
+    """Read columns of a run's table, which may include the user's own."""
+    own = own_names(run, name, axes)
+    if own and columns is not None:
+        _check_columns(columns, [*run.column_names(name), *own], f"{run.path}: {name}")
+        own = {column: header for column, header in own.items() if column in columns}
+    if not own:
+        return run.arrow(name, columns)
+    stored = (
+        None if columns is None else [column for column in dict.fromkeys([*KEYS[name], *columns]) if column not in own]
+    )
+    table = run.arrow(name, stored)
+    cells = own_cells(run, name, to_pandas(table.select(KEYS[name])), list(own.values()))
+    for column, header in own.items():
+        table = table.append_column(column, cells[header])
+    return table if columns is None else table.select(list(columns))
+
+
+def _rows_by_cell(
+    runs: Sequence[Run], name: str, columns: Sequence[str] | None, axes: Collection[str]
+) -> Iterator[tuple[Run, pd.DataFrame]]:
     """Read a table of each cell. The consecutive windows of a replay share one reading."""
     for _, group in groupby(runs, key=lambda run: run.run_id):
         cells = list(group)
-        table, times = cells[0].arrow(name, columns), None
+        table = _with_own_columns(cells[0], name, columns, axes)
+        times = None
         if cells[0].is_window_of_replay:
             with cells[0]._open(name) as file:
                 keys = [key for key in ("t_us", "job", "workload") if key in file.schema_arrow.names]

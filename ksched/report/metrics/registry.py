@@ -24,6 +24,7 @@ import inspect
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Literal, NamedTuple, TypeVar, get_args
@@ -35,7 +36,7 @@ from ksched.common.entry_points import installed
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, PluginError
 from ksched.question import Replicates, TopicName
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import RunTables, TablesWithOwnColumns
 from ksched.report.metrics.needs import Need
 
 Better = Literal["lower", "higher", "none"]
@@ -154,7 +155,7 @@ class Metric:
             PluginError: The function raised, or returned something other than finite numbers or NaN.
         """
         try:
-            outcome = self.function(run.measured)
+            outcome = self.function(self._tables(run).measured)
             values = outcome if isinstance(outcome, Mapping) else {"": outcome}
             found = {str(part): float(value) for part, value in values.items()}
         except InputError:
@@ -164,6 +165,15 @@ class Metric:
         if any(math.isinf(value) for value in found.values()):
             raise self._failure(run, "it returned an infinite number")
         return found
+
+    def _tables(self, run: RunTables) -> RunTables:
+        """Add the columns of the user's tables for a user's function, and for no other."""
+        if isinstance(run, TablesWithOwnColumns):
+            run = run.plain
+        has_own_columns = "job_columns" in run.run.counts or "node_columns" in run.run.counts
+        if has_own_columns and id(self.function) not in _shipped_functions():
+            return TablesWithOwnColumns(run)
+        return run
 
     def _failure(self, run: RunTables, problem: str) -> PluginError:
         return PluginError(
@@ -301,6 +311,12 @@ def shipped_metrics() -> dict[str, Metric]:
         for one in module.METRICS:
             _add(found, one, module.__name__)
     return {name: _with_known_parts(shipped) for name, shipped in found.items()}
+
+
+@cache
+def _shipped_functions() -> dict[int, Function]:
+    """Map the functions of the built-in metrics by identity, since a user's callable need not be hashable."""
+    return {id(shipped.function): shipped.function for shipped in shipped_metrics().values()}
 
 
 def without_code(metric: Metric) -> Metric:

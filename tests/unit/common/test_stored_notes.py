@@ -46,7 +46,7 @@ def test_an_earlier_run_takes_the_kind_from_its_plan():
 
 def test_a_manifest_without_the_new_keys_says_the_same(tmp_path):
     job = {"submit": 0, "cpu": 1} | {f"other_{letter}": "x" for letter in "abcdefghijkl"}
-    written = write_trace(from_jobs([job]), tmp_path / "t")
+    written = write_trace(from_jobs([job], drop_columns="*"), tmp_path / "t")
     assert read_manifest(tmp_path / "t").records == written.records
     file = tmp_path / "t" / "manifest.json"
     data = json.loads(file.read_text())
@@ -60,4 +60,7 @@ def test_a_manifest_without_the_new_keys_says_the_same(tmp_path):
 
 def test_commas_in_the_name_of_an_ignored_column_do_not_count():
     name = ", ".join("abcdefghijkl")
-    assert f"jobs, ignored columns: {name}" in from_jobs([{"submit": 0, "run": 1, "cpu": 1, name: "x"}]).notes
+    assert (
+        f"jobs, ignored columns: {name}"
+        in from_jobs([{"submit": 0, "run": 1, "cpu": 1, name: "x"}], drop_columns="*").notes
+    )

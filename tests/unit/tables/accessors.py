@@ -85,6 +85,7 @@ CUSTOM_READERS = {
     "devices.holders": lambda view: [(row.nonzero(), row[row != 0]) for row in view.devices.holders],
     # These take other arguments than their names suggest.
     "nonzero_requested": lambda view: [view.nonzero_requested("cpu"), view.nonzero_requested("memory")],
+    "column": lambda view: view.column(ZONE) if ZONE in keys_in_use(NodeView(view._table)) else view.label(ZONE),
     "subset": lambda view: view.subset(np.array([0])).objects,
     "latency": lambda view: view.latency(NodeView(view._table)),
     "peers": lambda view: view.peers(INCOMING).own_replicas,

@@ -47,7 +47,7 @@ def test_what_resembles_nothing_gets_no_guess():
 
 def test_labels_are_compared_by_what_follows_the_domain():
     with noting_unknown_names() as noted:
-        Policy().label("zone")
+        Policy().label("example.org/zone")
         NodeView(TABLE).per_label("failure-domain.beta.kubernetes.io/zoen", bool, np.bool_)
     assert all('did you mean "topology.kubernetes.io/zone"?' in one.sentence(TABLE) for one in noted.values())
     assert len(noted) == 2

@@ -9,6 +9,7 @@ from ksched.traces import from_jobs
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.jobs.usual_columns import assign
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS
+from ksched.traces.trace import content_hash
 from tests.unit.messages import Mentions
 
 S = 1_000_000
@@ -35,6 +36,14 @@ def matched(columns, *, nodes=False, **units):
 
 def column(table, name, unit=1):
     return [cell if cell is None or unit == 1 else cell / unit for cell in table[name].to_pylist()]
+
+
+def meaning_hash(trace):
+    """Hash what ksched itself reads of a trace, which leaves out its own columns."""
+    tables = {}
+    for name, table in trace.tables().items():
+        tables[name] = table.select([field for field in table.column_names if not field.startswith("x_")])
+    return content_hash(tables)
 
 
 def noted(source, *facts):

@@ -9,6 +9,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
+from tests.unit.traces.job_tables import meaning_hash
 
 VMS = pd.DataFrame({"vmid": [7, 8, 9, 10], "cpu": [1, 2, 4, 2], "mem_gb": [2, 4, 8, 4], "at": [0, 40, 80, 120]})
 LIFETIMES = [500, 0, 30, None]
@@ -71,7 +72,7 @@ def test_openstacks_flag_does_not_hide_the_time():
 
 def test_a_table_with_run_times_keeps_ignoring_other_ends():
     plain = arriving().assign(run=LIFETIMES)
-    assert from_jobs(plain.assign(deleted_at=ENDS)).content_hash == from_jobs(plain).content_hash
+    assert meaning_hash(from_jobs(plain.assign(deleted_at=ENDS))) == meaning_hash(from_jobs(plain))
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
+from tests.unit.traces.job_tables import meaning_hash
 
 JOBS = {"submit_s": [0, 100, 200], "run_s": [30, 40, 50], "cores": [1, 2, 4]}
 STYLES = ["_".join, " ".join, lambda words: "".join(map(str.title, words)), lambda words: "_".join(words).upper()]
@@ -195,7 +196,7 @@ def test_an_admission_time_is_offered_as_the_arrival():
 def test_an_unreadable_column_without_an_alias_is_left_out_with_a_warning(header, cells):
     jobs = JOBS | {"disk_needed_gb": 5}
     trace = imported(jobs | {header: cells})
-    assert trace.content_hash == imported(jobs).content_hash
+    assert meaning_hash(trace) == meaning_hash(imported(jobs))
     (warning,) = warnings_of(trace)
     assert header in warning
 

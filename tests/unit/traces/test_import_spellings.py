@@ -14,6 +14,7 @@ from ksched.errors import InputError
 from ksched.experiments.inspection.feasibility import schedulable
 from ksched.traces import from_jobs, write_trace
 from ksched.traces.check import check
+from tests.unit.traces.job_tables import meaning_hash
 
 BEGIN = 1_772_442_000
 GIB = 2**30
@@ -119,7 +120,7 @@ def accepted(seeds, folder):
         except InputError as error:
             refusal = str(error)
         else:
-            assert trace.content_hash == from_jobs(jobs, nodes).content_hash, seed
+            assert meaning_hash(trace) == meaning_hash(from_jobs(jobs, nodes)), seed
             yield trace
             continue
         assert any(option in refusal for option in ("--unit", "--decimal", "--time-format")), (seed, refusal)
@@ -176,7 +177,7 @@ def test_units_totals_ids_and_frames_give_the_clean_trace_or_name_an_option(seed
             trace = from_jobs(varied, nodes, totals=["cpu", "memory", "gpu"])
         else:
             settled += 1
-        assert trace.content_hash == clean.content_hash, seed
+        assert meaning_hash(trace) == meaning_hash(clean), seed
     assert settled >= 0.8 * len(seeds)
 
 

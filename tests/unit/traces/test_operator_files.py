@@ -16,6 +16,7 @@ from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.recorded.recorded_schedule import recorded_schedule
 from ksched.traces.replaying.replay import snapshot
 from ksched.traces.sources import read_format
+from tests.unit.traces.job_tables import meaning_hash
 from tests.unit.traces.test_import_spellings import GIB, replay
 
 SACCT = """\
@@ -105,8 +106,8 @@ def test_job_labels_reach_the_pods():
 @pytest.mark.parametrize("tags", ["nightly build", '{"app": "x"}', ["a", "b"], 3])
 def test_free_form_tags_are_not_labels(tags):
     job, node = {"submit": 0, "cpu": 1}, {"cpu": 4}
-    trace = from_jobs([job | {"labels": tags}], [node | {"labels": tags}])
-    assert trace.content_hash == from_jobs([job], [node]).content_hash
+    trace = from_jobs([job | {"labels": tags}], [node | {"labels": tags}], drop_columns=["nodes.labels"])
+    assert meaning_hash(trace) == meaning_hash(from_jobs([job], [node]))
     assert sum("labels" in note for note in trace.manifest.notes) == 2
 
 

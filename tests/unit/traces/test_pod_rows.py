@@ -7,7 +7,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import from_jobs
 from tests.unit.messages import count_of, pattern
-from tests.unit.traces.job_tables import GIB, S, T, column, noted
+from tests.unit.traces.job_tables import GIB, S, T, column, meaning_hash, noted
 
 
 def table(header, *rows):
@@ -87,7 +87,7 @@ def test_the_pods_of_a_workload_stay_one_job():
 
 def test_images_under_the_header_container_join_nothing():
     source = table("job_id container submit run cpu", (1, "torch", 0, 9, 1), (1, "torch", 0, 9, 1), (2, "jax", 1, 9, 1))
-    assert from_jobs(source).content_hash == from_jobs(source.drop(columns="container")).content_hash
+    assert meaning_hash(from_jobs(source)) == meaning_hash(from_jobs(source.drop(columns="container")))
     assert noted(from_jobs(source.assign(container=list("abc"))), "warning", "--column pod=job_id")
 
 

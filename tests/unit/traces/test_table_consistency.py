@@ -10,6 +10,7 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.traces import from_jobs, load_trace
+from tests.unit.traces.job_tables import meaning_hash
 
 TIMES = {"submit": [0, 10, 20], "start": [100, 400, 900], "end": [10_900, 3100, 18_900], "cpus": 1}
 RUNS = [10_800, 2700, 18_000]
@@ -154,7 +155,7 @@ FRAMES = {
 
 @pytest.mark.parametrize("kind", FRAMES)
 def test_any_frame_reads_like_the_plain_one(kind):
-    assert from_jobs(FRAMES[kind]()).content_hash == from_jobs(PLAIN).content_hash
+    assert meaning_hash(from_jobs(FRAMES[kind]())) == meaning_hash(from_jobs(PLAIN))
 
 
 @pytest.mark.slow
@@ -179,11 +180,14 @@ def test_the_notes_of_an_import_reach_evaluate_and_the_report(tmp_path, capsys):
     nodes = pl.DataFrame({"cpus": [8], "colour": ["red"]})
     replayed(from_jobs(PLAIN, nodes))  # the runs of equal tables are reused, but not their notes
     result = ksched.evaluate({"default": {}}, PLAIN.assign(priced=1), nodes=nodes, jobs=1)
-    assert result.notes[1:3] == ["jobs, ignored columns: priced", "nodes, ignored columns: colour"]
+    assert [note.partition(";")[0] for note in result.notes[1:3]] == [
+        "jobs, own columns: priced",
+        "nodes, own columns: colour",
+    ]
     page = result.report(tmp_path, figures=False).read_text()
-    assert all("ignored columns: priced" in text for text in (capsys.readouterr().err, repr(result), page))
+    assert all("own columns: priced" in text for text in (capsys.readouterr().err, repr(result), page))
     assert "cpus in cores" in page
-    assert "nodes, ignored columns: colour" in replayed(from_jobs(PLAIN), nodes=nodes).notes
+    assert "nodes, own columns: colour" in " ".join(replayed(from_jobs(PLAIN), nodes=nodes).notes)
 
 
 SACCT = "JobID|Submit|Eligible|Start|End|State|ReqTRES|AllocTRES\n"

@@ -34,8 +34,8 @@ def test_jobs_and_nodes_take_the_same_names_for_disk(name):
 )
 def test_flags_and_kinds_of_disk_are_not_sizes(other):
     nodes = {"cpu": [16, 16], "mem_gb": 64}
-    trace = imported({"cpu": [2, 2], **other}, nodes | other)
-    assert trace.content_hash == imported({"cpu": [2, 2]}, nodes).content_hash
+    trace = imported({"cpu": [2, 2], **other}, nodes | other, drop_columns="*")
+    assert trace.content_hash == imported({"cpu": [2, 2]}, nodes, drop_columns="*").content_hash
     assert not noted(trace, "warning")
     assert column(imported({"cpu": [2, 2], **other, "root_gb": 20}).pods, "disk_b", GIB) == [20, 20]
 

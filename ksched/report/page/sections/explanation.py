@@ -135,7 +135,7 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def _short(group: str) -> str:
-    for opening in ("jobs submitted in ", "jobs that run ", "jobs of user ", "jobs of ", "jobs "):
+    for opening in ("jobs submitted in ", "jobs that run ", "jobs of user ", "jobs of ", "jobs with ", "jobs "):
         group = group.removeprefix(opening)
     return group
 
