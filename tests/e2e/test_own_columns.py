@@ -122,8 +122,7 @@ def test_explain_and_play_read_labels_and_annotations(cli):
 
     Path("scenario.yaml").write_text(yaml.safe_dump_all([{"policy": "scores.py:Cool"}, *manifests()]))
     file = read_play(Path("scenario.yaml"))
-    played = play(file, file.cells[0])
-    assert played is None
+    assert [pod.node for pod in play(file, file.cells[0]).pods.values()] == ["b"]
 
 
 def test_compare_names_the_command_that_keeps_an_annotation(cli):
@@ -132,7 +131,7 @@ def test_compare_names_the_command_that_keeps_an_annotation(cli):
     assert "ksched traces import FILE --keep-annotation wants -o TRACE" in " ".join(done.err.split())
 
     kept = ["--keep-annotation", "wants", "--keep-annotation", "pue"]
-    assert cli("traces", "import", "cluster.yaml", *kept, "-o", "trace").code == 0
-    done = cli("compare", "trace", "--policy", "scores.py:Cool", *QUICK)
+    assert cli("traces", "import", "cluster.yaml", *kept, "-o", "cluster").code == 0
+    done = cli("compare", "cluster", "--policy", "scores.py:Cool", *QUICK)
     assert done.code == 0, done.err
     assert list(placed("Cool").values()) == ["b"]
