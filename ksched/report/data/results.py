@@ -274,6 +274,9 @@ class FailedRun:
 class RunTables:
     """The tables of one run as metrics see them: each is read once, on first use.
 
+    A custom metric also finds the own columns of the job table in ``jobs``, ``replicas`` and ``pods``, and the columns
+    of the node table in ``nodes``.
+
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
         >>> len(run.jobs), run.resources

@@ -51,8 +51,8 @@ ARGUMENTS = {
 }
 """The values to try, by the name of a parameter."""
 
-NOT_COLUMNS = {"devices", "everything", "n", "reads", "structure"}
-"""These describe the view, or count the table's changes."""
+NOT_COLUMNS = {"devices", "everything", "n", "reads", "structure", "forecast", "signal", "signals"}
+"""These describe the view, count the table's changes, or read the signals of a replay."""
 
 
 def matching_terms(view):
