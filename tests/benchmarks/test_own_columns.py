@@ -25,9 +25,10 @@ def trace_of(count, columns):
 
 
 @pytest.mark.parametrize("columns", [0, 10])
-def test_replay(benchmark, columns):
+def test_replay(benchmark, columns, tmp_path_factory):
     def replay(trace):
-        return ksched.evaluate({"p": {}}, trace, jobs=1, progress=False, replay={"decisions": "none"})
+        output = tmp_path_factory.mktemp("results")  # a stored run would be reused
+        return ksched.evaluate({"p": {}}, trace, output=output, jobs=1, progress=False, replay={"decisions": "none"})
 
     replay(trace_of(20, columns))  # imports
     pods = 50 if benchmark.disabled else PODS

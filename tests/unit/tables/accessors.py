@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from ksched.errors import PluginError
 from ksched.objects import Node
 from ksched.tables import (
     NO_DEVICE,
@@ -74,6 +75,13 @@ def keys_in_use(view):
     return view.label_keys & {key for node in view._table.nodes for key in node.metadata.labels}
 
 
+def zone_column(view):
+    try:
+        return view.column(ZONE)
+    except PluginError:  # no node has a zone
+        return view.label(ZONE)
+
+
 CUSTOM_READERS = {
     # The ids of domains, the order of terms and the number of device slots depend on what a table has seen.
     "domains": lambda view: np.equal.outer(view.domains(ZONE).ids, zones(view).ids),
@@ -85,7 +93,7 @@ CUSTOM_READERS = {
     "devices.holders": lambda view: [(row.nonzero(), row[row != 0]) for row in view.devices.holders],
     # These take other arguments than their names suggest.
     "nonzero_requested": lambda view: [view.nonzero_requested("cpu"), view.nonzero_requested("memory")],
-    "column": lambda view: view.column(ZONE) if ZONE in keys_in_use(NodeView(view._table)) else view.label(ZONE),
+    "column": zone_column,
     "subset": lambda view: view.subset(np.array([0])).objects,
     "latency": lambda view: view.latency(NodeView(view._table)),
     "peers": lambda view: view.peers(INCOMING).own_replicas,
