@@ -34,6 +34,7 @@ _TITLES = {
     "gpu": "GPUs",
     "groups": "Gang scheduling",
     "job_policies": "Rounds, elastic jobs, migration and delay",
+    "mapping": "Nodes that differ in speed",
     "packing": "Packing",
     "right_sizing": "Setting requests",
     "usage": "Load-aware placement",

@@ -42,7 +42,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.policies import ClusterTraits, PolicyFragment, complete, policy_of
 from ksched.runs.policies.completion import as_written
 from ksched.runs.policies.named_profiles import Route
-from ksched.runs.policies.names import DECIDING_WEIGHT, SJF
+from ksched.runs.policies.names import DECIDING_WEIGHT, ESTIMATING_POLICIES
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 from ksched.traces.replicates import RECORDED_SEED
@@ -427,7 +427,7 @@ class _Resolver:
                 completed.is_oracle,
                 completed.routes,
                 given.fragment.decision_time,
-                needs_estimates=SJF in given.names,
+                needs_estimates=not ESTIMATING_POLICIES.keys().isdisjoint(given.names),
             )
         try:
             canonical_json(policy.canonical)

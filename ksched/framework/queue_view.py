@@ -18,8 +18,10 @@ from ksched.framework.queue import QueuedPod, SchedulingQueue
 from ksched.framework.queue.entries import NO_SLOT, Entry, Listing, Place
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, readonly
+from ksched.tables.node_view import speeds_differ
 from ksched.tables.pod_columns import PodColumns
 from ksched.tables.pod_store import ListedPods, PlacedPods
+from ksched.tables.run_times import Pace, pace_on
 from ksched.tables.unknown_names import note
 from ksched.units import SECOND
 
@@ -127,7 +129,7 @@ class RunningPods(PodColumns):
     Includes pods that are being bound.
     """
 
-    __slots__ = ("_head_start_s", "_now", "_started")
+    __slots__ = ("_head_start_s", "_now", "_started", "_table")
 
     def __init__(
         self,
@@ -141,9 +143,10 @@ class RunningPods(PodColumns):
         self._now = now
         placed = PlacedPods(table)
         placed.refresh()
-        self._show(placed)
+        self._show(placed, table)
 
-    def _show(self, placed: PlacedPods) -> None:
+    def _show(self, placed: PlacedPods, table: NodeTable) -> None:
+        self._table = table
         self._select(placed.store, placed.slots)
         self._made["rows"] = readonly(placed.rows)
 
@@ -156,6 +159,7 @@ class RunningPods(PodColumns):
         other._made = self._made
         other._started = self._started
         other._head_start_s = self._head_start_s
+        other._table = self._table
         other._now = now
         return other
 
@@ -183,10 +187,31 @@ class RunningPods(PodColumns):
     def estimated_left_s(self) -> FloatArray:
         """Estimated remaining run time, float64[n]: 0 where a pod runs longer, NaN where it is unknown.
 
-        It takes account of the work that earlier attempts have saved, and of the overhead of the start.
+        It takes account of the node's speed, the work that earlier attempts have saved, and the overhead of the start.
         """
         head_start = self.column("head start", self._head_start_s, np.float64, is_fixed=True)
-        return np.maximum(self.estimated_run_s - head_start - self.ran_s, 0.0)
+        needed_s = self.estimated_run_s - head_start
+        if speeds_differ(self._table):
+            needed_s = self._on_nodes(needed_s)
+        return np.maximum(needed_s - self.ran_s, 0.0)
+
+    def _on_nodes(self, work_s: FloatArray) -> FloatArray:
+        """Return how long the pods' work takes on their nodes."""
+        table = self._table
+
+        def pace(pod: PodView) -> Pace:
+            node = table.node_of(pod.uid)
+            return Pace() if node is None else pace_on(pod, table.nodes[table.index[node]])
+
+        speeds = self.column("speed on node", lambda pod: pace(pod).speed, np.float64, is_fixed=True)
+        added_s = self.column("added on node", lambda pod: pace(pod).added_s, np.float64, is_fixed=True)
+        if table.run_times is not None and table.run_times.has_lockstep and (self.gang != "").any():
+            keys = self.column("gang in step", lambda pod: f"{pod.namespace}/{pod.gang}", np.str_, is_fixed=True)
+            gangs = np.unique(keys, return_inverse=True)[1]
+            slowest = np.full(len(self), np.inf)
+            np.minimum.at(slowest, gangs, speeds)
+            speeds = np.where(self.gang != "", slowest[gangs], speeds)
+        return np.asarray(work_s / speeds + added_s)
 
 
 class OtherPodsView:
@@ -269,7 +294,7 @@ class OtherPodsView:
         if has_changed or now != self._running._now:
             self._running = self._running._at(now)  # a plugin may have kept the last one
         if has_changed:
-            self._running._show(self._placed)
+            self._running._show(self._placed, self._table)
         return self._running
 
 

@@ -752,3 +752,8 @@ class DeviceView:
         """Device model, U[n]; "" where there is none."""
         self._view.reads |= NODE | DEVICE_STATE
         return np.array(self._columns.models.values)[self._columns.model_ids[self._view._select]]
+
+
+def speeds_differ(table: NodeTable) -> bool:
+    """Return whether run times depend on the node: by a run's model or, as in a real cluster, by annotations."""
+    return table.run_times is not None or bool((NodeView(table)._speed != 1).any())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ksched.objects import Node
 from ksched.objects.wellknown import SPEED_ANNOTATION
@@ -16,8 +16,21 @@ if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView
 
 
+class Pace(NamedTuple):
+    """A pod's speed alone on one node, and the seconds that pass there before its work begins."""
+
+    speed: float = 1.0
+    added_s: float = 0.0
+
+
 class RunTimes(Protocol):
     """What is known in advance of a pod's run time on each node of a table, if it runs there alone."""
+
+    has_lockstep: bool
+    """Whether the pods of a gang run at the speed of the slowest."""
+
+    def pace(self, pod: PodView, node: Node) -> Pace:
+        """Answer for a single node."""
 
     def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
         """Return its speed on each node, float64[n]; 0 where it cannot run."""
@@ -44,6 +57,11 @@ def showing_run_times(run_times: RunTimes | None) -> Iterator[None]:
 def shown_run_times() -> RunTimes | None:
     """Return the model of the present run; None if no run time depends on its node."""
     return _shown
+
+
+def pace_on(pod: PodView, node: Node) -> Pace:
+    """Ask the present run's model about one node; without a model, read the node's annotation."""
+    return Pace(annotated_speed(node)) if _shown is None else _shown.pace(pod, node)
 
 
 def annotated_speed(node: Node) -> float:

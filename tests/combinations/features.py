@@ -1375,6 +1375,12 @@ def observer(s, rng):
         s.policy["score"]["observing.py:Observer"] = 1
 
 
+@feature(0.08, group="job_policy")
+def mapping(s, rng):
+    s.enable(rng.choice(["MCT", "MinMin", "MaxMin", "Sufferage", "LpRounding"]))
+    _estimates(s, rng)
+
+
 @feature(0.3)
 def plugin_list(s, rng):
     s.policy["plugins"] = s.policy.pop("filter", [])

@@ -188,6 +188,23 @@ def _job(replicas: list[dict]) -> dict:
     }
 
 
+def _top_speed(run: Observed, name: str) -> float:
+    """Return a job's speed, by the trace alone, on the fastest node that is large enough."""
+    scenario = run.scenario
+    if not scenario.has("node_speeds"):
+        return 1
+    job = next(job for job in scenario.jobs if job.name == name)
+    speeds = []
+    for node in scenario.nodes:
+        has_memory = (job.memory_gib or job.cpu) <= (node.memory_gib or 2 * node.cpu)
+        if has_memory and job.cpu <= node.cpu and job.gpu_milli <= 1000 * node.gpus:
+            speed = node.speed or 1
+            if job.speed_row is not None:
+                speed *= scenario.speed_matrix[job.speed_row][int(node.labels["ksched.dev/run-time-column"])]
+            speeds.append(speed)
+    return max(speeds, default=1)
+
+
 def distributions(run: Observed) -> dict[str, dict]:
     """Return the values behind each family of time metrics, by replica or job."""
     replicas, jobs = run.replicas.items(), run.jobs.items()
@@ -204,7 +221,8 @@ def distributions(run: Observed) -> dict[str, dict]:
         "job_wait": {name: job["wait_s"] for name, job in jobs if job["t_start_us"] is not None},
         "job_completion": {name: job["jct_s"] for name, job in completed.items()},
         "slowdown": {
-            name: max(1, job["jct_s"] / max(job["nominal_s"], SLOWDOWN_BOUND_S)) for name, job in completed.items()
+            name: max(1, job["jct_s"] / max(job["nominal_s"] / _top_speed(run, name), SLOWDOWN_BOUND_S))
+            for name, job in completed.items()
         },
     }
 
@@ -277,8 +295,11 @@ def _planned_end(run: Observed) -> int | None:
         return None
     horizon = pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US
     rows = list(run.replicas.values())
-    jobs = [row for row in rows if row["nominal_s"] is not None]
-    spans = [(row["t_submit_us"], row["t_submit_us"] + row["nominal_s"] * US) for row in jobs]
+    spans = [
+        (row["t_submit_us"], row["t_submit_us"] + row["nominal_s"] / _top_speed(run, name) * US)
+        for (name, _), row in run.replicas.items()
+        if row["nominal_s"] is not None
+    ]
     endless = max(end for _, end in spans) if spans and not horizon else run.end_us
     spans += [(row["t_submit_us"], row["t_end_us"] or endless) for row in rows if row["nominal_s"] is None]
     last_arrival = max(begin for begin, _ in spans)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from ksched.question import Workload
 
-TABLES = ("run_times",)
+TABLES = ("run_times", "fastest")
 
 
 def question(workload: Workload) -> tuple[str, ...]:

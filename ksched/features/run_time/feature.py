@@ -32,16 +32,15 @@ from ksched.features.run_time.node_speeds import ExpectedRunTimes, TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.framework.configure.registry import load_class, source_hash
 from ksched.framework.diagnostics.requirements import check_node_label
-from ksched.objects import Node
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import SPEED_ANNOTATION, SPEED_COLUMN_LABEL
 from ksched.runs.feature import Feature, Setup
+from ksched.runs.jobs.least_times import fastest_table, least_makespan_s
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
-from ksched.tables import PodView
 from ksched.tables.run_times import showing_run_times
-from ksched.tables.unknown_names import reading_for_the_model
+from ksched.tables.unknown_names import UnknownNames, reading_for_the_model
 from ksched.traces.speeds import has_speeds
 
 _METHODS = ("speed", "job_speed", "added_seconds")
@@ -108,11 +107,13 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         models = _models(self.options, where)
         self._of_trace = TraceSpeeds(self.setup.trace()) if self._has_speeds else None
         by_node = [model for model in models if _depends_on_node(model)]
-        self._expected = ExpectedRunTimes(self._of_trace, by_node) if by_node or self._of_trace else None
+        lockstep = self.options.gangs != "each"
+        self._expected = None
+        if by_node or self._of_trace:
+            self._expected = ExpectedRunTimes(self._of_trace, by_node, has_lockstep=lockstep)
         if self._of_trace is not None:
             models.append(self._of_trace)
         of_jobs = [model for model in models if hasattr(model, "job_speed")]
-        lockstep = self.options.gangs != "each"
         self._work = Work(
             cluster.kernel,
             _of_pods(models),
@@ -123,10 +124,6 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             delaying=next((model for model in models if hasattr(model, "added_seconds")), None),
         )
         cluster.processes.work = self._work
-        tables = Product([model for model in models if isinstance(model, Factors | MeasuredPairs | TraceSpeeds)])
-        for scheduler in cluster.schedulers:
-            if (level := getattr(scheduler, "jobs", None)) is not None:
-                level.planner.store.speed_of = partial(_profiled_speed, tables)
 
     def transform(self, source: Source) -> Source:
         replay = source.replay
@@ -154,7 +151,23 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         return of_kind("unused-run-time", self._log.warnings(), Rank.DECISIVE)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        return {"run_times": self._log.to_arrow()}
+        tables = {"run_times": self._log.to_arrow()}
+        if self._has_speeds:
+            tables["fastest"] = fastest_table(self.setup.trace())
+        return tables
+
+    @classmethod
+    def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
+        """Say whether the trace alone decides the run times, and then give the lower bound of a batch's makespan."""
+        feature = cls(setup)
+        if not feature._has_speeds:
+            return {}
+        if feature._has_options and feature.options != RunTimeOptions(gangs="lockstep"):  # that only slows pods
+            return {}
+        facts: dict[str, Any] = {"has_only_trace_speeds": True}
+        if not any(other.changes_nodes for other in setup.features()):
+            facts["least_makespan_s"] = least_makespan_s(setup.trace())
+        return facts
 
 
 FEATURE = RunTimeFeature
@@ -207,13 +220,6 @@ def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeM
 def _of_pods(models: Sequence[Any]) -> RunTimeModel:
     found: list[RunTimeModel] = [model for model in models if hasattr(model, "speed")]
     return found[0] if len(found) == 1 else Product(found)
-
-
-def _profiled_speed(model: RunTimeModel, pod: PodView, node: Node) -> float:
-    try:
-        return model.speed(RunningPod(pod.pod), Machine(node), [])
-    except InputError:  # the job does not run on this GPU model
-        return 0.0
 
 
 def _models(options: RunTimeOptions, where: str) -> list[Any]:

@@ -16,7 +16,7 @@ from ksched.objects.wellknown import SPEED_COLUMN_LABEL
 from ksched.runs.pod_rows import PodRowIndex
 from ksched.tables import NODE, Memo, NodeTable, PodView
 from ksched.tables.arrays import FloatArray, IntArray, readonly
-from ksched.tables.run_times import annotated_speed
+from ksched.tables.run_times import Pace, annotated_speed
 from ksched.traces.speeds import stored_speeds
 from ksched.traces.trace import Trace, column
 
@@ -40,9 +40,13 @@ class TraceSpeeds:
         self._nodes: _NodeColumns | None = None
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        factor = annotated_speed(node.node)
+        return self.speed_on(pod, node.node)
+
+    def speed_on(self, pod: PodView, node: Node) -> float:
+        """Return :meth:`speed` for a pod that need not be running."""
+        factor = annotated_speed(node)
         row = self._row_of(pod)
-        return factor if row is None else factor * float(row[_matrix_column(node.node)])
+        return factor if row is None else factor * float(row[_matrix_column(node)])
 
     def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
         """Return :meth:`speed` on every node of a table."""
@@ -81,12 +85,26 @@ class ExpectedRunTimes:
     Args:
         of_trace: The speeds of the trace, if it has any.
         models: The others that depend on the node. They are asked once for each pod and node.
+        has_lockstep: Whether the pods of a gang run at the speed of the slowest.
     """
 
-    def __init__(self, of_trace: TraceSpeeds | None, models: Sequence[RunTimeModel]) -> None:
+    def __init__(self, of_trace: TraceSpeeds | None, models: Sequence[RunTimeModel], *, has_lockstep: bool) -> None:
+        self.has_lockstep = has_lockstep
         self._of_trace = of_trace
         self._models = models
         self._answers: Memo[tuple[str, int, int], _Answers] = Memo()
+
+    def pace(self, pod: PodView, node: Node) -> Pace:
+        speed = 1.0 if self._of_trace is None else self._of_trace.speed_on(pod, node)
+        if not self._models:
+            return Pace(speed)
+        of_models = self._pace_of_models(RunningPod(pod.pod), node)
+        return of_models._replace(speed=speed * of_models.speed)
+
+    def _pace_of_models(self, pod: RunningPod, node: Node) -> Pace:
+        machine = Machine(node, [pod])
+        speed = prod(_speed_alone(model, pod, machine) for model in self._models)
+        return Pace(speed, sum(added_seconds(model, pod, machine) for model in self._models))
 
     def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
         if self._of_trace is None:
@@ -101,10 +119,9 @@ class ExpectedRunTimes:
         key = pod.uid, id(table), table.logs[NODE].position
         if key not in self._answers:
             running = RunningPod(pod.pod)
-            machines = [Machine(node, [running]) for node in table.nodes]
-            speeds = [prod(_speed_alone(model, running, machine) for model in self._models) for machine in machines]
-            added = [sum(added_seconds(model, running, machine) for model in self._models) for machine in machines]
-            self._answers[key] = _Answers(readonly(np.array(speeds, float)), readonly(np.array(added, float)))
+            paces = [self._pace_of_models(running, node) for node in table.nodes]
+            speeds, added = np.array(paces, dtype=np.float64).reshape(-1, 2).T
+            self._answers[key] = _Answers(readonly(speeds), readonly(added))
         return self._answers[key]
 
 

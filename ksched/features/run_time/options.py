@@ -94,6 +94,8 @@ class RunTimeOptions(Options):
             raise ValueError("args are for a model of your own, and there is none: add 'model: file.py:Class'")
         if self.label is not None and not isinstance(self.factors, dict):
             raise ValueError("label says what the factors are for: write them as 'factors: {value: speed}'")
+        if self.gangs == "lockstep":  # the speeds may be the trace's
+            return self
         if not (
             self.factors or self.neighbours or self.overload or self.pairs or self.span or self.scaling or self.model
         ):

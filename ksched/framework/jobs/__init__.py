@@ -10,8 +10,9 @@
 - ``columns.py``: the job table's arrays, each kept current from its first use; a policy gets copies, which it may
   keep.
 - ``held_back.py``: the pods of waiting jobs, as ``cycle.queue`` lists them.
-- ``plugins/ksched_plugins/backfilling/bookings.py``: the reservations of EASY and conservative backfilling, on a
-  timeline per node.
+- ``speeds.py``: each job's speed on each node, kept between plans.
+- ``timeline.py``: what is free on each node over time. ``plugins/ksched_plugins/backfilling/bookings.py`` keeps the
+  reservations of EASY and conservative backfilling on it.
 
 Only ``JobStates.move`` (``states.py``) changes a job's state.
 

@@ -22,7 +22,7 @@ FIXED = dict.fromkeys(("id", "priority", *TEXT_COLUMNS), "q")
 FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), "d")
 """The type codes of the columns that a job is submitted with."""
 _TYPES = FIXED | {"expected_s": "d", "preempts": "b", "is_daemon": "b"}
-_CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since"), "q")
+_CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since", "works_since"), "q")
 _CHANGING |= dict.fromkeys(("admitted", "needed", "threshold", "reported"), "q")
 _CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
 _CHANGING |= dict.fromkeys(("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate"), "d")
@@ -32,6 +32,7 @@ _DTYPES: dict[str, np.dtype[Any]] = {"q": np.dtype(np.int64), "d": np.dtype(np.f
 class Row:
     """A job's values, by the names of their columns. ``ran_s``, ``service`` and ``done_s`` hold at the time ``since``.
 
+    ``done_s`` grows from ``works_since``, which is later while a run-time model adds seconds to the job's start.
     ``needed`` counts the pods that it takes to start, and is 0 where counts by node do not tell whether they fit.
     ``threshold`` is that number while it ``waits``, and otherwise NEVER. ``reported`` is the number of the reason with
     which it was last reported as waiting, or -1. ``remembered`` has its values in the policies' own columns while it
@@ -51,6 +52,7 @@ class Row:
         ) = 0
         self.ran_s = self.service = self.done_s = self.ran_s_rate = self.service_rate = self.done_s_rate = 0.0
         self.waits = self.stalled = self.elastic = self.is_listed = False
+        self.works_since = 0
         self.reported = -1
         self.remembered: dict[Hashable, float] | None = None
 

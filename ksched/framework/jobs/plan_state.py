@@ -10,10 +10,11 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of
-from ksched.framework.jobs.capacity import DeviceChoices, Devices, Placement
+from ksched.framework.jobs.capacity import DeviceChoices, Devices, OnDevices, Placement
 from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.table import JobTable
+from ksched.framework.jobs.timeline import Timeline
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
@@ -177,6 +178,36 @@ class PlanState:
             return self.capacity.room(self.jobs.shape[row], self.capacity.free(empty=True), True)
         self.guesses.rely()
         return self._room.counts(self.jobs.shape.item(row))
+
+    def earliest_start(self, row: int) -> FloatArray:
+        """Return when one more pod of a job could start on each node, float64[nodes]; infinite for never.
+
+        Running jobs and the plan's own starts end as expected, and no other job starts. GPU shares count by their sum.
+        """
+        shape = self.jobs.shape.item(row)
+        times = self.timeline().first_fit(self.capacity.requests[shape])
+        return np.where(self.capacity.eligible(shape), times, np.inf)
+
+    def timeline(self) -> Timeline:
+        """Return the free amounts as the planned jobs end. It is not part of the plugin contract."""
+        ends = self.jobs.end_s.copy()
+        for row, change in self.changes.items():
+            if change.placement.rows:
+                ends[row] = self.now_s + self._planned_run_time(row)
+        running = self.sizes.nonzero()[0]
+        pods = OnDevices.joined(map(self.placement, running.tolist()))
+        nodes = np.array(pods.rows, dtype=np.intp)
+        exists = nodes >= 0
+        times = ends[running].repeat(self.sizes[running])
+        amounts = self.capacity.requests[pods.shapes]
+        return Timeline(self.now_s, self.free.T, nodes[exists], times[exists], amounts[exists])
+
+    def _planned_run_time(self, row: int) -> float:
+        """Return how long a job takes at its planned size, on the slowest of its planned nodes."""
+        seconds = float(self.jobs.run_times(row)[self.nodes(row)].max(initial=0))
+        if self.jobs.elastic[row]:
+            seconds /= self.jobs.speedup(row, self.size_of(row))
+        return seconds
 
     def missing(self, rows: Any) -> Any:
         """Return how many pods each job needs in order to start or grow."""

@@ -12,13 +12,15 @@ from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
 from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
+from ksched.framework.jobs.speeds import JobSpeeds
 from ksched.framework.jobs.states import GONE, WAITING, JobStates
 from ksched.framework.listers import Listers
-from ksched.objects import CPU, Node
+from ksched.objects import CPU
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import MODEL, QUEUE_LABEL, TENANT_LABEL, USER_LABEL, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
+from ksched.tables.run_times import pace_on
 from ksched.units import SECOND
 
 _MAX_ABSENT = 10_000
@@ -146,7 +148,7 @@ class JobStore:
         """The jobs that are left out of the job table."""
         self.successors: dict[str, dict[str, Successor]] = {}
         self.dependency_count = 0
-        self.speed_of: Callable[[PodView, Node], float] = lambda pod, node: 1.0
+        self.speeds = JobSpeeds(capacity.table)
         self.priorities: set[int] = set()
         self.can_grow = False
         """Whether something creates the additional pods of elastic jobs."""
@@ -310,7 +312,7 @@ class JobStore:
         """Set back the ``done_s`` of a job that stops now, by its unsaved work and the overhead of resuming."""
         job.is_charged = True
         row = job.row
-        done = row.done_s + row.done_s_rate * (now - row.since) / SECOND
+        done = row.done_s + row.done_s_rate * max(now - row.works_since, 0) / SECOND
         unsaved = 0.0
         if saves_every_s:
             unsaved = max(done - job.saved_s + 1e-9, 0) % saves_every_s  # despite rounding
@@ -429,13 +431,27 @@ class JobStore:
             elapsed = (now - row.since) / SECOND
             row.ran_s += row.ran_s_rate * elapsed
             row.service += row.service_rate * elapsed
-            row.done_s += row.done_s_rate * elapsed
+            row.done_s += row.done_s_rate * (max(now - row.works_since, 0) / SECOND)
         if job.was_interrupted and not (placed and row.ran_s_rate):
             self._set_back(job)
+        was_running = row.ran_s_rate
         row.since = now
+        if not (placed and was_running and row.works_since > now):
+            row.works_since = now
         row.ran_s_rate = placed > 0
         row.service_rate = placed and placed * service_rate(job.template)
         row.done_s_rate = job.curve.at(placed / row.pods) if job.curve else placed > 0
+        if placed and self.speeds.differ:
+            self._follow_nodes(job, now, is_start=not was_running)
+
+    def _follow_nodes(self, job: Job, now: int, *, is_start: bool) -> None:
+        """Let a job progress at the speed of its slowest node, once the seconds that a model adds have passed."""
+        table = self.capacity.table
+        names = {name for name in job.nodes.values() if name in table.index}
+        paces = [pace_on(job.template, table.nodes[table.index[name]]) for name in sorted(names)]
+        job.row.done_s_rate *= min((pace.speed for pace in paces), default=1.0)
+        if is_start:
+            job.row.works_since = now + round(max((pace.added_s for pace in paces), default=0) * SECOND)
 
     def _set_back(self, job: Job) -> None:
         """Follow what an interrupted job has kept, as after a crash, until it runs again."""

@@ -8,6 +8,7 @@ from math import inf
 from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import CLAIMED_GPUS
@@ -17,6 +18,7 @@ from ksched.framework.jobs.store import Job, JobStore, Successor
 from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, StrArray
+from ksched.tables.run_times import pace_on
 from ksched.tables.unknown_names import note
 from ksched.units import SECOND
 
@@ -66,7 +68,7 @@ class JobTable:
     stalled = _Column("Whether admitted pods of it found no node and wait in the scheduling queue.")
     ran_s = _Column("Its time on nodes, over all attempts.")
     service = _Column("Its attained service in GPU-seconds, or in core-seconds if it requests no GPU.")
-    done_s = _Column("``ran_s`` weighted by the speedup of the sizes at which it ran, less its job overheads.")
+    done_s = _Column("``ran_s`` weighted by the speeds of the sizes and nodes that it has had, less its overheads.")
     user = _Column('Its user; "" if unknown.')
     tenant = _Column('Its tenant; "" if unknown.')
     queue = _Column('Its queue; "" if unknown.')
@@ -92,7 +94,11 @@ class JobTable:
         if name in TEXT_COLUMNS:
             names, codes = self.groups(name)
             return np.array(names, dtype=np.str_)[codes]
-        values: FloatArray = read(name) + read(f"{name}_rate") * ((self._now - read("since")) / SECOND)
+        if name == "done_s" and self.has_speeds:
+            elapsed = np.maximum(self._now - read("works_since"), 0)
+        else:
+            elapsed = self._now - read("since")
+        values: FloatArray = read(name) + read(f"{name}_rate") * (elapsed / SECOND)
         return values
 
     def count_submitted(self) -> int:
@@ -137,8 +143,20 @@ class JobTable:
 
     @_Column
     def left_s(self) -> FloatArray:
-        """Its estimated remaining run time at the submitted size, with any overhead that is due; 0 once it overruns."""
+        """Its estimated remaining run time at speed 1 and the submitted size, with overheads; 0 once it overruns."""
         return np.asarray(np.maximum(self.estimate_s - self.done_s, 0))
+
+    @_Column
+    def end_s(self) -> FloatArray:
+        """When it is expected to end at its present speed, which is now once it overruns; infinite if it waits."""
+        read = self.columns.read
+        rates = read("done_s_rate")
+        # Counting from the last change gives the same time in every plan, to the last bit.
+        ends = np.divide(self.estimate_s - read("done_s"), rates, out=np.full(len(self), inf), where=rates > 0)
+        ends += read("works_since") / SECOND
+        for row in np.flatnonzero(self.running & (rates == 0)).tolist():  # its pods are about to get their nodes
+            ends[row] = self._now / SECOND + self.run_times(row)[self.nodes(row)].max(initial=0)
+        return np.asarray(np.maximum(ends, self._now / SECOND))
 
     @_Column
     def gpus(self) -> FloatArray:
@@ -227,8 +245,36 @@ class JobTable:
         return job.curve.at(multiple) if job.curve else min(multiple, 1.0)
 
     def speed_on(self, row: int, node: int) -> float:
-        """Return a job's profiled speed alone on a node, from the speed tables of ``run_time``; 1 without them."""
-        return self._store.speed_of(self.pod(row), self._store.capacity.table.nodes[node])
+        """Return a job's speed alone on a node, as ``nodes.speed`` does: 1 without speeds, 0 if it cannot run there."""
+        table = self._store.capacity.table
+        return pace_on(self.record(row).template, table.nodes[node]).speed
+
+    def run_times(self, rows: npt.ArrayLike | None = None) -> FloatArray:
+        """Return the seconds that jobs are expected to need for the rest of their work on each node.
+
+        The result is float64[rows, nodes], by default for all rows, or float64[nodes] for a single row. It is infinite
+        where a job cannot run or has no estimate. A gang takes as long as on the slowest of its nodes.
+        """
+        numbers = np.arange(len(self))
+        if rows is not None:
+            numbers = numbers[np.asarray(rows)] if np.size(rows) else numbers[:0]
+        return self.time_for(numbers, self.left_s[numbers])
+
+    @property
+    def has_speeds(self) -> bool:
+        """Whether run times depend on the node."""
+        return self._store.speeds.differ
+
+    def time_for(self, rows: IntArray | int, work_s: FloatArray | float) -> FloatArray:
+        """Return :meth:`run_times` for any work of those jobs. It is not part of the plugin contract."""
+        work_s = np.asarray(work_s)[..., None]
+        if not self.has_speeds:
+            return work_s.repeat(self._store.capacity.table.n, -1)
+        slots = self._store.speeds.slots(self._jobs, self.id, np.atleast_1d(rows)).reshape(np.shape(rows))
+        speeds = self._store.speeds.speeds[slots]
+        times: FloatArray = np.divide(work_s, speeds, out=np.full(speeds.shape, inf), where=speeds > 0)
+        times += self._store.speeds.added_s[slots]
+        return times
 
     def successors(self, name: str) -> Sequence[Successor]:
         """Return the submitted jobs that wait for the named one. They get rows when their dependencies have ended."""

@@ -9,12 +9,14 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.report.data.job_classes import OWNERS, Floats, positions
+from ksched.report.data.job_classes import OWNERS, Floats, fastest_seconds, positions
 from ksched.report.data.own_columns import PREFIX, cell_labels, few_valued, own_cells, own_headers
 from ksched.report.data.results import RunTables
 
 SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
 """The metrics that are split, with their columns in the table of jobs."""
+TIME_ON_NODES = "job_run_mean"
+"""Where speeds vary, JCT less wait is split as a metric of this name."""
 COLUMNS = ["metric", "by", "group", "job_share", "part_s", "difference_s", "largest_job_s"]
 _MINUTE, _HOUR, _DAY = 60, 3600, 86_400
 _RUN_TIMES = {
@@ -43,16 +45,21 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         grouping, and ``job_share`` to 1. ``difference_s`` is the mean difference of the group's own jobs, and
         ``largest_job_s`` the part of its one job that has the largest in the direction of the group's.
     """
-    found: dict[str, list[pd.DataFrame]] = {metric: [] for metric in SPLIT}
     headers: list[str] | None = None
+    found: dict[str, list[pd.DataFrame]] = {metric: [] for metric in (*SPLIT, TIME_ON_NODES)}
     for own, baseline in pairs:
         if headers is None:
             headers = _splitting_headers(own, baseline)
         jobs, others = own.measured.jobs, baseline.measured.jobs
         labels = _own_labels(own, jobs, headers)
+        jobs = jobs.assign(nominal_s=fastest_seconds(own.measured, "job_records")[: len(jobs)])
         rows = positions(jobs["job"], others["job"])
+        changes = {}
         for metric, column in SPLIT.items():
-            change = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
+            changes[metric] = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
+        if "run_times" in own.run.counts or "run_times" in baseline.run.counts:
+            changes[TIME_ON_NODES] = changes["job_completion_mean"] - changes["job_wait_mean"]
+        for metric, change in changes.items():
             if (common := ~np.isnan(change)).any():
                 kept = jobs.loc[common, ["gpus", "cores", "nominal_s", *OWNERS, "submitted"]]
                 kept = kept.assign(**{name: values[common] for name, values in labels.items()})

@@ -10,13 +10,13 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping
 from statistics import fmean
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 import numpy as np
 
 from ksched.common.accounting import states
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.job_classes import LEAST_RUN_S, Floats
+from ksched.report.data.job_classes import LEAST_RUN_S, Floats, fastest_seconds
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay
 from ksched.report.metrics.outcomes import TAILS
@@ -78,10 +78,11 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
 
 def _times(metric: Metric, run: RunTables) -> tuple[int, Floats]:
     """Count the jobs or replicas that a job time covers, and return a time for each of them and of the others."""
-    rows = columns_of(run, "job_records" if metric.whole_jobs else "replicas")
+    table: Literal["job_records", "replicas"] = "job_records" if metric.whole_jobs else "replicas"
+    rows = columns_of(run, table)
     started = rows.is_known("t_start_us")
     waited = rows.floats("wait_s")
-    needed = rows.floats("nominal_s")
+    needed = fastest_seconds(run, table)
     age = np.fmin(rows.seconds("t_end_us"), run.run.t_end_us / 1e6) - rows.seconds("t_submit_us")
     # Without a horizon, a job that never started fits nowhere, and waits for as long as the run happens to last.
     waited = np.nan_to_num(np.where(started, waited, age if has_horizon(run) else 0.0))

@@ -11,6 +11,7 @@ import numpy as np
 from ksched.common.accounting.arrays import Floats
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.job_classes import fastest_seconds
 from ksched.report.data.occupancy import is_daemon
 from ksched.report.data.results import Run, RunTables, is_among, once_a_run, replicas_of
 from ksched.report.data.windows import has_horizon
@@ -59,10 +60,9 @@ def _earliest_end_us(replay: RunTables) -> int | None:
     if "critical_path_us" in facts:
         return int(facts["critical_path_us"])
 
-    jobs = replay.job_records
-    jobs = jobs[~is_among(jobs["job"], replay.pods["job"][is_daemon(replay)])]
-    submitted_us = jobs["t_submit_us"].to_numpy(dtype=np.float64, na_value=0.0)
-    run_us = 1e6 * jobs["nominal_s"].to_numpy(dtype=np.float64, na_value=0.0)
+    is_own = ~is_among(replay.job_records["job"], replay.pods["job"][is_daemon(replay)])
+    submitted_us = columns_of(replay, "job_records").floats("t_submit_us", 0.0)[is_own]
+    run_us = 1e6 * np.nan_to_num(fastest_seconds(replay, "job_records"))[is_own]
     return _end_of_batch_us(submitted_us, submitted_us + run_us)
 
 
@@ -74,7 +74,7 @@ def _planned_end_us(replay: RunTables) -> int | None:
     replicas = columns_of(replay, "replicas")
     is_own = ~replicas_of(replay, is_daemon(replay))
     submitted_us = replicas.floats("t_submit_us", 0.0)[is_own]
-    finished_us = submitted_us + 1e6 * replicas.floats("nominal_s")[is_own]
+    finished_us = submitted_us + 1e6 * fastest_seconds(replay, "replicas")[is_own]
     is_job = ~np.isnan(finished_us)
     # Where jobs end the run, its length depends on the policy.
     last_us = finished_us[is_job].max() if is_job.any() and not has_horizon(replay) else replay.run.t_end_us

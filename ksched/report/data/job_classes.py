@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 import numpy.typing as npt
@@ -46,12 +46,31 @@ ADDED_COLUMNS = ("submitted", "waited", "ran", "ended", "cores", "gpus", "slowdo
 """The columns that :attr:`RunTables.jobs` adds to the table ``jobs``."""
 
 
+def fastest_seconds(run: RunTables, table: Literal["replicas", "job_records"]) -> Floats:
+    """Return the column ``nominal_s`` of a table, with each replica on its fastest node if the trace has speeds."""
+    fastest = run.optional("fastest")
+    if fastest is None:
+        return columns_of(run, table).floats("nominal_s")
+    replicas = columns_of(run, "replicas")
+    keys = ["workload", "replica"]
+    speeds = run.replicas[keys].merge(fastest, how="left", on=keys)["speed"].fillna(1).to_numpy(dtype=np.float64)
+    needed = np.floor(replicas.floats("nominal_s") / speeds * 1e6 + 1e-3) / 1e6  # ends are stored in microseconds
+    if table == "replicas":
+        return np.asarray(needed)
+    jobs = columns_of(run, table)
+    ends = pd.Series(replicas.seconds("t_submit_us") + needed)
+    job_ends = ends.groupby(positions(run.replicas["job"], run.job_records["job"])).max()
+    needed = job_ends.reindex(range(len(run.job_records))).to_numpy() - jobs.seconds("t_submit_us")
+    return np.where(jobs.is_known("nominal_s"), needed, np.nan)
+
+
 def job_numbers(run: RunTables) -> Arrays:
     """Compute the columns of :attr:`RunTables.jobs` that follow from the table ``jobs`` alone."""
     jobs = columns_of(run, "job_records")
     cores = jobs.floats("cpu_milli") / 1000
     gpus = jobs.floats("gpu_milli") / 1000
     nominal = jobs.floats("nominal_s")
+    fastest = fastest_seconds(run, "job_records")
     small = np.where(gpus > 0, gpus <= SMALL_GPUS, cores <= SMALL_CORES)
     return {
         "submitted": jobs.seconds("t_submit_us"),
@@ -59,7 +78,7 @@ def job_numbers(run: RunTables) -> Arrays:
         "ended": np.where(jobs.is_in("state", [states.COMPLETED]), jobs.seconds("t_end_us"), np.nan),
         "cores": cores,
         "gpus": gpus,
-        "slowdown": np.maximum(jobs.floats("jct_s") / np.maximum(nominal, LEAST_RUN_S), 1.0),
+        "slowdown": np.maximum(jobs.floats("jct_s") / np.maximum(fastest, LEAST_RUN_S), 1.0),
         "GPU": gpus > 0,
         "CPU": gpus <= 0,
         "small": small,

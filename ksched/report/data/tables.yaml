@@ -454,7 +454,7 @@ report:
     columns:
       workload: [string, "The values of the axes that are not compared, except the seed."]
       policy: [string, "The values of the compared axes."]
-      metric: [string, "job_wait_mean or job_completion_mean."]
+      metric: [string, "job_wait_mean, job_completion_mean or, where speeds vary, job_run_mean: their difference."]
       by: [string, "The grouping: size, run time, period, and the first of user, tenant and queue that differs."]
       group: [string, "The jobs."]
       job_share: [number, "The group's share of the jobs that have the time under both policies.", 0 to 1]

@@ -9,7 +9,7 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Ints
-from ksched.report.data.job_classes import Floats, seconds
+from ksched.report.data.job_classes import Floats, fastest_seconds, seconds
 from ksched.report.data.nodes_in_use import billed_mean, billed_periods, sum_steps, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
@@ -22,24 +22,29 @@ def _of_jobs(name: str) -> Function:
 
 
 MEAN_JCT = Bound("the mean run time", _of_jobs("job_completion_mean"))
-MAKESPAN = Bound("the latest end without waiting, or the time that the work needs on all nodes", _of_jobs("makespan"))
+MAKESPAN = Bound(
+    "the latest end without waiting, or the time that the work needs on all nodes, which for a batch on nodes that "
+    "differ in speed is the optimum of a linear programme",
+    _of_jobs("makespan"),
+)
 NODES_USED = Bound("the largest nodes that hold the work", _of_jobs("nodes_used"))
 
 
 @once_a_run
 def _bounds_of_jobs(run: RunTables) -> dict[str, float]:
-    """Compute the bounds that follow from the jobs' run times. There are none if those can be shorter than nominal."""
+    """Compute the bounds that follow from the jobs' run times. There are none if a model can shorten those."""
     replicas, capacities = run.replicas, _capacities(run)
     if not run.run.pending_time_meaningful:
         placed = last_attempts(run, run.held_node & run.pods["t_end_us"].isna().to_numpy(), False)
         return {"nodes_used": _fewest_nodes(capacities, {name: replicas[name][placed].sum() for name in capacities})}
     if _has_variable_run_times(run):
         return {}
-    completed = replicas[(replicas["state"] == states.COMPLETED) & replicas["nominal_s"].notna()]
+    replicas = replicas.assign(needed_s=fastest_seconds(run, "replicas"))
+    completed = replicas[(replicas["state"] == states.COMPLETED) & replicas["needed_s"].notna()]
     if not len(completed):
         return {}
     completed = completed.sort_values("t_submit_us", kind="stable")
-    submitted, needed = seconds(completed["t_submit_us"]), completed["nominal_s"].to_numpy(dtype="float64")
+    submitted, needed = seconds(completed["t_submit_us"]), completed["needed_s"].to_numpy(dtype="float64")
     work = {name: completed[name].to_numpy(dtype="float64") * needed for name in capacities}
     first = float(seconds(replicas["t_submit_us"]).min())
     # The work that arrives from some moment on cannot end before all nodes together could have done it.
@@ -50,8 +55,10 @@ def _bounds_of_jobs(run: RunTables) -> dict[str, float]:
         "makespan": float(np.max(ends)) - first,
         "nodes_used": _fewest_nodes(capacities, {name: work[name].sum() / (span or math.inf) for name in work}),
     }
-    jobs = run.job_records
-    if len(run_times := jobs["nominal_s"][jobs["jct_s"].notna()].fillna(0)):
+    if len(completed) == len(run.replay.replicas):  # the programme is that of the whole batch
+        found["makespan"] = max(found["makespan"], run.run.facts.get("least_makespan_s", 0.0))
+    run_times = np.nan_to_num(fastest_seconds(run, "job_records"))[run.job_records["jct_s"].notna()]
+    if len(run_times):
         found["job_completion_mean"] = float(run_times.mean())
     return found
 
@@ -60,8 +67,9 @@ def _has_variable_run_times(run: RunTables) -> bool:
     events = run.optional("job_events")
     running = None if events is None else events[events["size"] > 0]
     is_resized = running is not None and bool((running["size"].groupby(running["job"]).nunique() > 1).any())
-    on_node = run.job_records["jct_s"] - run.job_records["nominal_s"]
-    return run.optional("run_times") is not None or is_resized or bool((on_node < -1e-3).any())
+    on_node = run.job_records["jct_s"] - fastest_seconds(run, "job_records")
+    has_model = run.optional("run_times") is not None and not run.run.facts.get("has_only_trace_speeds")
+    return has_model or is_resized or bool((on_node < -1e-3).any())
 
 
 def _capacities(run: RunTables) -> dict[str, Floats]:

@@ -20,6 +20,7 @@ from ksched.report.data.job_classes import (
     Floats,
     Rows,
     end_seconds,
+    fastest_seconds,
     job_numbers,
     positions,
     seconds,
@@ -116,7 +117,8 @@ _VALUES = {
     ),
     "slowdown": (
         "Slowdown", "x", "slowdown",
-        f"bounded slowdown of finished jobs: completion time over nominal run time (at least {LEAST_RUN_S} s); "
+        f"bounded slowdown of finished jobs: completion time over nominal run time (at least {LEAST_RUN_S} s), "
+        "which is that on the job's fastest node if the trace has speeds; "
         "compared on jobs that finished under both policies",
     ),
 }  # fmt: skip
@@ -226,12 +228,12 @@ def jain(values: object) -> float:
 def finish_time_fairness(run: RunTables) -> Floats:
     """Divide each finished job's completion time by that on an equal share of the cluster (Themis, 2020).
 
-    That is its nominal run time, multiplied by demand over capacity while the job was there, at least 1.
+    That is its run time on its fastest node, multiplied by demand over capacity while the job was there, at least 1.
     """
     if not run.run.pending_time_meaningful:
         return np.zeros(0)
     jobs = {name: _job_numbers(run)[name] for name in ("submitted", "ended")}
-    jobs["nominal_s"] = columns_of(run, "job_records").floats("nominal_s")
+    jobs["nominal_s"] = fastest_seconds(run, "job_records")
     finished = ~np.isnan(jobs["ended"]) & (jobs["nominal_s"] > 0)
     jobs = select_rows(jobs, finished)
     if not finished.any():

@@ -68,10 +68,18 @@ SURVEYED_QUEUE_POLICIES = {
     "shortest-oracle": _SHORTEST._replace(estimates="run-time"),
 }
 """The queue policies of ``ksched compare TRACE``, by name."""
-SJF = "sjf"
-"""It takes any estimates. If none are set, it gets the time limits, or the true run times if a job has no limit."""
-QUEUE_POLICIES = SURVEYED_QUEUE_POLICIES | {
-    SJF: _SHORTEST,
+ESTIMATING_POLICIES = {
+    "sjf": _SHORTEST,
+    "mct": QueuePolicy("Each job takes the node on which it would end first.", ("MCT",)),
+    "min-min": QueuePolicy("The job that can end first chooses its node first.", ("MinMin",)),
+    "max-min": QueuePolicy("The job whose earliest end is the latest chooses its node first.", ("MaxMin",)),
+    "sufferage": QueuePolicy("The job that would lose most on its second-best node chooses first.", ("Sufferage",)),
+    "lp-rounding": QueuePolicy("A rounded linear programme for the shortest makespan.", ("LpRounding",)),
+}
+"""They take any estimates. If none are set, they get the time limits, or the true run times if a job has no limit."""
+QUEUE_POLICIES = {
+    **SURVEYED_QUEUE_POLICIES,
+    **ESTIMATING_POLICIES,
     "edf": QueuePolicy("The earliest deadline first.", ("EarliestDeadlineFirst",)),
 }
 """All short names of queue policies."""

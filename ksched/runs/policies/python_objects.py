@@ -19,7 +19,7 @@ from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_sources import imported_files
 from ksched.framework.configure.private_copy import is_isolating, originals, own_copy
-from ksched.runs.policies.names import DEFAULT, SJF, fragment_of_names
+from ksched.runs.policies.names import DEFAULT, ESTIMATING_POLICIES, fragment_of_names
 from ksched.runs.policies.reading import names_of
 
 if TYPE_CHECKING:
@@ -182,7 +182,8 @@ def _fragment_of(names: Sequence[str]) -> dict[str, Any]:
     has_files = any(".py" in name for name in names)
     with own_copy(is_one_policy=False) if has_files else nullcontext():
         fragment = fragment_of_names(names)
-    if SJF in names:  # no key says that it needs estimates, so planning has to see the name
+    # No key says that these need estimates, so planning has to see their names.
+    if not ESTIMATING_POLICIES.keys().isdisjoint(names):
         return {"profile": "+".join(names)}
     # A policy that asks for the default scores is not one that lacks scores.
     return {"profile": DEFAULT, **fragment} if DEFAULT in names and fragment else fragment

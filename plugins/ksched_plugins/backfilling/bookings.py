@@ -17,12 +17,17 @@ from ksched.framework.jobs.capacity import (
     devices_by_node,
     tightest_nodes,
 )
-from ksched.tables.arrays import BoolArray, Int64Array, IntArray
-from ksched_plugins.backfilling.timeline import Timeline
+from ksched.framework.jobs.timeline import Timeline
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 
 US = 1e6
 """A second, which is also how much longer a job that has overrun its estimate is expected to run."""
 _POOL: IntArray = np.zeros(1, dtype=np.intp)
+
+
+def _rounded_up(seconds: float | FloatArray) -> FloatArray:
+    """Convert to whole microseconds. At other speeds than 1, jobs end between them, and must not outlast a booking."""
+    return np.asarray(np.ceil(np.rint(seconds * 1e9) / 1000))
 
 
 class Booking(NamedTuple):
@@ -39,33 +44,43 @@ class Bookings:
     """The running jobs of a plan until their estimated ends, and the reservations of waiting ones.
 
     Amounts are those of the plan's resources and, if pods share GPUs, of each device. Nodes that are interchangeable
-    for all pods form one *pool*, in which naming them could only delay a job.
+    for all pods form one *pool*, in which naming them could only delay a job. Times are whole microseconds.
+
+    Where speeds differ, a single pod is booked for its run time on its node. A gang ends with its slowest
+    pod, so it needs a gap that is long enough for the slowest one that it may use.
 
     Attributes:
         by_row: The reservations.
         ends: The estimated end of each of the ``running`` rows.
-        lengths: How long each job would run if it started now.
         missing: How many pods each job needs to start.
     """
 
     def __init__(self, plan: JobPlan, jobs: JobTable) -> None:
-        self.now = float(round(plan.now_s * US))
         self.by_row: dict[int, Booking] = {}
         self.missing = plan.missing(slice(None))
         self._plan = plan
         self._jobs = jobs
         self._capacity = capacity = plan.capacity
         self._resources = len(capacity.resources)
-        left = np.rint(jobs.left_s * US)
-        self.lengths = np.maximum(np.where(jobs.running | (left == 0), np.rint(jobs.estimate_s * US), left), 1)
         self.running = plan.sizes.nonzero()[0]
-        left = left[self.running]
+        self._has_speeds = jobs.has_speeds
+        self._by_node: dict[int, FloatArray] = {}
+        left = np.rint(jobs.left_s * US)
+        self._nominal = np.maximum(np.where(jobs.running | (left == 0), np.rint(jobs.estimate_s * US), left), 1)
+        """How long each job would run at speed 1 if it started now."""
+        if self._has_speeds:
+            self.now = float(_rounded_up(plan.now_s))
+            ends_s = jobs.end_s[self.running]
+            left = np.where(ends_s > plan.now_s, np.maximum(_rounded_up(ends_s) - self.now, 1), 0)
+        else:
+            self.now = float(round(plan.now_s * US))
+            left = left[self.running]
         self.has_overrun = np.count_nonzero(left) < len(left)
         self.ends = self.now + np.where(left > 0, left, US)
         self._requests = capacity.requests.take(jobs.shape, 0)
         free = plan.free_with_devices()
         totals = capacity.totals(free)
-        self.is_pool = not plan.has_domains and capacity.is_pooled(free, totals)
+        self.is_pool = not (plan.has_domains or self._has_speeds) and capacity.is_pooled(free, totals)
         self._free_now = totals[None] if self.is_pool else free.T
 
     def load(self, bookings: Mapping[int, Booking]) -> None:
@@ -97,6 +112,34 @@ class Bookings:
         floor = np.minimum(self._free_now, 0).take(self._timeline.nodes, 0)  # a node may be overcommitted already
         return bool((self._timeline.free < floor).any()) or any(one.start < self.now for one in self.by_row.values())
 
+    # -- run times ------------------------------------------------------------------------------------------
+
+    def longest(self, row: int, nodes: list[int] | slice = slice(None)) -> float:
+        """Return how long a job would run on the slowest of some nodes, by default of all that it may use."""
+        if not self._has_speeds:
+            return float(self._nominal.item(row))
+        return float(self._lengths_by_node(row)[nodes].max())
+
+    def _length(self, row: int) -> float | FloatArray:
+        """Return for how long a job needs capacity: on each node, if that is enough to tell."""
+        if self._has_speeds and self._jobs.pods.item(row) == 1:
+            return self._lengths_by_node(row)
+        return self.longest(row)
+
+    def _lengths_by_node(self, row: int) -> FloatArray:
+        if row not in self._by_node:
+            is_usable = self._capacity.eligible(self._jobs.shape.item(row)) | (not self._is_plain(row))
+            is_usable &= np.isfinite(self._jobs.time_for(row, 1.0))
+            self._by_node[row] = np.where(is_usable, self._lengths(row), 1)
+        return self._by_node[row]
+
+    def _lengths(self, rows: IntArray | int) -> FloatArray:
+        """Return how long jobs would run on each node, float64[rows, nodes]."""
+        jobs = self._jobs
+        starts_over = jobs.running[rows] | (jobs.left_s[rows] == 0)
+        work_s = np.where(starts_over, jobs.estimate_s[rows], jobs.left_s[rows])
+        return np.maximum(_rounded_up(jobs.time_for(rows, work_s)), 1)
+
     # -- reserving ------------------------------------------------------------------------------------------
 
     def reserve(self, row: int, *, later: bool = False, earlier: Booking | None = None) -> Booking | None:
@@ -108,7 +151,7 @@ class Bookings:
         shapes = self._shapes(row)
         timeline = self._timeline
         counts = self._counts(shapes[0], timeline.free, timeline.nodes)
-        starts = timeline.starts(counts, shapes.count(shapes[0]), self.lengths.item(row))
+        starts = timeline.starts(counts, shapes.count(shapes[0]), self._length(row))
         starts = starts[starts >= self.now + later]
         if earlier is not None and earlier.start >= self.now + later and self._is_free(earlier):
             starts = starts[starts < earlier.start]
@@ -147,12 +190,12 @@ class Bookings:
 
     def at(self, row: int, start: float, preferred: Int64Array | None = None) -> Booking | None:
         """Find nodes for a job from a time on, as far as possible with the ``preferred`` number of pods on each."""
-        end = start + self.lengths.item(row)
         if self.is_pool:
+            end = start + self.longest(row)
             booking = Booking(start, end, _POOL, self._requests[row : row + 1] * self.missing.item(row), None)
             return booking if self._is_free(booking) else None
         shapes = self._shapes(row)
-        free = self._timeline.least(start, end)
+        free = self._timeline.least(start, start + self._length(row))
         counts = self._counts(shapes[0], free)
         if preferred is None:
             # Capacity that is busy until then. Taking what is idle would keep longer jobs from using it before.
@@ -161,7 +204,7 @@ class Bookings:
                 preferred = counts - self._counts(shapes[0], self._timeline.least(start - 1, start))
         rows = self._choose_nodes(row, shapes, free, counts, preferred.clip(0, counts))
         pods = self._on_devices(Placement(rows, shapes), free) if rows else None
-        return None if pods is None else self._booking(start, end, pods)
+        return None if pods is None else self._booking(row, start, pods)
 
     def renew(self, row: int, start: float, pods: Placement | None) -> None:
         """Book a job again after the nodes have changed: as it was promised, or else at the same time if it fits."""
@@ -172,17 +215,17 @@ class Bookings:
             devices = [device for of_pod in pods.devices for device in of_pod]
             has_devices = bool(devices) and self._resources + max(devices) < self._free_now.shape[1]
             if has_devices and self._capacity.eligible(pods.shapes[0])[pods.rows].all():
-                booking = self._booking(start, start + self.lengths.item(row), pods)
+                booking = self._booking(row, start, pods)
         if booking is None or not self._is_free(booking):
             booking = self.at(row, start, preferred)
         if booking is not None:
             self.book(row, booking)
 
-    def _booking(self, start: float, end: float, pods: Placement) -> Booking:
+    def _booking(self, row: int, start: float, pods: Placement) -> Booking:
         nodes = np.array(sorted(set(pods.rows)), dtype=np.intp)
         amounts = np.zeros((len(nodes), self._free_now.shape[1]), dtype=np.int64)
         np.add.at(amounts, nodes.searchsorted(pods.rows), self._amounts_of(pods))
-        return Booking(start, end, nodes, amounts, pods)
+        return Booking(start, start + self.longest(row, pods.rows), nodes, amounts, pods)
 
     def _choose_nodes(
         self, row: int, shapes: list[int], free: Int64Array, counts: Int64Array, preferred: Int64Array
@@ -212,7 +255,8 @@ class Bookings:
         """Rule out the jobs that would leave a reservation too little in total, if they started now."""
         possible = np.ones(len(rows), dtype=np.bool_)
         demands = self._requests.take(rows, 0) * self.missing[rows, None]
-        ends = self.now + self.lengths[rows]
+        shortest = self._lengths(rows).min(1) if self._has_speeds else self._nominal[rows]
+        ends = self.now + shortest
         for booking in self.by_row.values():
             spare = self._capacity.totals(self._timeline.least(booking.start, booking.start + 1).T[: self._resources])
             possible &= (ends <= booking.start) | np.logical_and.reduce(demands <= spare, 1)
@@ -222,12 +266,16 @@ class Bookings:
         """Return which jobs need at least as many pods of the same shape as the ``other``, for at least as long."""
         if self._plan.has_domains:  # equal pods may be confined to different nodes
             return np.zeros(len(rows), dtype=np.bool_)
-        more = (self.missing[rows] >= self.missing[other]) & (self.lengths[rows] >= self.lengths[other])
+        more = self.missing[rows] >= self.missing[other]
+        if self._has_speeds:
+            more &= (self._lengths(rows) >= self._length(other)).all(1)
+        else:
+            more &= self._nominal[rows] >= self._nominal[other]
         return np.asarray(more & (self._jobs.shape[rows] == self._jobs.shape[other]))
 
     def overlaps(self, row: int) -> bool:
-        """Return whether a job that starts now still runs when a reservation begins."""
-        end = self.now + self.lengths.item(row)
+        """Return whether a job that starts now may still run when a reservation begins."""
+        end = self.now + self.longest(row)
         return any(booking.start < end for booking in self.by_row.values())
 
     def start_as_promised(self, row: int) -> bool:
@@ -248,7 +296,7 @@ class Bookings:
                 return booking is not None and self._start(row)
             limits = np.bincount(booking.pods.rows, minlength=len(self._free_now))
             return self._start(row, limits, devices_by_node(booking.pods))
-        free = self._timeline.least(self.now, self.now + self.lengths.item(row))
+        free = self._timeline.least(self.now, self.now + self._length(row))
         limits = np.minimum(self._counts(shapes[0], free), len(shapes))
         if not self._uses_devices(shapes[0]):
             return self._start(row, limits)
@@ -292,6 +340,7 @@ class Bookings:
             choices = {node: [tuple(sorted(devices))] for node, devices in enumerate(chosen.tolist())}
         slack = before.sum() - self.missing.item(head)
         is_allowed = before - self._counts(head_shape, then) <= slack
+        is_allowed |= self.now + self._length(row) <= self.by_row[head].start
         return self._start(row, is_allowed.astype(np.int64), choices)
 
     def _start(self, row: int, limits: Int64Array | None = None, devices: DeviceChoices | None = None) -> bool:

@@ -57,7 +57,7 @@ class Conservative:
         self.promised = {ids[row]: booking for row, booking in bookings.by_row.items() if row not in plan.changes}
         for row in plan.changes:
             starts[row] = nan
-            self._expected[ids[row]] = (bookings.now + bookings.lengths.item(row), plan.size_of(row))
+            self._expected[ids[row]] = (bookings.now + bookings.longest(row), plan.size_of(row))
 
     def _schedule(self, plan: JobPlan, jobs: JobTable, bookings: Bookings, waiting: IntArray) -> None:
         starts = plan.memory("reservation", nan)

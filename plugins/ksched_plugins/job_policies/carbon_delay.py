@@ -75,7 +75,7 @@ class CarbonDelay:
         start_s = plan.memory("start", np.nan)
         stop_s = plan.memory("stop", -np.inf)
         for row in np.flatnonzero(stop_s <= plan.now_s).tolist():
-            start_s[row], stop_s[row] = self._next_turn(plan.now_s, jobs, row, nodes)
+            start_s[row], stop_s[row] = self._next_turn(plan, jobs, row, nodes)
         held = start_s > plan.now_s
         reason = "waiting for a lower carbon intensity"
         if self._args.interrupts:
@@ -83,18 +83,19 @@ class CarbonDelay:
         plan.hold(held, reason)
         plan.wake_at(np.where(held, start_s, stop_s).min(initial=np.inf))
 
-    def _next_turn(self, now_s: float, jobs: JobTable, row: int, nodes: NodeView) -> _Turn:
+    def _next_turn(self, plan: JobPlan, jobs: JobTable, row: int, nodes: NodeView) -> _Turn:
+        now_s = plan.now_s
         args = self._args
         has_signal = args.intensity is None and (args.signal in nodes.signals or args.signal != CARBON)
         is_known = np.isfinite(jobs.estimate_s[row])
-        run_s = jobs.estimate_s[row] if is_known else args.step_seconds
+        run_s = _on_slowest_node(plan, row, jobs.estimate_s[row]) if is_known else args.step_seconds
         deadline_s = jobs.gather("deadline_s")[row]  # optional: jobs.deadline_s would warn of a trace without any
         delay_s = args.max_delay_seconds
         if delay_s is None:
             delay_s = np.inf if has_signal and np.isfinite(deadline_s) else _USUAL_DELAY_S
         end_s = min(jobs.submit_s[row] + delay_s + run_s, deadline_s)
         if args.interrupts and is_known:
-            run_s = jobs.left_s[row]
+            run_s = _on_slowest_node(plan, row, jobs.left_s[row])
         if end_s - run_s <= now_s or not len(nodes):
             return _Turn(now_s)
 
@@ -114,6 +115,15 @@ class CarbonDelay:
         offset_s = shown_signals().day_offset_s if is_daily else 0
         steps = np.arange((now_s + offset_s) // step_s, np.ceil((end_s + offset_s) / step_s) + 1)
         return _Curve(np.clip(steps * step_s - offset_s, now_s, end_s), values[steps[:-1].astype(int) % len(values)])
+
+
+def _on_slowest_node(plan: JobPlan, row: int, work_s: float) -> float:
+    """Return how long a job's work may take. Its deadline has to hold whichever node the scores choose."""
+    if not plan.jobs.has_speeds:
+        return work_s
+    times_s = plan.jobs.time_for(row, work_s)
+    times_s = times_s[np.isfinite(times_s) & (plan.room(row, empty=True) > 0)]
+    return float(times_s.max()) if len(times_s) else work_s
 
 
 def _cleanest_start(curve: _Curve, run_s: float) -> float:

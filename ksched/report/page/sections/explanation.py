@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 import pandas as pd
 
 from ksched.common import features
-from ksched.report.analysis.causes import SPLIT
+from ksched.report.analysis.causes import SPLIT, TIME_ON_NODES
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import column_name, columns_of
@@ -39,6 +39,8 @@ def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     """Choose the policy and the mean time whose difference the finding is closest to; None if none differs."""
     answer = comparison.answer
     is_about_jct = "completion" in answer.column.metric
+    if _has_speeds(comparison, workload):  # the wait alone leaves out how fast the jobs ran
+        is_about_jct = "wait" not in answer.column.metric
     for metric in sorted(SPLIT, key=lambda name: ("completion" in name) != is_about_jct):
         rows = [row for policy in answer.policies if (row := comparison.row(policy, workload, metric)) and row["diff"]]
         if rows:
@@ -46,11 +48,33 @@ def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     return None
 
 
+def _has_speeds(comparison: Comparison, workload: str) -> bool:
+    return any("run_times" in run.counts for runs in comparison.runs[workload].values() for run in runs)
+
+
 def cause(comparison: Comparison, workload: str) -> str:
-    """Name the group whose share of the difference most exceeds its share of the jobs, and who fares otherwise."""
+    """Say which jobs a difference comes from and, where their speeds vary, how much of it is run time."""
     if not comparison.question.topic.is_about_times or (chosen := explained(comparison, workload)) is None:
         return ""
     policy, metric = chosen
+    text = _groups_cause(comparison, workload, policy, metric)
+    if text and "completion" in metric and _has_speeds(comparison, workload):
+        text += _run_time_cause(comparison.causes(policy, workload))
+    return text
+
+
+def _run_time_cause(parts: pd.DataFrame) -> str:
+    """Split the difference in mean JCT into run time and wait; "" if run times are equal."""
+    totals = parts[parts["by"] == "size"].groupby("metric")[["part_s"]].sum()["part_s"]
+    run_s = float(totals[TIME_ON_NODES])
+    wait_s = float(totals["job_completion_mean"]) - run_s
+    if abs(run_s) <= _LEAST_LOSS * abs(wait_s):
+        return ""
+    return f" Run times {_effect(run_s, 'the mean')}, and waits {_effect(wait_s, 'it')}."
+
+
+def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: str) -> str:
+    """Name the group whose share of the difference most exceeds its share of the jobs, and who fares otherwise."""
     parts = comparison.causes(policy, workload).query("metric == @metric")
     if not (total := float(parts.loc[parts["by"] == "size", "part_s"].sum())):
         return ""

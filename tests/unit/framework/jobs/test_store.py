@@ -376,8 +376,7 @@ def test_speeds_on_nodes_are_1_without_a_table():
     bench = Bench(nodes(1, 2))
     bench.submit(pod("a"))
     assert bench.jobs().speed_on(0, 1) == 1
-    bench.store.speed_of = lambda pod, node: {("a", "n1"): 2.5}[pod.name, node.metadata.name]
-    assert bench.jobs().speed_on(0, np.intp(1)) == 2.5
+    assert bench.jobs().run_times().tolist() == [[np.inf, np.inf]]
 
 
 def test_the_pod_group_decides_the_least_size_of_a_gang():

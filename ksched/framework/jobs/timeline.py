@@ -1,12 +1,13 @@
-"""The free amounts of each node over time. Times are whole microseconds, as floats."""
+"""The free amounts of each node over time. Times are floats in any one unit."""
 
 from __future__ import annotations
 
 from math import inf
 
 import numpy as np
+import numpy.typing as npt
 
-from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 
 
 class Timeline:
@@ -43,8 +44,10 @@ class Timeline:
         self._begins: FloatArray = times[lasting]
         self._ends: FloatArray = ends[lasting]
 
-    def least(self, begin: float, end: float) -> Int64Array:
-        """Return what stays free on each node throughout an interval, int64[nodes, amounts]."""
+    def least(self, begin: float, end: float | FloatArray) -> Int64Array:
+        """Return what stays free on each node, int64[nodes, amounts], until one ``end`` or one for each node."""
+        if isinstance(end, np.ndarray):
+            end = end[self.nodes]
         steps = ((self._begins < end) & (self._ends > begin)).nonzero()[0]
         least: Int64Array = np.minimum.reduceat(self.free.take(steps, 0), self.nodes[steps].searchsorted(self._all))
         return least
@@ -73,10 +76,10 @@ class Timeline:
         self._ends[first_halves] = time
         self._begins[first_halves + 1] = time
 
-    def starts(self, counts: Int64Array, pods: int, length: float) -> FloatArray:
+    def starts(self, counts: Int64Array, pods: int, length: float | FloatArray) -> FloatArray:
         """Return, in order, the beginnings of steps from which ``pods`` fit for a ``length`` without changing nodes.
 
-        ``counts`` is how many of them fit during each step.
+        ``counts`` is how many of them fit during each step. The length may differ by node.
         """
         if len(self._all) == 1:
             shortages = np.where(counts < pods, self._begins, inf)
@@ -92,8 +95,47 @@ class Timeline:
         lasts = (is_open & ~continues[:, 1:]).nonzero()[1]
         times = np.unique(self._begins)
         opens = times.searchsorted(self._begins[firsts])
-        closes = np.maximum((times + length).searchsorted(self._ends[lasts], "right"), opens)
+        if isinstance(length, np.ndarray):
+            latest = self._ends[lasts]
+            np.subtract(latest, length[self.nodes[lasts]], out=latest, where=latest < inf)
+            closes = times.searchsorted(latest, "right")
+        else:
+            closes = (times + length).searchsorted(self._ends[lasts], "right")
+        closes = np.maximum(closes, opens)
         heights = np.diff(levels, prepend=0)[layers]
         size = len(times) + 1
         fitting = np.add.accumulate(np.bincount(opens, heights, size) - np.bincount(closes, heights, size))
         return times[fitting[:-1] >= pods]
+
+    # -- nodes that start their jobs in order, so that what is free never decreases ------------------------------
+
+    def first_fit(self, request: Int64Array) -> FloatArray:
+        """Return when a request first fits on each node, float64[nodes]; infinite if it never does."""
+        fits = (np.maximum(self.free, 0) >= request).all(1)
+        times: FloatArray = np.minimum.reduceat(np.where(fits, self._begins, inf), self.nodes.searchsorted(self._all))
+        return times
+
+    def first_fit_on(self, node: int, requests: Int64Array) -> FloatArray:
+        """Return :meth:`first_fit` on one node for each of some requests, int64[requests, amounts]."""
+        steps = self._steps_of(node)
+        fits = np.logical_and.reduce(np.maximum(self.free[steps], 0) >= requests[:, None], 2)
+        return np.where(fits[:, -1], self._begins[steps][fits.argmax(1)], inf)
+
+    def enqueue(self, node: int, begin: float, end: float, request: Int64Array) -> None:
+        """Take a request from a node during an interval, and let no later one begin there before it."""
+        steps = self._steps_of(node)
+        begins = self._begins[steps]
+        new_begins = np.unique(np.concatenate([[begin, end], begins[begins > begin]]))
+        new_free = self.free[steps][begins.searchsorted(new_begins, "right") - 1]
+        new_free[new_begins < end] -= request
+
+        def replaced(values: AnyArray, own: npt.ArrayLike) -> AnyArray:
+            return np.concatenate([values[: steps.start], own, values[steps.stop :]])
+
+        self.nodes = replaced(self.nodes, np.full(len(new_begins), node))
+        self.free = replaced(self.free, new_free)
+        self._begins = replaced(self._begins, new_begins)
+        self._ends = replaced(self._ends, np.append(new_begins[1:], inf))
+
+    def _steps_of(self, node: int) -> slice:
+        return slice(*self.nodes.searchsorted([node, node + 1]).tolist())

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from ksched_plugins.backfilling.timeline import Timeline
+from ksched.framework.jobs.timeline import Timeline
 
 NOW = 3
 LAST_CHANGE = 20
