@@ -387,6 +387,15 @@ def content_hash(tables: Mapping[str, pa.Table]) -> str:
     return digest.hexdigest()
 
 
+def _joined_bytes(strings: pa.Array) -> Any:
+    """Return the UTF-8 bytes of strings without nulls, which Arrow stores one after another."""
+    _, offsets, data = strings.buffers()
+    if not len(strings) or data is None:
+        return b""
+    bounds = np.frombuffer(offsets, np.int32, count=len(strings) + 1, offset=4 * strings.offset)
+    return data[int(bounds[0]) : int(bounds[-1])]
+
+
 def _hash_array(digest: Any, array: pa.Array) -> None:
     if isinstance(array, pa.ChunkedArray):
         array = pa.concat_arrays(array.chunks)
@@ -406,7 +415,7 @@ def _hash_array(digest: Any, array: pa.Array) -> None:
     elif pa.types.is_string(array.type):
         digest.update(pc.fill_null(pc.binary_length(array), 0).to_numpy().tobytes())
         for first in range(0, len(array), _LONG_TABLE):
-            digest.update("".join(array.slice(first, _LONG_TABLE).drop_null().to_pylist()).encode())
+            digest.update(_joined_bytes(array.slice(first, _LONG_TABLE).drop_null()))
     else:
         if array.null_count:
             array = array.fill_null(pa.scalar(0).cast(array.type))

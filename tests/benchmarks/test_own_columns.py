@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.traces import from_jobs
+from ksched.traces import from_jobs, write_trace
 
 PODS = 20_000
 NODES = pd.DataFrame({"name": ["n"], "count": 100, "cpu": 32, "mem_gb": 128})
@@ -30,9 +30,14 @@ def test_replay(benchmark, columns, tmp_path_factory):
         output = tmp_path_factory.mktemp("results")  # a stored run would be reused
         return ksched.evaluate({"p": {}}, trace, output=output, jobs=1, progress=False, replay={"decisions": "none"})
 
-    replay(trace_of(20, columns))  # imports
+    def stored(count):
+        folder = tmp_path_factory.mktemp("traces") / "trace"
+        write_trace(trace_of(count, columns), folder)
+        return folder
+
+    replay(stored(20))  # imports
     pods = 50 if benchmark.disabled else PODS
-    result = benchmark.pedantic(replay, setup=lambda: ((trace_of(pods, columns),), {}), rounds=5)
+    result = benchmark.pedantic(replay, setup=lambda: ((stored(pods),), {}), rounds=5)
     jobs = result.table("jobs")
     assert (jobs["state"] == "completed").sum() == pods
     assert sum(name.startswith("own") for name in jobs) == columns

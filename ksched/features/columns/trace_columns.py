@@ -136,11 +136,12 @@ class TraceColumns(OwnColumns):
         keys: dict[str, Any] = {"workload": pa.array(self.pods.workloads, pa.string())}
         keys["replica"] = pa.array(self.pods.indexes, pa.int64())
         arrived = pa.table({**keys, "row": pa.array(self.pods.rows, pa.int64())})
-        # A feature may have gone through the arrivals before the replay did.
-        distinct = arrived.group_by(list(keys), use_threads=False).aggregate([("row", "min")])
-        table = distinct.select(list(keys))
+        if len(arrived["row"].unique()) < len(arrived):  # a feature may have gone through the arrivals before
+            arrived = arrived.group_by(list(keys), use_threads=False).aggregate([("row", "min")])
+            arrived = arrived.rename_columns({"row_min": "row"})
+        table = arrived.select(list(keys))
         for header, cells in self.of_jobs.items():
-            table = table.append_column(stored_name(header), cells.take(distinct["row_min"]))
+            table = table.append_column(stored_name(header), cells.take(arrived["row"]))
         return table
 
 

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 
+from ksched.common.accounting.arrays import ints
 from ksched.report.data.job_classes import ADDED_COLUMNS, Rows, positions
 
 if TYPE_CHECKING:
@@ -86,7 +88,8 @@ def _source_rows(run: Run, table: str, rows: pd.DataFrame) -> Rows:
         of_replicas = np.append(_source_rows(run, "replicas", replicas), -1)
         return of_replicas[positions(rows["job"], replicas["job"])]
     stored = run.table("job_columns", KEYS[table])
-    return pd.Index(_replica_numbers(stored, stored)).get_indexer(pd.Index(_replica_numbers(rows, stored)))
+    wanted, known = (pa.array(_replica_numbers(table_rows, stored)) for table_rows in (rows, stored))
+    return np.array(ints(pc.index_in(wanted, known), -1), dtype=np.intp)
 
 
 def _replica_numbers(rows: pd.DataFrame, stored: pd.DataFrame) -> Rows:

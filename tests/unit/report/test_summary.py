@@ -345,7 +345,10 @@ def test_a_warning_names_the_policies_and_workloads_it_is_about(cells: set[str],
     named = {(policy, workload): {"policy": policy, "trace": workload} for policy in "ab" for workload in "xy"}
     runs = [
         SimpleNamespace(
-            replicate={}, axes={**axes, "seed": "1"}, facts={"warnings": ["odd"] if " on ".join(cell) in cells else []}
+            replicate={},
+            replicate_label="",
+            axes={**axes, "seed": "1"},
+            facts={"warnings": ["odd"] if " on ".join(cell) in cells else []},
         )
         for cell, axes in named.items()
     ]

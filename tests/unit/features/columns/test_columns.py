@@ -221,7 +221,7 @@ def test_job_policies_batches_and_running_pods_have_the_columns():
 
     result = ksched.evaluate({"mine": Batched, "apart": Apart}, jobs, nodes=nodes.assign(cpu=9), jobs=1)
     assert placements(result) == dict(zip(jobs["job"], jobs["Data Site"], strict=True))
-    apart = result.table("pods").query("policy == 'apart'").merge(jobs, left_on="workload", right_on="job")
+    apart = result.table("pods").query("policy == 'apart'")
     assert (apart.groupby(["node", "t_scheduled_us"], observed=True)["Data Site"].nunique() == 1).all()
 
 

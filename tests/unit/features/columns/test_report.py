@@ -128,7 +128,7 @@ class Reading:
 READS = {
     "label": lambda pod, nodes: nodes.label("site"),
     "invalid label": lambda pod, nodes: nodes.label("CPU Type"),
-    "dropped": lambda pod, nodes: nodes.label("pue"),
+    "dropped": lambda pod, nodes: nodes.label("shelf"),
     "pod label": lambda pod, nodes: pod.labels.get("weight"),
     "empty": lambda pod, nodes: pod.column("blank"),
     "deadline": lambda pod, nodes: pod.deadline_s,
@@ -141,7 +141,7 @@ READS = {
 
 
 def answer_of(policies, **options):
-    trace = from_jobs(job_table(8).assign(user="ida"), NODES, drop_columns=["nodes.pue"])
+    trace = from_jobs(job_table(8).assign(user="ida"), NODES.assign(shelf="top"), drop_columns=["nodes.shelf"])
     return ksched.compare(evaluated({"default": {}, **policies}, trace, nodes=None, **options).results).answer
 
 
