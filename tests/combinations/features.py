@@ -1252,7 +1252,9 @@ class Reader:
         return (nodes.allocatable("cpu") + crc32(repr(%s).encode())) %% 101
 """
 _READS = (
-    "(pod.key, pod.job, pod.index, pod.gang, pod.gang_min, pod.owner, pod.user, pod.labels, pod.start_unit)",
+    # With pod.user, a scenario without users would get no verdict.
+    "(pod.key, pod.job, pod.index, pod.gang, pod.gang_min, pod.owner, pod.origin('ksched.dev/user'), pod.labels,"
+    " pod.start_unit)",
     "attrgetter('pod.metadata.generate_name', 'pod.status.qos_class', 'pod.metadata.uid')(pod)",
     "[getattr(pod.pod.metadata, name) for name in ('finalizers', 'owner_references', 'labels')]",
     "matched(pod)",

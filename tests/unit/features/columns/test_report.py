@@ -179,3 +179,15 @@ def test_an_input_that_only_some_replicates_lack_is_not_missing():
     rare = Rules(lacked=frozenset({"column deadline", "usage"}))
     assert combined([rare, Rules(), rare]).lacked == {"usage"}
     assert combined([rare, rare]).lacked == rare.lacked
+
+
+def test_a_workload_that_has_the_input_keeps_its_result(tmp_path):
+    traces = {"sites": NODES.assign(site="east"), "plain": NODES}
+    axes = {
+        "policy": {"default": {}, "mine": Reading("label")},
+        "trace": {name: {"path": from_jobs(job_table(8), nodes)} for name, nodes in traces.items()},
+    }
+    sweep = ksched.run_experiment({"name": "two", "axes": axes, "focus": ["mine"]}, tmp_path, jobs=1, progress=False)
+    answer = ksched.compare(sweep.results).answer
+    assert str(answer).startswith("No verdict on plain: an input that mine read is missing")
+    assert "sites" in [finding.result.workload for finding in answer.findings if finding.result.is_comparable]
