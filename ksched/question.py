@@ -209,6 +209,7 @@ class Workload(NamedTuple):
         is_batch: Whether replays have shown that most jobs run after the last arrival.
         has_fixed_defaults: Whether its experiment lacks ``defaults: auto``.
         is_overfull: Whether replays have left pods without a node, because others took the space.
+        has_horizon: Whether its replays end at a set time.
     """
 
     traits: TraceTraits
@@ -222,6 +223,12 @@ class Workload(NamedTuple):
     is_batch: bool = False
     has_fixed_defaults: bool = False
     is_overfull: bool = False
+    has_horizon: bool = False
+
+    @property
+    def takes_time(self) -> bool:
+        """Whether it has an energy. A packing problem only has a power."""
+        return self.is_timed and (self.has_horizon or not self.traits.is_packing)
 
 
 def workload_of(
@@ -251,6 +258,7 @@ def workload_of(
         keys=frozenset(key for key, value in settings.items() if value),
         clusters=tuple(config.get("cluster") or {} for config in configs),
         has_waits=waiting_share >= FEW_WAITING,
+        has_horizon=any(config["replay"].get("horizon") is not None for config in configs),
     )
 
 
@@ -334,7 +342,7 @@ def metrics_of_features(workload: Workload) -> tuple[str, ...]:
     if "energy" in workload.keys and workload.has_fixed_defaults:
         metrics += _OF_ENERGY
     elif "energy" in workload.keys:
-        metrics.append("energy" if workload.is_timed else "power_final")
+        metrics.append("energy" if workload.takes_time else "power_final")
     for feature in features.modules():
         if hasattr(feature, "question"):
             metrics += feature.question(workload)

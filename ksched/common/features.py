@@ -23,6 +23,7 @@ NAMES = (
     "control_plane",
     "freed_nodes",
     "rules",
+    "energy",
 )
 """The features, in the order in which they attach to a cluster."""
 

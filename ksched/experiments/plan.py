@@ -367,7 +367,8 @@ class _Resolver:
         hashes = policy.hashes | cluster.hashes
         seed = workload.seed
         if (key, seed) not in self._run_ids:
-            identity = run_identity(config=config, trace_hash=trace.content_hash, plugin_hashes=hashes, seed=seed)
+            trace_hash = trace.content_hash + trace.dates
+            identity = run_identity(config=config, trace_hash=trace_hash, plugin_hashes=hashes, seed=seed)
             self._run_ids[key, seed] = run_id(identity)
         return RunSpec(
             run_id=self._run_ids[key, seed],

@@ -49,7 +49,7 @@ from ksched.traces.replaying.service_identity import recorded_calls
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.signals.coverage import earliest_end, require_series, require_span
 from ksched.traces.table_source import import_options, table_source, with_import_keys
-from ksched.traces.times import first_submission
+from ksched.traces.times import first_submission, start_unix_us
 from ksched.traces.trace import per_trace
 from ksched.traces.usage_windows import has_pod_usage
 
@@ -114,6 +114,8 @@ class TraceSummary:
     """Whether it has the measured usage of pods."""
     calls: list[dict[str, Any]] = field(default_factory=list, compare=False)
     """The calls that come with it."""
+    dates: str = ""
+    """When it begins, and in which time zone. Its tables do not say, but a run may depend on the time of day."""
 
 
 @dataclass(frozen=True)
@@ -331,6 +333,7 @@ class Workloads:
             origin=origin_of(trace),
             has_usage=has_pod_usage(trace),
             assumed=_assumed(trace),
+            dates="" if start_unix_us(trace) is None else f"{start_unix_us(trace)} {trace.manifest.tz}",
             has_all_time_limits=not trace.workloads.column("requested_runtime_us").null_count,
             has_warm_up=replicates.warm_up_us(trace, None) is not None,
         )

@@ -18,6 +18,7 @@ import numpy.typing as npt
 from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
 from ksched.objects.node_labels import NODE_LABELS
+from ksched.objects.node_power import annotated_pue, annotated_watts
 from ksched.objects.resources import amounts
 from ksched.objects.wellknown import PRICE_ANNOTATION, REQUESTED_RUN
 from ksched.tables import unknown_names
@@ -106,6 +107,13 @@ def annotated_price(node: Node) -> float | None:
 
 def _hourly_price(node: Node) -> float:
     return annotated_price(node) or 0.0
+
+
+def _noted_watts(watts: FloatArray) -> FloatArray:
+    """Record that a policy has read watts, if there are any."""
+    if not np.isnan(watts).all():
+        note_input("watts")
+    return watts
 
 
 class NodeView:
@@ -350,6 +358,27 @@ class NodeView:
         where unknown."""
         note("annotation", PRICE_ANNOTATION)
         return self._price
+
+    _idle_watts = NodeField(np.float64, lambda node: annotated_watts(node)[0], "The column behind :attr:`idle_watts`.")
+    _max_watts = NodeField(np.float64, lambda node: annotated_watts(node)[1], "The column behind :attr:`max_watts`.")
+
+    @property
+    def idle_watts(self) -> FloatArray:
+        """The power when idle, from the node table or the annotation ``ksched.dev/idle-watts``, float64[n]; NaN where
+        unknown."""
+        return _noted_watts(self._idle_watts)
+
+    @property
+    def max_watts(self) -> FloatArray:
+        """The power at full load, likewise from ``ksched.dev/max-watts``, float64[n]."""
+        return _noted_watts(self._max_watts)
+
+    pue = NodeField(
+        np.float64,
+        annotated_pue,
+        "Power usage effectiveness, from the node table or the annotation ``ksched.dev/pue``, float64[n]; 1 where "
+        "unknown.",
+    )
 
     _speed = NodeField(np.float64, annotated_speed, "The column behind :meth:`speed` outside a replay.")
 

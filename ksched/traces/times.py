@@ -21,6 +21,12 @@ def first_submission(trace: Trace) -> int:
     return int(column(trace.pods, "t_submit").min(initial=2**63 - 1)) if trace.pods.num_rows else 0
 
 
+def start_unix_us(trace: Trace) -> int | None:
+    """Return the Unix time at which a replay begins; None if the trace has no dates."""
+    epoch_us = trace.manifest.epoch_unix_us
+    return None if epoch_us is None else epoch_us + first_submission(trace)
+
+
 def starts_late(trace: Trace) -> bool:
     """Return whether a replay begins after the first submission, with the pods that exist by then."""
     origin_us = trace.manifest.origin_us

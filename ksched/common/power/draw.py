@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -44,8 +44,16 @@ class GpuPower:
         return MachinePower(self.curve, per_thread=True).watts(used, devices)
 
 
+class RatedPower(NamedTuple):
+    """What nodes state of themselves, float64[n] each. Watts include the GPUs, and are NaN where unknown."""
+
+    idle_watts: Floats
+    max_watts: Floats
+    pue: Floats
+
+
 class NodePower:
-    """Node power by node name and GPU model."""
+    """Node power: by the first pattern that matches its name, else by its own watts, else by the default curve."""
 
     def __init__(self, options: EnergyOptions) -> None:
         self.options = options
@@ -55,11 +63,46 @@ class NodePower:
         self._gpu_curves = {model.lower(): curve for model, curve in (published()["gpus"] | options.gpus).items()}
 
     def watts(
-        self, nodes: Names, used: Floats, threads: Floats, models: Names, busy: Floats, devices: Floats
+        self,
+        nodes: Names,
+        used: Floats,
+        threads: Floats,
+        models: Names,
+        busy: Floats,
+        devices: Floats,
+        rated: RatedPower | None = None,
     ) -> Floats:
-        """Of each node: ``used`` of its ``threads`` are busy, and ``busy`` (a sum of shares) of its GPU ``devices``."""
-        watts = np.zeros(len(nodes))
-        kinds = np.array([_first_fitting(self._patterns, name) for name in nodes.tolist()], dtype=np.intp)
+        """Compute each node's power without its :meth:`overhead`.
+
+        ``used`` of its ``threads`` are busy, and ``busy`` (a sum of shares) of its GPU ``devices``.
+        """
+        kinds = np.zeros(len(nodes), dtype=np.intp)
+        if self.options.machines:
+            kinds = np.array([_first_fitting(self._patterns, name) for name in nodes.tolist()], dtype=np.intp)
+        watts = self._by_curves(kinds, used, threads, models, busy, devices)
+        if rated is None:
+            return watts
+        is_rated = ~np.isnan(rated.max_watts) & (kinds == len(self.options.machines))
+        if not is_rated.any():
+            return watts
+        # The published curves only divide the range from idle to full load between the CPUs and the GPUs.
+        idle = self._by_curves(kinds, 0 * used, threads, models, 0 * busy, devices)
+        full = self._by_curves(kinds, threads, threads, models, devices, devices)
+        load = (watts - idle) / np.maximum(full - idle, 1e-9)
+        return np.where(is_rated, rated.idle_watts + load * (rated.max_watts - rated.idle_watts), watts)
+
+    def overhead(self, rated: RatedPower) -> Floats | float:
+        """Return the factor from a machine's power to its facility's: the option if it is set, else each PUE."""
+        return self.options.overhead if "overhead" in self.options.model_fields_set else rated.pue
+
+    def has_pattern(self, node: str) -> bool:
+        """Return whether the option ``machines`` gives a node its curve."""
+        return _first_fitting(self._patterns, node) < len(self.options.machines)
+
+    def _by_curves(
+        self, kinds: Names, used: Floats, threads: Floats, models: Names, busy: Floats, devices: Floats
+    ) -> Floats:
+        watts = np.zeros(len(kinds))
         for kind in np.unique(kinds).tolist():
             these = kinds == kind
             watts[these] = self._machines[kind].watts(used[these], threads[these])

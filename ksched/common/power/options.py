@@ -57,17 +57,18 @@ class EnergyOptions(Options):
     machines: dict[str, Machine] = Field(
         {},
         description="pattern of node names -> an architecture (`Ice Lake`), a machine, or watts from idle to full "
-        "load at equal steps of load; the first matching pattern applies; other nodes are `Cascade Lake`",
+        "load at equal steps of load; the first matching pattern applies; other nodes have their own watts, or are "
+        "`Cascade Lake`",
     )
     gpus: dict[str, Annotated[Curve, AfterValidator(_curve)]] = Field(
         {}, description="GPU model -> watts of one device from idle to busy, for models without a published figure"
     )
     switch_off_empty: bool = Field(False, description="nodes without pods draw no power")
     overhead: float = Field(
-        1.0, ge=1, description="power usage effectiveness (PUE): facility power divided by machine power"
+        1.0, ge=1, description="power usage effectiveness (PUE): facility over machine power; replaces the nodes' own"
     )
-    price: Rate = Field(None, description="price per kWh: a number, or 24 for the hours of the day")
-    carbon: Rate = Field(None, description="grams of CO2 per kWh: a number, or 24 for the hours of the day")
+    price: Rate = Field(None, description="price per kWh: a number, or 24 for the hours of the day; replaces a signal")
+    carbon: Rate = Field(None, description="grams of CO2 per kWh, likewise")
 
     @model_validator(mode="before")
     @classmethod

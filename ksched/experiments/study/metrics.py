@@ -6,6 +6,7 @@ import warnings
 from collections.abc import Iterable
 from functools import partial
 
+from ksched.common.signals import CARBON, PRICE
 from ksched.errors import InputError
 from ksched.experiments.file import Experiment
 from ksched.experiments.plan import Plan
@@ -18,6 +19,7 @@ from ksched.report.metrics.registry import Function, Metric, is_shipped
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.source import trace_of
 from ksched.traces import Trace
+from ksched.traces.analysis.traits import has_power_data, is_packing, signal_names
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.recorded.scaled_pools import recorded_nodes
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
@@ -97,6 +99,10 @@ def _contents(trace: Trace) -> set[Content]:
         "soft taints": "TaintToleration" in scores or trace.table("node_events") is not None,
         "preferred affinity": "NodeAffinity" in scores,
         "prices": not trace.nodes["price"].null_count,
+        "power": has_power_data(trace),
+        "packing": is_packing(trace),
+        "signal carbon": CARBON in signal_names(trace),
+        "signal price": PRICE in signal_names(trace),
         "services": services(trace).any(),
         "gangs": gang_count(trace) or is_cluster(trace),  # a cluster's pods may name a group in a label
         "recorded nodes": recorded_nodes(trace) is not None,

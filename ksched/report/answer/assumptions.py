@@ -14,6 +14,7 @@ from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
+from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.guessed_bounds import binding_bounds
 from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch, Rollout
@@ -37,6 +38,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         guessed_bounds=binding_bounds(comparison.tables(run).replay for run in scaled.values()),
         rollout=_rollout(comparison, findings),
         cell_nodes=_cell_nodes(comparison),
+        power=_power_model(comparison),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
     assumptions = _about_traces(comparison, assumptions)
@@ -52,6 +54,11 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
+
+
+def _power_model(comparison: Comparison) -> PowerModel | None:
+    firsts = [runs[0] for by_policy in comparison.runs.values() for runs in by_policy.values() if runs]
+    return power_model(comparison.tables(run) for run in firsts)
 
 
 def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:

@@ -73,6 +73,8 @@ def _guardrails(comparison: Comparison, headline: MetricColumn) -> Iterator[Guar
     yield Guardrail(("lost_jobs",))
     yield _nodes(comparison)
     yield Guardrail(("energy", "power_final"))
+    for name in ("job_energy", "carbon", "job_carbon", "energy_price"):
+        yield Guardrail((name,))
     for name in PREFERENCES:
         yield Guardrail((name,))
     for module in features.modules("report"):

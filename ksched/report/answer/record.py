@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from ksched.common.warning_record import WarningRecord, warning_line
 from ksched.report.analysis.diagnosis import Refusals
+from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.rules import MissingInput
@@ -384,6 +385,7 @@ class Assumptions:
         routing: Where kube-proxy sends a request, by each rule of the runs, if the question is traffic.
         traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
         columns_read: The own columns that each policy read, by "job" or "node".
+        power: What the power model assumed, if there is one.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -420,6 +422,7 @@ class Assumptions:
     routing: tuple[str, ...] = ()
     traffic_units: tuple[str, ...] = ()
     columns_read: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
+    power: PowerModel | None = None
 
 
 class Obstacle(Enum):

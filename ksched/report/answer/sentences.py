@@ -13,9 +13,12 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ksched.common.nouns import count, first_of
+from ksched.common.power.draw import DEFAULT_ARCHITECTURE, UNKNOWN_GPU
+from ksched.common.power.options import published
 from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.question import SUGGESTED_CELLS
 from ksched.report.analysis.comparison import INCOMPARABLE
+from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import INPUT_ADVICE, Violation
@@ -798,6 +801,8 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.routing:
         condition = "Depending on the Service, " if len(assumptions.routing) > 1 else ""
         yield f"{condition}kube-proxy sends requests to {'; or to '.join(assumptions.routing)} (`traffic.service`)."
+    if assumptions.power is not None:
+        yield from power_sentences(assumptions.power)
     yield from _traces(answer)
     yield from _guessed_bounds(answer)
     yield from _node_pools(answer)
@@ -812,6 +817,23 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
         yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
+
+
+def power_sentences(model: PowerModel) -> Iterator[Sentence]:
+    """Name the curves that a power model assumed, and its options that had no effect or replaced an input."""
+    if model.unused_patterns:
+        yield f"No node name matches {listed([repr(pattern) for pattern in model.unused_patterns])} in `machines`."
+    if model.default_nodes:
+        nodes = "" if model.default_nodes == model.nodes else f" for {model.default_nodes:,} of {model.nodes:,} nodes"
+        idle, full = published()["per_thread"][DEFAULT_ARCHITECTURE]
+        curve = f"Power{nodes} is assumed to be that of {DEFAULT_ARCHITECTURE}, {idle:g} to {full:g} W per thread"
+        yield Advised(curve, "the node columns `idle_watts` and `max_watts` set it")
+    if model.unknown_gpus:
+        idle, full = published()["gpus"][UNKNOWN_GPU]
+        curve = f"GPU model {listed(model.unknown_gpus)} is assumed to draw {idle:g} to {full:g} W"
+        yield Advised(curve, "`energy.gpus` sets that")
+    if model.replaced:
+        yield f"The options of `energy` replace {listed(model.replaced)}."
 
 
 def _rollout(answer: Answer, rollout: Rollout) -> Iterator[Sentence]:

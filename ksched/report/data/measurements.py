@@ -72,7 +72,8 @@ def kept(run: Run, key: object, measure: Callable[[], T]) -> T:
     measurements = run._measurements
     if measurements is None:
         return measure()
-    name = hashlib.sha256(json.dumps([run.replicate, _encode(key)]).encode()).hexdigest()[:24]
+    period = None if run._longest is None else run._longest.t_end_us
+    name = hashlib.sha256(json.dumps([run.replicate, period, _encode(key)]).encode()).hexdigest()[:24]
     text = measurements.used.get(name) or measurements.stored.get(name) or json.dumps(_encode(measure()))
     measurements.used[name] = text
     return cast(T, _DECODER.decode(text))

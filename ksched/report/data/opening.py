@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -56,6 +57,8 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     if not finished:
         raise _nothing_finished(directory, plan, facts, failed)
     _check_distinct(finished)
+    if "tune" not in experiment:  # a candidate's value must not depend on the others of its batch
+        finished = _with_common_periods(finished)
     return Results(
         directory,
         plan=plan,
@@ -66,6 +69,24 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
         stale=len(set(facts) - planned_ids(plan)) if cells else 0,
         _run_code=run_code,
     )
+
+
+def _with_common_periods(runs: Sequence[Run]) -> list[Run]:
+    """Tell each run that has a power model which one on its workload ends last, since nodes draw power until then."""
+
+    def workload(run: Run) -> tuple[object, ...]:
+        replay = run.config.get("replay") or {}
+        return run.trace.get("content_hash"), run.axes.get("seed"), replay.get("horizon"), str(run.facts.get("start"))
+
+    longest: dict[tuple[object, ...], Run] = {}
+    for run in sorted(runs, key=lambda run: run.t_end_us):
+        if run.pending_time_meaningful and (run.experiment.get("energy") is not None or "node_power" in run.counts):
+            longest[workload(run)] = run
+    told = []
+    for run in runs:
+        last = longest.get(workload(run), run)
+        told.append(replace(run, _longest=last) if last.t_end_us > run.t_end_us else run)
+    return told
 
 
 def runs_placed_again(results: Results) -> list[Run]:

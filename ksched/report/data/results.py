@@ -98,6 +98,8 @@ class Run:
     """The experiment file that the results were opened with."""
     _measurements: RunMeasurements | None = field(default=None, repr=False, compare=False, kw_only=True)
     _run_code: bool | None = field(default=None, repr=False, compare=False, kw_only=True)
+    _longest: Run | None = field(default=None, repr=False, compare=False, kw_only=True)
+    """The run on the same workload that ends last, if that is later and the experiment measures energy."""
     _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
 
     @property

@@ -1,101 +1,102 @@
-"""Energy, its price and its carbon, from the load of nodes over time, where the experiment has the key ``energy``."""
+"""Energy, its price and its carbon, from the load of nodes over time."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from typing import Any
 
 import numpy as np
-import numpy.typing as npt
-import pandas as pd
 
-from ksched.common.documents import Document, validated
-from ksched.common.power import EnergyOptions, NodePower
-from ksched.common.power.options import HOURS
-from ksched.report.data.occupancy import has_served_usage, node_intervals, usage_intervals
-from ksched.report.data.results import RunTables, once_a_run
-from ksched.report.metrics.needs import TIMED, UNTIMED, Need, energy_need
+from ksched.common.power import EnergyOptions
+from ksched.common.signals import CARBON, PRICE
+from ksched.report.data import power
+from ksched.report.data.occupancy import has_served_usage
+from ksched.report.data.power import Rate, energy_options, takes_time
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import TIMED, Need, Setting, energy_need
 from ksched.report.metrics.registry import metric
 from ksched.units import US_PER_HOUR
 
-Floats = npt.NDArray[np.floating[Any]]
-_MILLI = 1000
-"""Tables have cores and GPUs in thousandths."""
+
+def _is_packing(setting: Setting) -> bool:
+    return setting.config["replay"].get("horizon") is None and setting.trace_has("packing")
+
+
 _MODEL = Need(
     "a power model",
-    "write `energy: true` in the experiment",
-    lambda setting: setting.experiment.get("energy") not in (None, False),
+    "give the nodes idle_watts and max_watts, or write `energy: true` in the experiment",
+    lambda setting: setting.experiment.get("energy") not in (None, False) or setting.trace_has("power"),
 )
+_DURATION = Need(
+    "pods that run for some time",
+    "a packing problem has a power and no energy, so use --metric power_final",
+    lambda setting: not _is_packing(setting),
+)
+_NO_DURATION = Need(
+    "a replay without times", "ask for `energy`", lambda setting: setting.mode != "timestamp" or _is_packing(setting)
+)
+_OF_ENERGY = (_MODEL, TIMED, _DURATION)
+_OF_CARBON = (*_OF_ENERGY, energy_need(CARBON, "300"))
 
 
-def energy_options(run: RunTables) -> EnergyOptions | None:
-    """Return the experiment's key ``energy``; None where it has none."""
-    written = run.run.experiment.get("energy")
-    if written is None or written is False:
-        return None
-    return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
-
-
-def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequence[float] = 1.0) -> float:
-    """Integrate the power of all nodes over the run or its window, weighting each hour by its ``rate``."""
-    edges, paid = _paid_hours(run.run.t_end_us, rate)
-    found = _intervals(run.replay)
-    if run.run.is_window_of_replay:
-        found = found[(found["end"] > run.interval_us[0]) & (found["begin"] < run.interval_us[1])]
-    watts = np.where(found["down"], 0.0, _watts(found, options))
-    hours = sum(
-        np.interp(found["end"].clip(*period), edges, paid) - np.interp(found["begin"].clip(*period), edges, paid)
-        for period in (run.periods_us if run.run.is_window_of_replay else [(0, run.run.t_end_us)])
-    )
-    return float((watts * hours).sum()) * options.overhead / 1000
+def kilowatt_hours(
+    run: RunTables, options: EnergyOptions, rate: Rate | None = None, *, above_idle: bool = False
+) -> float:
+    """Integrate the power of all nodes over the run or its window, weighted by a ``rate``."""
+    periods = power.energy_periods(run)
+    intervals = power.load_intervals(run.replay)
+    intervals = intervals[(intervals["end"] > periods[0][0]) & (intervals["begin"] < periods[-1][1])]
+    watts = power.drawn_watts(intervals, options, above_idle=above_idle)
+    begins_us = intervals["begin"].to_numpy()
+    ends_us = intervals["end"].to_numpy()
+    total = 0.0
+    for series, rows in (rate or power.constant_rate(1)).groups(intervals):
+        for period in periods:
+            weights = series.integral(begins_us[rows].clip(*period), ends_us[rows].clip(*period))
+            total += float((watts[rows] * weights).sum())
+    return total / US_PER_HOUR / 1000
 
 
 def final_watts(run: RunTables, options: EnergyOptions) -> float:
     """Return the power of all nodes at the end of the run."""
-    nodes = run.nodes[run.nodes["t_remove_us"].isna()]
-    held = nodes.rename(columns={"final_cpu_milli": "cpu", "final_gpu_milli": "gpu", "final_pods": "pods"})
+    nodes = power.hardware(run)
+    nodes = nodes[nodes["t_remove_us"].isna()]
+    held = nodes.assign(cpu=nodes["final_cpu_milli"], gpu=nodes["final_gpu_milli"], pods=nodes["final_pods"])
     if has_served_usage(run):
         used = run.run.table("node_load").groupby("node")["cpu_milli"].last()
-        held = held.assign(cpu=used.reindex(pd.Index(held["node"]), fill_value=0).to_numpy(dtype=np.int64))
-    return float(_watts(held, options).sum()) * options.overhead
+        held = held.assign(cpu=used.reindex(held["node"].tolist(), fill_value=0).to_numpy(dtype=np.int64))
+    return float(power.drawn_watts(held, options).sum())
 
 
-def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Floats]:
-    """Return times and the rate-weighted hours up to each, for linear interpolation."""
-    hours = max(1, -(-end_us // US_PER_HOUR))
-    by_hour = np.broadcast_to(np.asarray(rate, dtype=np.float64), (HOURS,) if np.ndim(rate) else ())
-    each = np.resize(by_hour, hours)
-    return np.arange(hours + 1) * float(US_PER_HOUR), np.concatenate([[0.0], np.cumsum(each)])
-
-
-@once_a_run
-def _intervals(run: RunTables) -> pd.DataFrame:
-    """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation."""
-    intervals = pd.DataFrame(usage_intervals(run) if has_served_usage(run) else node_intervals(run))
-    hardware = run.nodes[["node", "cpu_milli", "gpu_count", "gpu_model"]].take(intervals["row"].to_numpy())
-    return hardware.reset_index(drop=True).join(intervals.assign(end=intervals["end"].clip(upper=run.run.t_end_us)))
-
-
-def _watts(held: pd.DataFrame, options: EnergyOptions) -> Floats:
-    """Compute the power of each row's node at its load."""
-    watts = NodePower(options).watts(
-        held["node"].to_numpy(dtype="object"),
-        held["cpu"].to_numpy() / _MILLI,
-        held["cpu_milli"].to_numpy() / _MILLI,
-        held["gpu_model"].astype("object").fillna("").to_numpy(dtype="object"),
-        held["gpu"].to_numpy() / _MILLI,
-        held["gpu_count"].to_numpy(),
-    )
-    return np.where(held["pods"].to_numpy() > 0, watts, 0.0) if options.switch_off_empty else watts
-
-
-@metric("energy", title="Energy", unit="kWh", better="lower", covers="total", needs=(_MODEL, TIMED))
-def energy(run: RunTables) -> float:
-    """Energy of all nodes over the run, from published power curves. CPU load is the served usage where `usage` is
-    replayed, and otherwise the requests. Requires the key `energy` and a timed replay."""
+def _total(run: RunTables, signal: str = "", *, above_idle: bool = False) -> float:
+    """Return the kilowatt-hours, weighted by a ``signal`` if one is named; NaN if the run has none."""
     options = energy_options(run)
-    return kilowatt_hours(run, options) if options and run.run.pending_time_meaningful else math.nan
+    if options is None or not takes_time(run.run):
+        return math.nan
+    rate = power.rate_of(run, options, signal) if signal else None
+    if signal and rate is None:
+        return math.nan
+    return kilowatt_hours(run, options, rate, above_idle=above_idle)
+
+
+@metric("energy", title="Energy", unit="kWh", better="lower", covers="total", needs=_OF_ENERGY)
+def energy(run: RunTables) -> float:
+    """Energy of all nodes until the slowest policy has finished, from their watts or from published power curves. CPU
+    load is the served usage where `usage` is replayed, and otherwise the requests."""
+    return _total(run)
+
+
+@metric(
+    "job_energy",
+    title="Energy of jobs",
+    unit="kWh",
+    better="lower",
+    covers="total",
+    term="job energy",
+    needs=_OF_ENERGY,
+)
+def job_energy(run: RunTables) -> float:
+    """The part of `energy` that the nodes draw above their idle power."""
+    return _total(run, above_idle=True)
 
 
 @metric(
@@ -105,40 +106,45 @@ def energy(run: RunTables) -> float:
     better="lower",
     covers="total",
     term="energy cost",
-    needs=(_MODEL, TIMED, energy_need("price", "0.2")),
+    needs=(*_OF_ENERGY, energy_need(PRICE, "0.2")),
 )
 def energy_price(run: RunTables) -> float:
-    """Energy cost at the experiment's price per kWh."""
-    options = energy_options(run)
-    if options is None or options.price is None or not run.run.pending_time_meaningful:
-        return math.nan
-    return kilowatt_hours(run, options, options.price)
+    """Cost of `energy`, at the price per kWh of each node and time."""
+    return _total(run, PRICE)
+
+
+@metric("carbon", title="Carbon", unit="kg", better="lower", covers="total", term="carbon emissions", needs=_OF_CARBON)
+def carbon(run: RunTables) -> float:
+    """CO2 emissions of `energy`, at the carbon intensity of each node and time."""
+    return _total(run, CARBON) / 1000
 
 
 @metric(
-    "carbon",
-    title="Carbon",
+    "job_carbon",
+    title="Carbon of jobs",
     unit="kg",
     better="lower",
     covers="total",
-    term="carbon emissions",
-    needs=(_MODEL, TIMED, energy_need("carbon", "300")),
+    term="job emissions",
+    needs=_OF_CARBON,
 )
-def carbon(run: RunTables) -> float:
-    """CO2 emissions at the experiment's carbon intensity."""
-    options = energy_options(run)
-    if options is None or options.carbon is None or not run.run.pending_time_meaningful:
-        return math.nan
-    return kilowatt_hours(run, options, options.carbon) / 1000
+def job_carbon(run: RunTables) -> float:
+    """CO2 emissions of `job_energy`. Idle power does not dilute a saving in them."""
+    return _total(run, CARBON, above_idle=True) / 1000
 
 
 @metric(
-    "power_final", title="Power at the end", unit="W", better="lower", term="final power draw", needs=(_MODEL, UNTIMED)
+    "power_final",
+    title="Power at the end",
+    unit="W",
+    better="lower",
+    term="final power draw",
+    needs=(_MODEL, _NO_DURATION),
 )
 def power_final(run: RunTables) -> float:
-    """Power draw of all nodes at the end of a replay without times, with the same load as `energy`."""
+    """Power draw of all nodes at the end of a packing problem or another replay without times."""
     options = energy_options(run)
-    return final_watts(run, options) if options and not run.run.pending_time_meaningful else math.nan
+    return final_watts(run, options) if options and not takes_time(run.run) else math.nan
 
 
-ENERGY = (energy, energy_price, carbon, power_final)
+ENERGY = (energy, job_energy, energy_price, carbon, job_carbon, power_final)

@@ -9,7 +9,7 @@ from ksched.question import has_node_groups
 
 Content = Literal[
     "gpu", "disk", "gangs", "deadline", "user", "tenant", "queue", "preferred affinity", "soft taints",
-    "recorded nodes", "services", "prices",
+    "recorded nodes", "services", "prices", "power", "packing", "signal carbon", "signal price",
 ]  # fmt: skip
 
 
@@ -64,19 +64,19 @@ def trace_need(what: str, remedy: str, *contents: Content) -> Need:
     )
 
 
-def energy_need(option: str, example: str) -> Need:
-    """Return the need that the key ``energy`` has an option."""
+def energy_need(option: Literal["carbon", "price"], example: str) -> Need:
+    """Return the need that the trace has a signal, or the key ``energy`` the option of that name."""
+    signal: Content = "signal carbon" if option == "carbon" else "signal price"
 
     def is_met(setting: Setting) -> bool:
         written = setting.experiment.get("energy")
-        return isinstance(written, Mapping) and written.get(option) is not None
+        return (isinstance(written, Mapping) and written.get(option) is not None) or setting.trace_has(signal)
 
-    remedy = f"use --energy {option}={example}, or write `energy: {{{option}: {example}}}`"
-    return Need(f"the option `{option}` of the key `energy`", remedy, is_met)
+    remedy = f"give --signals FILE, use --energy {option}={example}, or write `energy: {{{option}: {example}}}`"
+    return Need(f"a signal or the option `{option}` of the key `energy`", remedy, is_met)
 
 
 TIMED = Need("a replay with times", "set `replay: {mode: timestamp}`", lambda setting: setting.mode == "timestamp")
-UNTIMED = Need("a replay without times", "ask for `energy`", lambda setting: setting.mode != "timestamp")
 FILLED = Need("a filled cluster", "set `replay: {mode: inflate}`", lambda setting: setting.mode == "inflate")
 
 

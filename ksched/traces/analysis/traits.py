@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
+from ksched.common.signals import CARBON, PRICE
+from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, ZONE_LABEL
 from ksched.question import TraceTraits
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
@@ -43,6 +44,16 @@ def signal_names(trace: Trace) -> tuple[str, ...]:
     """List the names of a trace's signals."""
     signals = trace.table("signals")
     return () if signals is None else tuple(signals["name"].unique().to_pylist())
+
+
+def has_power_data(trace: Trace) -> bool:
+    """Return whether a trace has what switches the metrics of energy on: watts, a PUE, carbon intensity or prices."""
+    if any(valid(trace.nodes, name).any() for name in POWER_ANNOTATIONS):
+        return True
+    if not {CARBON, PRICE}.isdisjoint(signal_names(trace)):
+        return True
+    details = trace.nodes["details"].unique().to_pylist()  # a recorded node keeps its annotations there
+    return any(key in text for text in details if text for key in POWER_ANNOTATIONS.values())
 
 
 def is_packing(trace: Trace) -> bool:

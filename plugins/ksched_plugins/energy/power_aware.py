@@ -6,7 +6,7 @@ import numpy as np
 import numpy.typing as npt
 from pydantic import Field
 
-from ksched.common.power import EnergyOptions, NodePower
+from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.framework import Cycle, MinMaxNormalizer
 from ksched.objects import CPU, PODS
 from ksched.tables import WHOLE, NodeView, PodView
@@ -20,7 +20,7 @@ class PowerAwareArgs(PluginArgs):
 
 
 class PowerAware:
-    """Prefers the node where the pod adds the least power, according to published power curves.
+    """Prefers the node where the pod adds the least power, by the nodes' watts and PUE or by published curves.
 
     Source: after PWR of Lettich et al., CCGrid 2025
     Claimed: less power than FGD alone for little more fragmentation, where both score
@@ -43,8 +43,10 @@ class PowerAware:
         count = devices.count.astype(np.float64)
         busy = (devices.capacity - devices.milli_free) / WHOLE
         more_cpu, more_gpu = pod.request(CPU) / 1000, pod.gpu.total_milli / WHOLE if pod.gpu else 0.0
-        added = self._power.watts(names, used + more_cpu, threads, devices.model, busy + more_gpu, count)
-        before = self._power.watts(names, used, threads, devices.model, busy, count)
+        rated = RatedPower(nodes.idle_watts, nodes.max_watts, nodes.pue)
+        added = self._power.watts(names, used + more_cpu, threads, devices.model, busy + more_gpu, count, rated)
+        before = self._power.watts(names, used, threads, devices.model, busy, count, rated)
         if self._power.options.switch_off_empty:
             before = np.where(nodes.requested(PODS) > 0, before, 0.0)
-        return before - added
+        # Rounding errors must not order the nodes that add the same power.
+        return np.round((before - added) * self._power.overhead(rated), 9)

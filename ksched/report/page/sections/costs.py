@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from fnmatch import fnmatchcase
-
 import pandas as pd
 
-from ksched.common.power import EnergyOptions, NodePower
-from ksched.common.power.draw import DEFAULT_ARCHITECTURE
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.work import harmed_services
 from ksched.report.answer.service_sentences import harm_text
+from ksched.report.charts.intensity import load_and_intensity
 from ksched.report.data.occupancy import has_served_usage
-from ksched.report.metrics.energy import energy_options
+from ksched.report.data.power import energy_options
+from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table
@@ -40,37 +37,19 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
     return [f"Interrupted pods per run: {listed(texts)}."] if texts else []
 
 
-_ENERGY = ("energy", "energy_price", "carbon", "power_final")
-
-
 def energy_section(comparison: Comparison, workload: str) -> Section | None:
-    """Compare energy use and list the assumptions."""
+    """Compare energy use, and show when it is drawn. The summary names what the power model assumed."""
     runs = [comparison.tables(of_policy[0]) for of_policy in comparison.runs[workload].values() if of_policy]
     options = energy_options(runs[0]) if runs else None
     if options is None:
         return None
-    nodes = pd.concat([run.nodes[["node", "gpu_model"]] for run in runs])
-    sentences = assumed(options, nodes["node"].unique(), nodes["gpu_model"].dropna().unique())
+    sentences = []
     if any("usage" in run.run.counts and not has_served_usage(run) for run in runs):
         sentences.append("Power is computed from requests: these runs had no kubelets, or are older than ksched 0.13.")
-    return Section(
-        "Energy",
-        sentences=sentences,
-        tables=metric_table(comparison, workload, _ENERGY),
-    )
-
-
-def assumed(options: EnergyOptions, nodes: Iterable[str], gpu_models: Iterable[str]) -> list[str]:
-    """Describe the assumptions about machines and GPUs, one sentence each."""
-    power, names, texts = NodePower(options), list(nodes), []
-    unused = [repr(pattern) for pattern in options.machines if not any(fnmatchcase(name, pattern) for name in names)]
-    if unused:
-        texts.append(f"No node name matches {listed(unused)}; unmatched nodes count as {DEFAULT_ARCHITECTURE}.")
-    models = sorted({str(model) for model in gpu_models if model and not power.knows_gpu(model)})
-    if models:
-        idle, *_, busy = power.gpu("").curve
-        texts.append(f"No power figure is known for GPU model {listed(models)}: {idle:g} W idle, {busy:g} W busy.")
-    return texts
+    names = [metric.name for metric in ENERGY]
+    figures = load_and_intensity(comparison, workload, options)
+    tables = metric_table(comparison, workload, names)
+    return Section("Energy", sentences, tables, figures=figures, is_open=bool(figures))
 
 
 def harms_section(comparison: Comparison, workload: str) -> Section | None:

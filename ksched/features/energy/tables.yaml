@@ -1,0 +1,20 @@
+recorded:
+  node_power:
+    row: "One row for each node, if any has watts or a PUE, or if there is a signal of carbon or prices."
+    columns:
+      node: [string, "Name."]
+      idle_watts: [number, "Its power when idle; null if unknown.", W]
+      max_watts: [number, "Its power at full load.", W]
+      pue: [number, "Power usage effectiveness; 1 if unknown."]
+      carbon_key: [string, "The `key` of its series of carbon intensity in `signals`."]
+      price_key: [string, "The `key` of its series of prices."]
+
+  signals:
+    row: "One row for each series of the trace's signals, with the values that held during the run."
+    columns:
+      name: [string, "The signal's name."]
+      column: [string, "The nodes' column that selects the series; empty if all nodes share it."]
+      key: [string, "The value of that column."]
+      times: [list, "When each value begins.", us of virtual time]
+      values: [list, "The values."]
+      t_end: [time, "When the last one ends."]

@@ -1,0 +1,63 @@
+"""Find what the power model of a comparison had to assume, and the options that had no effect."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+
+import pandas as pd
+
+from ksched.common.power import NodePower
+from ksched.common.signals import CARBON, PRICE
+from ksched.report.data.power import energy_options, hardware, signal_rates
+from ksched.report.data.results import RunTables
+
+
+@dataclass(frozen=True)
+class PowerModel:
+    """What the power of some runs rests on.
+
+    Attributes:
+        nodes: The number of nodes.
+        default_nodes: Those that have the default curve, since nothing gives them another.
+        unused_patterns: The patterns of ``machines`` that match no node.
+        unknown_gpus: The GPU models that have the default curve.
+        replaced: The inputs that an option of ``energy`` replaces.
+    """
+
+    nodes: int
+    default_nodes: int
+    unused_patterns: tuple[str, ...]
+    unknown_gpus: tuple[str, ...]
+    replaced: tuple[str, ...]
+
+
+def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
+    """Describe the power model of some runs of one experiment; None if they have none."""
+    modelled = [run for run in runs if energy_options(run)]
+    if not modelled:
+        return None
+    options = energy_options(modelled[0])
+    assert options is not None
+    power = NodePower(options)
+    nodes = pd.concat([hardware(run) for run in modelled]).drop_duplicates("node")
+    has_pattern = nodes["node"].map(power.has_pattern).astype(bool)
+    has_watts = nodes["max_watts"].notna()
+
+    unused = [pattern for pattern in options.machines if not any(fnmatchcase(name, pattern) for name in nodes["node"])]
+    models = nodes["gpu_model"][has_pattern | ~has_watts].dropna().unique()
+    replaced = []
+    if (has_pattern & has_watts).any():
+        replaced.append("the nodes' watts")
+    if "overhead" in options.model_fields_set and (nodes["pue"] != 1).any():
+        replaced.append("the nodes' PUE")
+    given = [name for name in (CARBON, PRICE) if getattr(options, name) is not None]
+    replaced += [f"the signal {name}" for name in given if name in signal_rates(modelled[0].replay)]
+    return PowerModel(
+        nodes=len(nodes),
+        default_nodes=int((~has_pattern & ~has_watts).sum()),
+        unused_patterns=tuple(unused),
+        unknown_gpus=tuple(sorted(str(model) for model in models if model and not power.knows_gpu(model))),
+        replaced=tuple(replaced),
+    )

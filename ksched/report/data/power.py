@@ -1,0 +1,149 @@
+"""The power that the nodes of a run draw, and what a kilowatt-hour costs on each, over the period of its comparison."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+
+from ksched.common.documents import Document, validated
+from ksched.common.power import EnergyOptions, NodePower, RatedPower
+from ksched.common.power.options import HOURS
+from ksched.common.signals import ENDLESS_US, Series, signals_of
+from ksched.question import has_node_groups
+from ksched.report.data.occupancy import has_served_usage, node_intervals, usage_intervals
+from ksched.report.data.results import Run, RunTables, once_a_run
+from ksched.units import US_PER_HOUR
+
+Floats = npt.NDArray[np.floating[Any]]
+_MILLI = 1000
+"""Tables have cores and GPUs in thousandths."""
+_UNKNOWN = {"idle_watts": np.nan, "max_watts": np.nan, "pue": 1.0, "carbon_key": "", "price_key": ""}
+
+
+class Rate(NamedTuple):
+    """What a kilowatt-hour counts for: a series by key, and the column of ``node_power`` that has each node's key."""
+
+    series: Mapping[str, Series]
+    column: str = ""
+
+    def groups(self, rows: pd.DataFrame) -> Iterator[tuple[Series, npt.NDArray[np.intp]]]:
+        """Yield each series with the positions of its nodes among some rows."""
+        if not self.column:
+            yield self.series[""], np.arange(len(rows))
+            return
+        for key, positions in rows.groupby(self.column).indices.items():
+            yield self.series[str(key)], np.asarray(positions)
+
+
+def constant_rate(value: float) -> Rate:
+    """Return the rate that is the same everywhere and always."""
+    return Rate({"": Series(np.zeros(1, dtype=np.int64), np.array([value], dtype=np.float64), ENDLESS_US)})
+
+
+def energy_options(run: RunTables) -> EnergyOptions | None:
+    """Return the experiment's key ``energy``, or its defaults if the input has watts or signals; otherwise None."""
+    written = run.run.experiment.get("energy")
+    if written is None and "node_power" in run.run.counts:
+        return EnergyOptions()
+    if written is None or written is False:
+        return None
+    return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
+
+
+def takes_time(run: Run) -> bool:
+    """Return whether a run has an energy. Pods that arrive at once and never end only have a power."""
+    return run.pending_time_meaningful and run.t_end_us > 0 and not run.facts.get("is_packing")
+
+
+def period_end_us(run: Run) -> int:
+    """Return until when energy is counted: the end of the longest run on the same workload."""
+    if run._longest is None or has_node_groups(run.config):  # an autoscaler would remove the idle nodes
+        return run.t_end_us
+    return run._longest.t_end_us
+
+
+def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
+    """Return the rate ``carbon`` or ``price``: the option, or else the signal; None if there is neither."""
+    written = getattr(options, name)
+    if isinstance(written, tuple):
+        return hourly_rate(run.run, written)
+    if written is not None:
+        return constant_rate(written)
+    return signal_rates(run.replay).get(name)
+
+
+def hourly_rate(run: Run, by_hour: tuple[float, ...]) -> Rate:
+    """Repeat the values of the hours of a day. A trace without dates begins at midnight."""
+    start = run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
+    local = pd.Timestamp(start["unix_us"], unit="us", tz=start["tz"])
+    past_hour_us = (local.minute * 60 + local.second) * 1_000_000 + local.microsecond
+    times_us = np.arange(-past_hour_us, period_end_us(run) + 1, US_PER_HOUR, dtype=np.int64)
+    hours = pd.to_datetime(start["unix_us"] + times_us, unit="us", utc=True).tz_convert(start["tz"]).hour
+    return Rate({"": Series(times_us, np.asarray(by_hour, dtype=np.float64)[hours % HOURS], ENDLESS_US)})
+
+
+@once_a_run
+def signal_rates(replay: RunTables) -> dict[str, Rate]:
+    """Return the signals by name. Each run stores its own span of them, so they are read from the longest."""
+    run = replay.run._longest or replay.run
+    if "signals" not in run.counts:
+        return {}
+    return {name: Rate(signal.series, f"{name}_key") for name, signal in signals_of(run.arrow("signals")).items()}
+
+
+def hardware(run: RunTables) -> pd.DataFrame:
+    """Return the table ``nodes`` with the columns of ``node_power``."""
+    nodes = run.nodes.reset_index(drop=True)
+    rated = run.optional("node_power")
+    if rated is None:
+        return nodes.assign(**_UNKNOWN)
+    rows = rated.set_index("node").reindex(pd.Index(nodes["node"]))
+    return nodes.assign(**{name: rows[name].fillna(unknown).to_numpy() for name, unknown in _UNKNOWN.items()})
+
+
+@once_a_run
+def load_intervals(replay: RunTables) -> pd.DataFrame:
+    """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation.
+
+    The final state lasts until :func:`period_end_us`.
+    """
+    intervals = pd.DataFrame(usage_intervals(replay) if has_served_usage(replay) else node_intervals(replay))
+    ends_us = np.where(intervals["end"] > replay.run.t_end_us, period_end_us(replay.run), intervals["end"])
+    nodes = hardware(replay)[["node", "cpu_milli", "gpu_count", "gpu_model", *_UNKNOWN]]
+    return nodes.take(intervals["row"].to_numpy()).reset_index(drop=True).join(intervals.assign(end=ends_us))
+
+
+def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool = False) -> Floats:
+    """Compute the power of each row's node at its load, with its PUE. ``above_idle`` leaves only that of its pods."""
+    power = NodePower(options)
+    names = held["node"].to_numpy(dtype="object")
+    threads = held["cpu_milli"].to_numpy() / _MILLI
+    models = held["gpu_model"].astype("object").fillna("").to_numpy(dtype="object")
+    devices = held["gpu_count"].to_numpy()
+    rated = RatedPower(*(held[name].to_numpy(dtype=np.float64) for name in RatedPower._fields))
+    used = held["cpu"].to_numpy() / _MILLI
+    busy = held["gpu"].to_numpy() / _MILLI
+
+    watts = power.watts(names, used, threads, models, busy, devices, rated)
+    if above_idle:
+        watts = watts - power.watts(names, 0 * used, threads, models, 0 * busy, devices, rated)
+    if options.switch_off_empty:
+        watts = np.where(held["pods"].to_numpy() > 0, watts, 0.0)
+    if "down" in held:
+        watts = np.where(held["down"], 0.0, watts)
+    return np.asarray(watts * power.overhead(rated))
+
+
+def energy_periods(run: RunTables) -> list[tuple[int, int]]:
+    """Return the periods over which energy is counted (us): the whole comparison's, or those of a window."""
+    end_us = period_end_us(run.run)
+    if not run.run.is_window_of_replay:
+        return [(0, end_us)]
+    periods = list(run.periods_us)
+    if run.run.replicate.get("includes_drain"):
+        periods[-1] = (periods[-1][0], max(periods[-1][1], end_us))
+    return periods
