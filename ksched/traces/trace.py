@@ -26,6 +26,8 @@ from ksched.traces.validate import check_references, conform
 
 MANIFEST = "manifest.json"
 _LONG_TABLE = 50_000
+_SERIES_PER_GROUP = 8
+"""A row of signals may hold a year of values, and reading a group of rows takes three times its memory."""
 Array = np.ndarray[Any, np.dtype[Any]]
 FROM_TABLE = "fromTable"
 """The key in ``pods.metadata`` that marks the DaemonSet of a table. Its other pods have no metadata."""
@@ -267,6 +269,8 @@ def _read_table(path: Path, schema: TableSchema) -> pa.Table:
 def _read_columns(file: pq.ParquetFile) -> pa.Table:
     """Read one column at a time, to lower the peak memory. Empty columns of one type share their buffers."""
     names = file.schema_arrow.names
+    if file.metadata.num_rows < _LONG_TABLE and file.num_row_groups > 1:
+        return pa.concat_tables(file.read_row_group(group, use_threads=False) for group in range(file.num_row_groups))
     if len(set(names)) < len(names) or file.metadata.num_rows < _LONG_TABLE:
         return file.read(use_threads=False)
     columns, empty = [], dict[pa.DataType, pa.Array]()
@@ -360,7 +364,7 @@ def _write_table(table: pa.Table, schema: TableSchema, path: Path) -> None:
         version="2.6",
         compression="zstd",
         compression_level=3,
-        row_group_size=1 << 18,
+        row_group_size=_SERIES_PER_GROUP if schema.name == "signals" else 1 << 18,
         use_dictionary=[c.name for c in schema.columns if pa.types.is_dictionary(c.type)],
         column_encoding=dict.fromkeys(integers, "DELTA_BINARY_PACKED"),
         write_page_index=schema.sorted_by is not None,

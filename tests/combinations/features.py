@@ -45,6 +45,7 @@ REFUSED_PAIRS = (
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
+    ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
     # A rollout has one set of requests, and so no replicates but seeds.
     *(("rollout", name) for name in ("window", "window_of_replay", "period_of_replay", "separate_period")),
@@ -315,6 +316,16 @@ def graceful_departure(s, rng):
 @feature(0.2)
 def prices(s, rng):
     s.has_prices = True
+
+
+@feature(0.2)
+def watts(s, rng):
+    s.watts_per_core = (rng.choice([0, 10]), 30)
+
+
+@feature(0.6, needs="watts")
+def signals(s, rng):
+    s.carbon = {rack: [rng.randrange(0, 500, 50) for _ in range(12)] for rack in ("r0", "r1")}
 
 
 @feature(0.5, needs="prices")

@@ -11,7 +11,7 @@ from functools import cached_property
 
 import pandas as pd
 
-from .scenario import US, WINDOW_S, Job, Scenario
+from .scenario import SIGNAL_STEP_S, US, WINDOW_S, Job, Scenario
 
 INTERRUPTED = ("preempted", "evicted", "failed")
 LOST = ("killed", "failed")
@@ -267,7 +267,26 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
     if "separate_periods" not in (run.scenario.replicates or {}):  # these end with their last arrival
         for resource in RESOURCES:
             expected |= _resource_metrics(run, resource)
-    return expected | _placement_metrics(run)
+    return expected | _placement_metrics(run) | _job_carbon(run)
+
+
+def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
+    """Sum the emissions pod by pod, where a pod's power follows from its request alone."""
+    s = run.scenario
+    if not s.carbon or s.replicates or run.crashes or "autoscaling" in s.cluster or s.replay["mode"] != "timestamp":
+        return {}
+    if "usage" in s.cluster or any(node.gpus or node.leaves for node in s.nodes) or any(job.usage for job in s.jobs):
+        return {}
+    racks = {node.name: node.rack for node in s.nodes}
+    idle, full = s.watts_per_core
+    grams = 0.0
+    for pod in filter(accepted, run.tables["pods"]):
+        values = s.carbon_of(racks[pod["node"]])
+        for step, value in enumerate(values):
+            step_end = (step + 1) * SIGNAL_STEP_S * US if step + 1 < len(values) else math.inf
+            held_us = min(end_of(pod), run.end_us, step_end) - max(pod["t_scheduled_us"], step * SIGNAL_STEP_S * US)
+            grams += value * (full - idle) * pod["cpu_milli"] / 1000 * max(held_us, 0) / US / 3.6e6
+    return {("job_carbon", ""): grams / 1000}
 
 
 def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:

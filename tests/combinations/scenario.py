@@ -20,6 +20,7 @@ CATALOGUE = {"scarce": (4, 8, 1), "few-slots": (6, 2, None)}
 US = 1_000_000
 GIB = 1 << 30
 WINDOW_S = 10**7
+SIGNAL_STEP_S = 40
 QUEUES = ("red", "blue")
 SPARE_CPU = 0.5
 """Extra CPU in every node and quota, so that a small service that never ends makes no job infeasible."""
@@ -132,6 +133,10 @@ class Scenario:
     speed_matrix: list[list[float]] = field(default_factory=list)
     has_columns: bool = False
     """Whether jobs and nodes have own columns: their ``label``, which is their name, and a ``weight``."""
+    watts_per_core: tuple[int, int] | None = None
+    """When idle, and at full load."""
+    carbon: dict[str, list[int]] = field(default_factory=dict)
+    """The intensity in each step, by rack. The last value stays."""
 
     def has(self, *features: str) -> bool:
         return any(feature in self.features for feature in features)
@@ -183,6 +188,17 @@ class Scenario:
         node_id = [node.name for node in self.nodes].index(job.recorded_node)
         return {"node_id": node_id, "t_sched": _us(job.submit), "censor_left": True}
 
+    def carbon_of(self, rack: str) -> list[int]:
+        return self.carbon["r0" if rack == "r0" else "r1"]
+
+    def _signal_rows(self) -> list[dict]:
+        racks = sorted({node.rack for node in self.nodes})
+        if "autoscaling" in self.cluster:  # a new node may be in no rack
+            racks = [""]
+        times = [step * SIGNAL_STEP_S * US for step in range(len(self.carbon["r0"]))]
+        shared = {"name": "carbon", "column": "rack" if any(racks) else "", "times": times, "t_end": 2**61}
+        return [shared | {"key": rack, "values": self.carbon_of(rack)} for rack in racks]
+
     def _trace(self) -> Trace:
         jobs = sorted(self.jobs, key=lambda job: job.submit)
         if self.windowed:
@@ -206,6 +222,11 @@ class Scenario:
                 window = {"t0": _us(job.submit + time), "t1": _us(job.submit + time + 1), "subject": 1, "unit": 1}
                 values = {"subject_id": pod["pod_id"], "cpu_mean": cpu, "mem_mean": memory}
                 rows.setdefault("usage", []).append(window | values)
+        if self.watts_per_core:
+            for row, node in zip(rows["nodes"], self.nodes, strict=True):
+                row["idle_watts"], row["max_watts"] = (watts * node.cpu for watts in self.watts_per_core)
+        if self.carbon:
+            rows["signals"] = self._signal_rows()
         if self.speed_matrix:
             rows["speeds"] = [{"speeds": speeds} for speeds in self.speed_matrix]
         specs = [json.dumps(merged(self.template, job.placement)) for job in jobs]

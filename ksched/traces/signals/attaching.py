@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+import pyarrow as pa
+
 from ksched.common.signals import BY_NODE, Signal, signal_table
 from ksched.common.warning_record import WarningRecord
 from ksched.objects import Node
@@ -40,7 +42,10 @@ def with_signals(
         text = "the jobs have dates and the signals have none, so the signals count from the first arrival"
         notes.append(WarningRecord("undated-signals", text, "signals"))
 
-    table = conform(shifted_signals(signal_table(signals), -zero_us), SIGNALS, "signals")
+    table = signal_table(signals)
+    del signals  # long signals are not to be in memory three times
+    pa.default_memory_pool().release_unused()
+    table = conform(shifted_signals(table, -zero_us), SIGNALS, "signals")
     manifest = trace.manifest
     changed = {"rows": manifest.rows | {"signals": table.num_rows}, "source_files": (*manifest.source_files, *sources)}
     tables = trace.tables() | {"signals": table}

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ksched.testing import ask, make_node, make_pod
 from ksched_plugins.energy.power_aware import PowerAware, PowerAwareArgs
 
@@ -13,3 +15,14 @@ def test_the_thriftier_machine_comes_first_and_an_empty_one_that_is_off_last() -
     held = [(make_pod("a", cpu=1), "old-1"), (make_pod("b", cpu=1), "new-1")]
     # One thread more: 20 W on an old machine, 5 W on a new one, and 105 W where it has to be switched on.
     assert ask(plugin, make_pod(cpu=1), nodes, held).raw == {"old-1": -20, "new-1": -5, "new-2": -105}
+
+
+def test_the_nodes_own_watts_and_pue_count_without_arguments() -> None:
+    def node(name: str, full: str, pue: str = "", gpus: int = 0):
+        facts = {"ksched.dev/idle-watts": "100", "ksched.dev/max-watts": full, "ksched.dev/pue": pue}
+        return make_node(name, cpu=10, annotations=facts, gpus=gpus)
+
+    nodes = [node("hot", "300"), node("cooled", "200", "1.5"), node("unknown", "much"), node("gpu", "300", gpus=1)]
+    # A thread of Cascade Lake adds 3.37 W, and a T4 60 W.
+    expected = {"hot": -20, "cooled": -15, "unknown": -3.37, "gpu": -200 * 3.37 / (33.7 + 60)}
+    assert ask(PowerAware(PowerAwareArgs()), make_pod(cpu=1), nodes).raw == pytest.approx(expected)

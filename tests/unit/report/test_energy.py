@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from ksched.common.power import EnergyOptions
+from ksched.report.analysis.power_model import power_model
+from ksched.report.answer.sentences import power_sentences
+from ksched.report.data.power import hourly_rate
 from ksched.report.metrics.energy import final_watts, kilowatt_hours
-from ksched.report.page.sections.costs import assumed
 
 from .fabricated import small_run
 
@@ -43,8 +46,9 @@ def test_a_node_draws_only_while_it_is_there() -> None:
 
 
 def test_rates_by_the_hour_weigh_each_hour_and_begin_again_after_a_day() -> None:
-    prices = [1.0, 3.0, *[0.0] * 22]
-    assert kilowatt_hours(run([], hours=25), options(), prices) == pytest.approx((1 + 3 + 1) * 0.12)
+    day = run([], hours=25)
+    prices = hourly_rate(day.run, (1.0, 3.0, *[0.0] * 22))
+    assert kilowatt_hours(day, options(), prices) == pytest.approx((1 + 3 + 1) * 0.12)
 
 
 def test_overhead_multiplies_everything() -> None:
@@ -55,11 +59,13 @@ def test_overhead_multiplies_everything() -> None:
 @pytest.mark.parametrize(
     ("machines", "model", "told"),
     [
-        ({"cpu-*": "Ice Lake"}, "T4", []),
-        ({"node-*": "Ice Lake"}, "T4", ["No node name matches 'node-*'"]),
-        ({"*": "Ice Lake"}, "Z9", ["No power figure is known for GPU model Z9"]),
+        ({"n*": "Ice Lake"}, "T4", []),
+        ({"node-*": "Ice Lake"}, "T4", ["No node name matches 'node-*'", "Power is assumed to be that of Cascade"]),
+        ({"*": "Ice Lake"}, "Z9", ["GPU model Z9 is assumed"]),
     ],
 )
 def test_what_had_to_be_assumed_is_said(machines: dict[str, str], model: str, told: list[str]) -> None:
-    said = assumed(EnergyOptions.model_validate({"machines": machines}), ["cpu-0", "gpu-0"], [model])
-    assert [text.partition(";")[0].partition(":")[0] for text in said] == told
+    tables = run([], gpu_model=model)
+    tables.run = replace(tables.run, experiment={"energy": {"machines": machines}})
+    said = map(str, power_sentences(power_model([tables])))
+    assert all(sentence.startswith(start) for sentence, start in zip(said, told, strict=True))
