@@ -92,8 +92,8 @@ class NodePower:
         return np.where(is_rated, rated.idle_watts + load * (rated.max_watts - rated.idle_watts), watts)
 
     def overhead(self, rated: RatedPower) -> Floats | float:
-        """Return the factor from a machine's power to its facility's: the option if it is set, else each PUE."""
-        return self.options.overhead if "overhead" in self.options.model_fields_set else rated.pue
+        """Return the factor from a machine's power to its facility's: the option unless it is 1, else each PUE."""
+        return self.options.overhead if self.options.overhead != 1 else rated.pue
 
     def has_pattern(self, node: str) -> bool:
         """Return whether the option ``machines`` gives a node its curve."""

@@ -30,7 +30,14 @@ from ksched.framework.configure.private_copy import is_isolating, without_isolat
 from ksched.report.analysis.primary import NamedMetrics
 from ksched.report.data.windows import PERIOD
 from ksched.report.metrics.registry import Function, Metric
-from ksched.report.page.validity import NEEDS_DRAWS, USUAL_TESTS, disclosures, unreachable, untested_by_periods
+from ksched.report.page.validity import (
+    NEEDS_DAYS,
+    NEEDS_DRAWS,
+    USUAL_TESTS,
+    disclosures,
+    unreachable,
+    untested_by_periods,
+)
 from ksched.runs.policies import names_of
 from ksched.runs.policies.names import WITH_PREFERENCES
 
@@ -163,7 +170,7 @@ def why_no_verdict(plan: Plan, metrics: NamedMetrics) -> str:
         return ""
     kinds = {one.get("kind") for one in replicates}
     if all("windows" in one for one in replicates) and PERIOD not in kinds:
-        return NEEDS_DRAWS
+        return NEEDS_DAYS if plan.traits.signals else NEEDS_DRAWS
     primary = [metrics.known[name.partition(".")[0]] for name in metrics.names]
     has_periods = kinds in ({PERIOD}, {SEPARATE_PERIOD})
     if has_periods and (untested := untested_by_periods(primary, replicates[0]["kind"])):

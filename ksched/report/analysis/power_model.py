@@ -8,10 +8,12 @@ from fnmatch import fnmatchcase
 
 import pandas as pd
 
-from ksched.common.power import NodePower
+from ksched.common.power import EnergyOptions, NodePower
 from ksched.common.signals import CARBON, PRICE
 from ksched.report.data.power import energy_options, hardware, signal_rates
 from ksched.report.data.results import RunTables
+
+_OF_POWER = ("machines", "gpus", "switch_off_empty")
 
 
 @dataclass(frozen=True)
@@ -24,6 +26,7 @@ class PowerModel:
         unused_patterns: The patterns of ``machines`` that match no node.
         unknown_gpus: The GPU models that have the default curve.
         replaced: The inputs that an option of ``energy`` replaces.
+        unshared: The options of ``energy`` that change a node's power, and that PowerAware was not given.
     """
 
     nodes: int
@@ -31,6 +34,7 @@ class PowerModel:
     unused_patterns: tuple[str, ...]
     unknown_gpus: tuple[str, ...]
     replaced: tuple[str, ...]
+    unshared: tuple[str, ...]
 
 
 def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
@@ -50,7 +54,7 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
     replaced = []
     if (has_pattern & has_watts).any():
         replaced.append("the nodes' watts")
-    if "overhead" in options.model_fields_set and (nodes["pue"] != 1).any():
+    if options.overhead != 1 and (nodes["pue"] != 1).any():
         replaced.append("the nodes' PUE")
     given = [name for name in (CARBON, PRICE) if getattr(options, name) is not None]
     replaced += [f"the signal {name}" for name in given if name in signal_rates(modelled[0].replay)]
@@ -60,4 +64,17 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
         unused_patterns=tuple(unused),
         unknown_gpus=tuple(sorted(str(model) for model in models if model and not power.knows_gpu(model))),
         replaced=tuple(replaced),
+        unshared=_unshared_options(modelled, options),
     )
+
+
+def _unshared_options(runs: Iterable[RunTables], options: EnergyOptions) -> tuple[str, ...]:
+    """List the options that only the report has. They cannot reach a plugin, since they repeat no run."""
+    unshared = set()
+    for run in runs:
+        for profile in (run.run.config.get("policy") or {}).get("profiles") or ():
+            for plugin in profile.get("pluginConfig") or ():
+                if plugin["name"] == "PowerAware":
+                    own = EnergyOptions.model_validate(plugin["args"].get("energy", {}))
+                    unshared |= {name for name in _OF_POWER if getattr(options, name) and not getattr(own, name)}
+    return tuple(sorted(unshared))

@@ -832,6 +832,11 @@ def power_sentences(model: PowerModel) -> Iterator[Sentence]:
         idle, full = published()["gpus"][UNKNOWN_GPU]
         curve = f"GPU model {listed(model.unknown_gpus)} is assumed to draw {idle:g} to {full:g} W"
         yield Advised(curve, "`energy.gpus` sets that")
+    if model.unshared:
+        options = listed([f"`{name}`" for name in model.unshared])
+        yield Advised(
+            f"PowerAware decided without the report's {options}", "give it the same under its argument `energy`"
+        )
     if model.replaced:
         yield f"The options of `energy` replace {listed(model.replaced)}."
 

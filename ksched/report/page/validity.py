@@ -29,6 +29,11 @@ from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
 
 NEEDS_DRAWS = "a single replay gives no verdict; for one, use `replicates: {periods: 12}`, `{draws: 12}` or --draws 12"
+NEEDS_DAYS = (
+    "a single replay gives no verdict; for one, give several job tables, or a week of jobs and signals that outlast "
+    "them by a day and the longest job, which --draws 12 resamples"
+)
+"""Replaces :data:`NEEDS_DRAWS` for a trace with signals, whose draws keep the time of day."""
 _USE_DRAWS = "for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
 """The default primary metrics, less the two counts of pods that usually tie."""
@@ -93,12 +98,17 @@ def _chosen_variants(comparison: Comparison, answer: Answer) -> dict[str, list[R
     return runs
 
 
+def _has_signals(comparison: Comparison) -> bool:
+    return bool(comparison.results.plan.get("traits", {}).get("signals"))
+
+
 def _no_difference(comparison: Comparison) -> Iterator[str]:
     if comparison.refusals.keys() == comparison.cells.keys():  # the answer says why no pod was placed
         return
     if cannot_separate(comparison):
+        option = "" if _has_signals(comparison) else " (`--load 2`)"
         yield (
-            "This workload cannot distinguish the policies: try a longer or busier one (`--load 2`). In an experiment, "
+            f"This workload cannot distinguish the policies: try a longer or busier one{option}. In an experiment, "
             "`replay: {mode: inflate}` adds pods until the cluster is full."
         )
         return
@@ -320,7 +330,7 @@ def _windows(comparison: Comparison) -> list[str]:
     """Warn about replicates that give no verdict."""
     found = []
     if has_reason(comparison, Reason.WINDOWS).any():
-        found.append(f"{capitalised(NEEDS_DRAWS)}.")
+        found.append(f"{capitalised(NEEDS_DAYS if _has_signals(comparison) else NEEDS_DRAWS)}.")
     found += _periods(comparison)
     for reason in (Reason.FEW_BLOCKS, Reason.FEW_USERS):
         if has_reason(comparison, reason).any():

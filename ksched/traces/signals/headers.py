@@ -11,7 +11,7 @@ from ksched.common.csv_files import ROW_NAMES
 from ksched.common.signals import CARBON, PRICE
 
 _TIME_UNITS = {"hour": "h", "hours": "h", "h": "h", "minute": "min", "minutes": "min", "min": "min", "ms": "ms"}
-_TIME_UNITS |= {"second": "s", "seconds": "s", "sec": "s", "s": "s"}
+_TIME_UNITS |= {"second": "s", "seconds": "s", "sec": "s", "s": "s", "excel": "excel"}
 _TIME = re.compile(r"\b((date ?)?time ?(stamp)?|date|datum|zeit(stempel)?|mtu|utc|from|start|von|anfang)\b|^(t|ts)$")
 _END = re.compile(r"\b(to|until|end|ende|bis|updated|created|generated)\b")
 _PLACE = re.compile(r"\b(zone|region|country|area|ba|site|location|datacenter|node|host|hostname|machine|server)")

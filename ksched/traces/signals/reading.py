@@ -318,6 +318,9 @@ def _signal(name: str, parts: list[_Part], nodes: NodeValues | None) -> Signal:
         parts = _for_all_nodes(name, parts)
     matched = [part for part in parts if part.column is not None]
     first = matched[0]
+    if unmatched := [part for part in parts if part.column is None]:
+        places = first_of(list(dict.fromkeys(part.key for part in unmatched)), _MAX_NAMED)
+        unmatched[0].samples.rows.note(unmatched[0].header, f"left out for {places}, since no node is there")
     by_key: dict[str, list[_Part]] = {}
     for part in matched:
         if part.column != first.column:
@@ -391,7 +394,7 @@ def _conflict(parts: Sequence[_Part], first: int, second: int) -> InputError:
     part, row = _origin(parts, second)
     time = part.samples.time.cells[int(part.samples.time.codes[row])]
     problem = f"the time {time} has another value at {earlier.samples.rows.place(earlier_row)}"
-    hint = "keep one row for each time and place; if daylight saving ends then, give --timezone"
+    hint = "name each row's place in a column such as zone; if daylight saving ends then, give --timezone"
     return part.samples.rows.fault(row, part.header, problem, hint)
 
 

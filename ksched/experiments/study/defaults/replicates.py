@@ -47,7 +47,7 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
         return
     remedy = "use fewer nodes (`ksched traces edit --nodes`)"
     # Without waits, a load above 1 only means that a few jobs arrive in much less time than they run.
-    if 0 < waits.offered_load <= 1:
+    if 0 < waits.offered_load <= 1 and not request.traits.signals:
         factor = max(given.highest_load for given in request.traces) * max(_BUSY / waits.offered_load, 1.5)
         load = f"{rounded(factor, 2):g}"
         option = advice(request.given, f"--load {load}", f"edit: {{load: {load}}}")
