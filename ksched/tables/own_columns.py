@@ -7,12 +7,9 @@ with their label or annotation of that name.
 
 from __future__ import annotations
 
-import json
 import math
-import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
 from typing import TYPE_CHECKING, Literal, NoReturn
 
 import numpy as np
@@ -21,19 +18,18 @@ import numpy.typing as npt
 from ksched.common.nouns import first_of
 from ksched.errors import PluginError, nearest
 from ksched.objects import Node
-from ksched.objects.node_labels import resolve_label
-from ksched.objects.wellknown import COLUMNS_ANNOTATION
+from ksched.objects.own_cells import Cell as Cell
+from ksched.objects.own_cells import column_text as column_text
+from ksched.objects.own_cells import node_cell, object_cell
+from ksched.objects.own_cells import node_column_names as node_column_names
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import note, note_column
 
 if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView
 
-Cell = float | str
 Subject = Literal["job", "node"]
 
-_NUMBER = re.compile(r"[-+]?((0|[1-9]\d{0,14})(\.\d*)?|\.\d+)([eE][-+]?\d+)?")
-"""Leading zeros and more digits than a float holds mark an identifier."""
 _MAX_LISTED = 20
 
 
@@ -46,7 +42,7 @@ class OwnColumns:
 
     def of_pod(self, pod: PodView, name: str) -> Cell:
         """Return a pod's cell; NaN if it has none."""
-        cell = _cell(pod.plain_labels, pod.plain_annotations, name)
+        cell = object_cell(pod.plain_labels, pod.plain_annotations, name)
         if cell is None:
             self.check_absent("job", name, ())
             return math.nan
@@ -92,13 +88,6 @@ def refuse_column(subject: Subject, name: str, known: Collection[str], remedy: s
     raise PluginError(text, hint=" ".join(hints) + (f"; {remedy}" if remedy else ""))
 
 
-def column_text(cell: Cell) -> str:
-    """Write a cell as text: 3.0 as "3", and NaN as ""."""
-    if isinstance(cell, str):
-        return cell
-    return "" if math.isnan(cell) else repr(float(cell)).removesuffix(".0")
-
-
 def column_array(cells: Sequence[Cell] | AnyArray, dtype: npt.DTypeLike = object) -> AnyArray:
     """Convert cells to float64, or to strings if any is one or ``dtype`` says so."""
     if dtype is np.str_ or any(isinstance(cell, str) for cell in cells):
@@ -128,52 +117,7 @@ def cells_key(pod: PodView, names: Iterable[str] | None = None) -> tuple[str, ..
 
 def node_cells(nodes: Sequence[Node], name: str) -> AnyArray:
     """Return a column of some nodes: float64 or strings."""
-    cells = [_node_cell(node, name) for node in nodes]
+    cells = [node_cell(node, name) for node in nodes]
     if nodes and cells.count(None) == len(cells):
         _shown.check_absent("node", name, node_column_names(nodes))
     return column_array([math.nan if cell is None else cell for cell in cells], _shown.node_dtype(name))
-
-
-def node_text(node: Node, name: str) -> str:
-    """Return a node's cell as text; "" if it has none."""
-    cell = _node_cell(node, name)
-    return "" if cell is None else column_text(cell)
-
-
-def node_column_names(nodes: Iterable[Node]) -> set[str]:
-    """Collect the columns of the nodes of a table, and the labels and annotations of others."""
-    names: set[str] = set()
-    for node in nodes:
-        meta = node.metadata
-        if COLUMNS_ANNOTATION in meta.annotations:
-            names.update(_parsed(meta.annotations[COLUMNS_ANNOTATION]))
-        else:
-            names.update(meta.labels, meta.annotations)
-    return names
-
-
-def _node_cell(node: Node, name: str) -> Cell | None:
-    labels = node.metadata.labels
-    cell = _cell(labels, node.metadata.annotations, name)
-    return _cell(labels, {}, resolve_label(name, labels)) if cell is None else cell
-
-
-def _cell(labels: Mapping[str, str], annotations: Mapping[str, str], name: str) -> Cell | None:
-    if COLUMNS_ANNOTATION in annotations and name in (cells := _parsed(annotations[COLUMNS_ANNOTATION])):
-        return cells[name]
-    text = labels.get(name) or annotations.get(name)
-    if not text:
-        return None
-    return float(text) if _NUMBER.fullmatch(text) else text
-
-
-@lru_cache(maxsize=1 << 14)
-def _parsed(annotation: str) -> dict[str, Cell]:
-    """Read the annotation with an object's cells. Anyone may write it, so what is invalid counts as absent."""
-    try:
-        cells = json.loads(annotation, parse_int=float)
-    except ValueError:
-        return {}
-    if not isinstance(cells, dict):
-        return {}
-    return {name: cell if isinstance(cell, float | str) else math.nan for name, cell in cells.items()}

@@ -53,7 +53,7 @@ def load_and_intensity(comparison: Comparison, workload: str, options: EnergyOpt
 def _edges_us(end_us: int) -> Floats:
     span_us = min(end_us, _MAX_SPAN_US)
     step_us = next(step_s * 1e6 for step_s in _STEPS_S if span_us <= _MAX_POINTS * step_s * 1e6)
-    return np.minimum(np.arange(math.ceil(span_us / step_us) + 1) * step_us, span_us)
+    return np.asarray(np.minimum(np.arange(math.ceil(span_us / step_us) + 1) * step_us, span_us))
 
 
 def _job_kilowatts(replay: RunTables, options: EnergyOptions, edges_us: Floats) -> Floats:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -18,10 +18,16 @@ from ksched.report.data.occupancy import has_served_usage, node_intervals, usage
 from ksched.report.data.results import Run, RunTables, once_a_run
 from ksched.units import US_PER_HOUR
 
-Floats = npt.NDArray[np.floating[Any]]
+Floats = npt.NDArray[np.float64]
 _MILLI = 1000
 """Tables have cores and GPUs in thousandths."""
-_UNKNOWN = {"idle_watts": np.nan, "max_watts": np.nan, "pue": 1.0, "carbon_key": "", "price_key": ""}
+_UNKNOWN: dict[str, float | str] = {
+    "idle_watts": np.nan,
+    "max_watts": np.nan,
+    "pue": 1.0,
+    "carbon_key": "",
+    "price_key": "",
+}
 
 
 class Rate(NamedTuple):

@@ -9,8 +9,8 @@ import pyarrow as pa
 from ksched.common.signals import BY_NODE, Signal, signal_table
 from ksched.common.warning_record import WarningRecord
 from ksched.objects import Node
+from ksched.objects.own_cells import node_column_names
 from ksched.objects.wellknown import COLUMNS_ANNOTATION
-from ksched.tables.own_columns import node_column_names
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.table_files import Table
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes

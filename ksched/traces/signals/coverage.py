@@ -14,7 +14,7 @@ from ksched.common.nouns import first_of
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Signal, signal_table, signals_of
 from ksched.errors import InputError
 from ksched.objects import Node
-from ksched.tables.own_columns import node_text
+from ksched.objects.own_cells import node_text
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, valid
 from ksched.units import US_PER_HOUR

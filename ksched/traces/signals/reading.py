@@ -141,8 +141,7 @@ def _parts(table: Samples, nodes: NodeValues | None) -> list[_Part]:
     every_row = np.arange(len(table.time.codes), dtype=np.int32)
     column, places = _places_in_headers(table, nodes)
     if not places:
-        quantities = _quantities(table, list(table.values))
-        return [_Part(table, h, name, factor, "", "", every_row) for h, (name, factor) in quantities.items()]
+        return _shared_parts(table, list(table.values), every_row)
 
     quantities = {header: _wide_quantity(table, header, rest) for header, (_, rest) in places.items()}
     parts = []
@@ -171,7 +170,12 @@ def _parts_beside_places(
             table.rows.note(header, "left out, since no node is there")
         else:
             shared.append(header)
-    return [_Part(table, h, name, factor, "", "", rows) for h, (name, factor) in _quantities(table, shared).items()]
+    return _shared_parts(table, shared, rows)
+
+
+def _shared_parts(table: Samples, value_headers: Sequence[str], rows: Array) -> list[_Part]:
+    quantities = _quantities(table, value_headers)
+    return [_Part(table, header, name, factor, "", "", rows) for header, (name, factor) in quantities.items()]
 
 
 def _long_parts(table: Samples, nodes: NodeValues | None) -> list[_Part]:
@@ -218,7 +222,7 @@ def _places_in_headers(table: Samples, nodes: NodeValues | None) -> tuple[str, d
     best: tuple[str, dict[str, tuple[str, str]]] = ("", {})
     for column, values in nodes.items():
         spellings = _spellings(values)
-        places = {}
+        places: dict[str, tuple[str, str]] = {}
         for header in table.values:
             for place, rest in headers.splits(header):
                 is_chance = place.isdecimal() and bool(rest) and headers.quantity_of(rest) is None

@@ -103,7 +103,8 @@ def read_samples(table: Table, clock: Clock, decimal: str | None, node_headers: 
     for piece in chain([first], pieces):
         rows = replace(piece, notes=first.notes).without_labelled_totals()
         time.add(_time_cells(rows, time_headers))
-        lines.append(rows.lines)
+        if rows.lines is not None:
+            lines.append(rows.lines)
         for header, encoder in places.items():
             encoder.add(rows.text(header).fill_null(""))
         for header, parts in numbers.items():
