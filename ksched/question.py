@@ -160,6 +160,7 @@ class TraceTraits(NamedTuple):
         has_lasting_usage: Whether it has the usage of services whose pods stay unless somebody replaces them.
         has_zones: Whether it has services, and nodes in several zones or regions.
         has_speeds: Whether its run times depend on the node.
+        has_image_sizes: Whether it gives the sizes of its images.
         signals: The names of its signals.
         is_packing: Whether its pods arrive at once and never end, so that even a timed replay lasts no time.
     """
@@ -177,6 +178,7 @@ class TraceTraits(NamedTuple):
     has_speeds: bool = False
     signals: tuple[str, ...] = ()
     is_packing: bool = False
+    has_image_sizes: bool = False
 
     @property
     def is_running_today(self) -> bool:

@@ -22,11 +22,13 @@ from ksched.runs.feature import Feature, Setup
 from ksched.runs.source import Source
 from ksched.runs.workloads import PodObservers, RowClient, WorkloadClient
 from ksched.sim.kernel import SECOND, Kernel
+from ksched.traces.replaying.images import has_images, image_lookup, image_sizes
 from ksched.traces.replaying.pod_templates import with_images
 
 if TYPE_CHECKING:
     from ksched.runs.jobs.ledger import JobLedger
     from ksched.runs.recording.recorder import Recorder
+    from ksched.traces.replaying.replay import Replay
 
 FeatureT = TypeVar("FeatureT", bound=Feature[Any])
 ObjectKey = tuple[type[KubeObject], str]
@@ -136,13 +138,28 @@ class AssembledCluster(Cluster):
         """Store the initial objects and start the features. Return the source as the features changed it."""
         for feature in self.features:
             source = feature.transform(source)
-        if source.replay is not None and self.config.images is not None and self.config.images.number:
-            source = source._replace(replay=with_images(source.replay, self.registry.image_of))
+        if source.replay is not None:
+            source = source._replace(replay=self._with_images(source.replay))
         self.store(source.objects, client)
         self.run(self.kernel.now)  # components react to these objects before anything else arrives
         for feature in self.features:
             feature.start(self)
         return source
+
+    def _with_images(self, replay: Replay) -> Replay:
+        """Give the pods the images that the options draw, or else those that the trace names."""
+        if self.config.images is not None and self.config.images.number:
+            return with_images(replay, lambda arrival: self.registry.image_of(arrival.workload))
+        if self.setup.replay is None or not has_images(self.setup.trace()):
+            return replay
+        trace = self.setup.trace()
+        if self.registry.catalog is not None:
+            sizes = image_sizes(trace)
+            if not sizes:  # the options say that all pods use one image
+                return replay
+            self.registry.catalog.use_sizes(sizes)
+        # Kubernetes would ask the registry again for each pod whose image has no tag.
+        return with_images(replay, image_lookup(trace), image_pull_policy="IfNotPresent")
 
     def store(self, objects: Sequence[KubeObject], client: Client | None = None) -> None:
         """Apply objects, and advance time until the api-server has answered for all of them."""

@@ -284,6 +284,8 @@ WORKLOADS = TableSchema(
         Column("deps", pa.list_(I64), "Workloads that must end first."),
         Column("think_us", I64, "Least time from the end of `deps` to its submission.", "us", minimum=0),
         Column("model", DICTIONARY, "Program or network that runs, key into `profiles`."),
+        Column("image", DICTIONARY, "Container image of its pods."),
+        Column("image_b", I64, "Size of that image.", "bytes", minimum=0),
         Column(
             "source_meta", DICTIONARY, "JSON object of other source fields. `pod_labels` maps to labels of its pods."
         ),

@@ -1149,6 +1149,20 @@ def own_columns(s, rng):
     s.enable("by_columns.py:ByColumns")
 
 
+@feature(0.15)
+def named_images(s, rng):
+    for job in s.jobs:
+        job.image = rng.choice(["web", "train:1", None])
+
+
+@feature(0.5, needs="named_images", full_model=True)
+def image_sizes(s, rng):
+    for job in s.jobs:
+        job.image_b = {"web": 100_000_000, "train:1": 400_000_000}.get(job.image)
+    s.configure(images={"node_bandwidth": 100_000_000})
+    s.lag += 5
+
+
 def _refuse_wide(s):
     s.files["refuse_wide.py"] = _REFUSE_WIDE
     s.strict_order |= s.has("kueue")  # an admitted job keeps its quota even if no node accepts it

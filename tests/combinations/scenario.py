@@ -79,6 +79,8 @@ class Job:
     memory_limit: float | None = None
     """As a multiple of the request."""
     speed_row: int | None = None
+    image: str | None = None
+    image_b: int | None = None
 
     @property
     def size(self) -> int:
@@ -297,6 +299,8 @@ def _workload_row(job: Job, ids: dict[str, int]) -> dict:
         "workload_id": ids[job.name],
         "name": job.name,
         "queue": job.queue,
+        "image": job.image,
+        "image_b": job.image_b,
         "kind": (WorkloadKind.SERVICE if job.is_service else WorkloadKind.JOB).value,
         "t_submit": _us(job.submit),
         "t_end": _us(job.deleted),

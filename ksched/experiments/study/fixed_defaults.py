@@ -87,6 +87,13 @@ def _ignored_usage(ran: _Ran) -> str:
     return ""
 
 
+def _ignored_image_sizes(ran: _Ran) -> str:
+    if not ran.plan.traits.has_image_sizes or any("images" in cell.cluster.data for cell in ran.cells):
+        return ""
+    is_timed = ran.plan.selected[0].config["replay"]["mode"] == "timestamp"
+    return "pulls no images although the trace has their sizes" if is_timed else ""
+
+
 def _default_scores(ran: _Ran) -> str:
     label = ran.plan.experiment.baseline.get("policy")
     fragments = {cell.axes["policy"]: cell.policy for cell in ran.cells}
@@ -115,7 +122,15 @@ def traits_in(plan: Plan, policy: Fragment) -> PolicyTraits:
     return policy_traits(policy, plan.experiment.folder, plan.cluster, kubernetes)
 
 
-_DEFAULTS = (_empty_start, _newest_kubernetes, _waits_before_prices, _free_suspensions, _ignored_usage, _default_scores)
+_DEFAULTS = (
+    _empty_start,
+    _newest_kubernetes,
+    _waits_before_prices,
+    _free_suspensions,
+    _ignored_usage,
+    _ignored_image_sizes,
+    _default_scores,
+)
 """Each describes one default, or returns "" if the user set that key or it made no difference."""
 
 

@@ -12,6 +12,7 @@ from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named.named_workloads import named_workload_of
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.replaying.images import has_image_sizes
 from ksched.traces.replaying.nodes import VM_SLOTS, cluster_nodes
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.speeds import has_speeds
@@ -35,6 +36,7 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_lasting_usage=_has_lasting_usage(trace),
         has_zones=has_services(trace) and _has_zones(trace),
         has_speeds=has_speeds(trace),
+        has_image_sizes=has_image_sizes(trace),
         signals=signal_names(trace),
         is_packing=is_packing(trace),
     )

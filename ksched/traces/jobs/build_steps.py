@@ -16,6 +16,7 @@ from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
+from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
 from ksched.traces.jobs.node_list import NodeFit, listed_nodes, proposed_nodes
@@ -167,6 +168,8 @@ def build_tables(
     fit.divide_unevenly()
     tables = {"nodes": nodes.table, **tables_of(jobs, nodes.table, preempt=options.preempt)}
     tables["workloads"] = with_identities(tables["workloads"], jobs)
+    if options.infers and not matched.table.consumed:
+        tables["workloads"] = with_job_images(tables["workloads"], jobs, matched.table)
 
     containers = named_containers(jobs, matched.table) if nodes.cpu_scale == 1 else None
     if containers is not None:

@@ -16,6 +16,7 @@ from ksched.objects.validation.names import label_value, qualified_name
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken
+from ksched.traces.jobs.vocabulary import IMAGE_MEANINGS
 from ksched.traces.own_columns import stored_name
 from ksched.traces.rows import Array, Rows, cell_text, matches
 
@@ -29,10 +30,11 @@ Kept = dict[str, pa.Array]
 
 
 def kept_job_columns(table: InputTable, rows: Rows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
-    """Read the columns that have no meaning for ksched. The others are left out, as one has the true run time."""
+    """Read the columns without a meaning, and those of images. Of the others, one has the true run time."""
     if table.consumed:  # the log of a batch system may hold commands and paths
         return {}
-    return _read(rows, ignored_columns(table, taken), dropped)
+    hidden = {name: column for name, column in taken.items() if name not in IMAGE_MEANINGS}
+    return _read(rows, ignored_columns(table, hidden), dropped)
 
 
 def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:

@@ -218,6 +218,9 @@ JOB_COLUMNS = (
     _meaning("app", "text", "application; shared by recurring jobs", "application app_name "
              "executable logical_name"),
     _meaning("model", "text", "program or network that runs", "model_name"),
+    _meaning("image", "text", "container image of the job's pods", "image_name container_image docker_image"),
+    _meaning("image_size", "memory", "size of that image, which nodes then pull; read only with a unit",
+             "image container_image_size docker_image_size"),
     _meaning("priority", "number", "higher goes first; or words such as low and high", "prio priority_value",
              ("priority [job level]",)),
     _meaning("preemptible", "text", "whether it may be preempted (boolean)", "spot"),
@@ -315,8 +318,9 @@ EXPORTED_COLUMNS = (
 
 NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
+IMAGE_MEANINGS = ("image", "image_size")
 FOUND_BY_CONTEXT = (
-    *(MEANINGS[name] for name in ("service", "length", "cpu_peak", "memory_peak", *LIMITS)),
+    *(MEANINGS[name] for name in ("service", "length", "cpu_peak", "memory_peak", *LIMITS, *IMAGE_MEANINGS)),
     *(NODE_MEANINGS[name] for name in ("speed", "mips")),
 )
 """The meanings for which a header is not enough: see ``usage_headers.py``, ``services.py`` and ``node_speeds.py``."""

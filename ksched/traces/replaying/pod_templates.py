@@ -36,20 +36,24 @@ def pods_of(obj: Any) -> Any:
     return obj.spec.template if type(obj) in _WORKLOADS else obj
 
 
-# Gives the workloads of a trace their images, which traces do not name.
-def with_images(replay: Replay, image_of: Callable[[str], str]) -> Replay:
-    """Give each workload's containers the image from ``image_of``. Pods of one template and image share a spec."""
+def with_images(replay: Replay, image_of: Callable[[Arrival], str | None], **fields: str) -> Replay:
+    """Give the containers of each arrival its image, if it has one, and further ``fields``.
+
+    Pods of one template and image share a spec.
+    """
     specs: dict[tuple[int, str], tuple[PodSpec, PodSpec]] = {}
 
     def with_image(spec: PodSpec, image: str) -> PodSpec:
         known = specs.get((id(spec), image))
         if known is None:
-            containers = tuple(container.replaced(image=image) for container in spec.containers)
+            containers = tuple(container.replaced(image=image, **fields) for container in spec.containers)
             known = specs[id(spec), image] = (spec, spec.replaced(containers=containers))
         return known[1]
 
     def changed(arrival: Arrival) -> Arrival:
-        image = image_of(arrival.workload)
+        image = image_of(arrival)
+        if image is None:
+            return arrival
         objects = [with_pods(obj, lambda pod: {"spec": with_image(pod.spec, image)}) for obj in arrival.objects]
         return replace(arrival, objects=tuple(objects))
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, Protocol
 from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.status import NodeStatusManager
 from ksched.cluster.kubelet.pods.containers import ContainerRun
+from ksched.cluster.kubelet.runtime.cri import with_tag
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Container, Pod
 from ksched.sim.kernel import MINUTE, SECOND
@@ -189,8 +190,3 @@ class ImageManager:
                 runtime.remove_image(name)
                 del self._present[name]
                 self.kubelet.node_status.images_changed()
-
-
-def with_tag(image: str) -> str:
-    """Append ``:latest`` to an image without a tag or digest."""
-    return image if ":" in image.rpartition("/")[2] or "@" in image else f"{image}:latest"

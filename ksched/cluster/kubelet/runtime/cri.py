@@ -163,3 +163,8 @@ class ImageService(Protocol):
 
 class ContainerRuntime(RuntimeService, ImageService, Protocol):
     """A runtime that implements both CRI services."""
+
+
+def with_tag(image: str) -> str:
+    """Append ``:latest`` to an image without a tag or digest."""
+    return image if ":" in image.rpartition("/")[2] or "@" in image else f"{image}:latest"

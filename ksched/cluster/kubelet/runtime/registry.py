@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from itertools import accumulate
 from statistics import NormalDist
@@ -13,7 +13,7 @@ from typing import Final
 from pydantic import Field
 
 from ksched.cluster.kubelet.config import Amount
-from ksched.cluster.kubelet.runtime.cri import Image, Layer
+from ksched.cluster.kubelet.runtime.cri import Image, Layer, with_tag
 from ksched.cluster.priorities import KUBELET
 from ksched.common.options import Options
 from ksched.common.randomness import keyed_uniform
@@ -28,10 +28,12 @@ _OWN_LAYERS: Final = (0.6, 0.3, 0.1)
 class ImagesConfig(Options):
     """Images with layers and sizes. Without this key an image has no size and every node has it.
 
-    An image is a base that others share and three layers of its own.
+    A drawn image is a base that others share and three layers of its own. One from a job table is a single layer.
     """
 
-    number: int = Field(0, ge=0, description="number of distinct images in a trace; 0: all pods use the same image.")
+    number: int = Field(
+        0, ge=0, description="number of images to draw; 0: those whose sizes the trace has, or else one for all pods."
+    )
     popularity: float = Field(
         1.0,
         ge=0,
@@ -59,11 +61,12 @@ class ImagesConfig(Options):
 
 
 class Catalog:
-    """The images of one run. Their sizes are drawn by name and seed."""
+    """The images of one run. Their sizes are given, or else drawn by name and seed."""
 
     def __init__(self, config: ImagesConfig, seed: int) -> None:
         self._config = config
         self._seed = seed
+        self._sizes: dict[str, int] = {}
         self.image = lru_cache(None)(self._image)
         """An image by its name."""
         weights = [1 / k**config.popularity for k in range(1, config.number + 1)]
@@ -75,7 +78,13 @@ class Catalog:
         number = bisect_right(self._until, keyed_uniform(self._seed, "workload", workload))
         return f"registry.local/image-{min(number, len(self._until) - 1):04}:v1"
 
+    def use_sizes(self, sizes: Mapping[str, int]) -> None:
+        """Give images these bytes, in one layer each, before any is pulled. All others are then empty."""
+        self._sizes = {with_tag(name): size for name, size in sizes.items()}
+
     def _image(self, name: str) -> Image:
+        if self._sizes:
+            return Image(name, (Layer(name, self._sizes.get(name, 0)),))
         config = self._config
         base = int(keyed_uniform(self._seed, "base", name) * config.bases)
         deviations = _STANDARD.inv_cdf(keyed_uniform(self._seed, "size", name))

@@ -65,6 +65,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
     draft.apply(choices)
     draft.apply(setting.choose_interruption_rules(request, facts))
     draft.apply(setting.choose_usage(request, asked))
+    draft.apply(setting.choose_image_pulls(request))
     draft.apply(setting.choose_rollout(request))
     draft.apply(setting.choose_traffic_interval(request))
     draft.apply(setting.choose_endpoints(request))

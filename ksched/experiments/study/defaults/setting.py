@@ -10,6 +10,7 @@ from ksched.errors import InputError
 from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
 from ksched.experiments.study.draft import Setting, Step
 from ksched.experiments.study.facts import Facts
+from ksched.experiments.study.flags import advice
 from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, GivenTrace, Request
 from ksched.report.analysis.primary import own_metrics
 from ksched.runs.policies.names import QUEUE_POLICIES, implied_estimates
@@ -118,6 +119,20 @@ def _has_peaks_of_services(given: GivenTrace) -> bool:
     """Return whether to replay peaks. A batch job has one for its whole run, which would overstate its usage."""
     usage = given.trace.table("usage")
     return usage is not None and given.traits.has_lasting_usage and usage["mem_max"].null_count < usage.num_rows
+
+
+def choose_image_pulls(request: Request) -> Iterator[Step]:
+    """Let nodes pull the images whose sizes the traces give, at a usual bandwidth unless the user set one."""
+    if not (request.is_timed and request.traits.has_image_sizes):
+        return
+    if any(cell.cluster.data.get("images", {}) is None for cell in request.cells):  # the user wants no pulls
+        return
+    if request.cluster_values("images.node_bandwidth") or request.cluster_values("images.registry_bandwidth"):
+        return
+    key = "cluster.images.node_bandwidth"
+    yield Setting(key, "125M", "the trace has the sizes of its images, and 1 Gbit/s is assumed")
+    option = advice(request.given, f"--set {key}=BYTES", key)
+    yield f"each node is assumed to pull images at 125 MB/s (1 Gbit/s), and to start with none; {option} sets the rate"
 
 
 def choose_rollout(request: Request) -> Iterator[Step]:
