@@ -1,4 +1,4 @@
-"""Gymnasium environments over a run: an agent chooses the node of every pod, or the next job (extra ``rl``).
+"""Gymnasium environments over a run: an agent chooses the node of every pod, the next job, or both (extra ``rl``).
 
 An episode is the simulation of any experiment, with the agent in the place of the scores or of the job policy.
 Importing this module registers ``ksched/Scheduling-v0`` and ``ksched/JobScheduling-v0``.
@@ -17,7 +17,7 @@ try:
 except ImportError as error:
     raise InputError("gymnasium is not installed", where="ksched.gym", hint="pip install 'ksched[rl]'") from error
 
-from ksched.framework.jobs.job_choice import JobChooser
+from ksched.framework.jobs.job_choice import JobChooser, JobNodeChooser
 from ksched.gym.base import CALLER
 from ksched.gym.environment import ID, SchedulingEnv
 from ksched.gym.jobs import JOB_ID, JobSchedulingEnv
@@ -41,13 +41,15 @@ def make(
     cluster: Mapping[str, Any] | None = None,
     data: Path | str | None = None,
     defaults: str | None = None,
+    extra_observations: Iterable[str] | None = None,
+    node_slots: int | None = None,
 ) -> SchedulingEnv | JobSchedulingEnv:
     """Create a Gymnasium environment in which each episode is one run.
 
     Args:
         source: An experiment file, or a workload as :func:`ksched.evaluate` takes it. Each episode samples
             one of its draws or separate windows.
-        action: What the agent chooses: each pod's "node", or the "job" that starts next.
+        action: What the agent chooses: each pod's "node", the "job" that starts next, or both: "job-node".
         nodes: For a workload, as in :func:`ksched.evaluate`.
         policy: For a workload, a policy as in :func:`ksched.evaluate`. Its filters define the mask of nodes, and it
             places the pods of chosen jobs. For an experiment, a policy's name (default: the first).
@@ -60,6 +62,8 @@ def make(
         cluster: Cluster options for a workload.
         data: The folder of public traces (default: $KSCHED_DATA).
         defaults: For a workload, "auto" makes the choices of ``ksched compare``, such as replaying measured usage.
+        extra_observations: With jobs, further parts of the state, such as "run_times": see :class:`JobChooser`.
+        node_slots: With jobs, the most nodes that the cluster will have (default: those of the trace).
 
     Returns:
         A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
@@ -76,16 +80,24 @@ def make(
         >>> state, reward, terminated, truncated, info = env.step(info["action_mask"].argmax())
         >>> env.close()
     """
-    if action not in ("node", "job"):
-        raise InputError(f'action={action!r}: expected "node" or "job"', where=CALLER)
-    given = {"candidates": candidates, "window": window}
-    sizes: dict[str, Any] = {name: size for name, size in given.items() if size is not None}
-    if (other := "window" if action == "node" else "candidates") in sizes:
-        raise InputError(f"{other}= does not apply to action={action!r}", where=CALLER)
+    if action not in ("node", "job", "job-node"):
+        raise InputError(f'action={action!r}: expected "node", "job" or "job-node"', where=CALLER)
+    given = {
+        "candidates": candidates,
+        "window": window,
+        "extra_observations": extra_observations,
+        "node_slots": node_slots,
+    }
+    own: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
+    for name in own:
+        if (name == "candidates") != (action == "node"):
+            raise InputError(f"{name}= does not apply to action={action!r}", where=CALLER)
+    if action != "node":
+        own["action"] = action
     keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
     keys["defaults"] = defaults
-    env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **sizes)
+    env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **own)
     return env  # type: ignore[no-any-return]
 
 
-__all__ = ["ID", "JOB_ID", "JobChooser", "JobSchedulingEnv", "SchedulingEnv", "Step", "make"]
+__all__ = ["ID", "JOB_ID", "JobChooser", "JobNodeChooser", "JobSchedulingEnv", "SchedulingEnv", "Step", "make"]

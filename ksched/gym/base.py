@@ -21,6 +21,7 @@ from ksched.experiments.plan import make_plan
 from ksched.experiments.study.loading import load_experiment
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.jobs.extra_observations import LARGEST
 from ksched.framework.jobs.job_choice import is_valid
 from ksched.gym.rewards import Episode, OfResults, Step, reward_of
 from ksched.runs.direct.cluster import full_model_reasons
@@ -183,9 +184,10 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._needs_full_model = False
         self._warned: set[str] = set()
 
-    def _set_shapes(self, **shapes: tuple[int, ...]) -> None:
-        self._shapes = shapes
+    def _set_shapes(self, unscaled: Mapping[str, tuple[int, ...]] = {}, **shapes: tuple[int, ...]) -> None:
+        self._shapes = {**shapes, **unscaled}
         boxes = {name: gymnasium.spaces.Box(0, 1, shape, np.float32) for name, shape in shapes.items()}
+        boxes |= {name: gymnasium.spaces.Box(-LARGEST, LARGEST, shape, np.float32) for name, shape in unscaled.items()}
         self.observation_space = gymnasium.spaces.Dict(**boxes)  # type: ignore[arg-type, assignment]
 
     def _with_agent(self, spec: RunSpec) -> RunSpec:

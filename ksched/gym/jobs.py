@@ -1,4 +1,4 @@
-"""JobSchedulingEnv: a run in which an agent chooses the job that starts next."""
+"""JobSchedulingEnv: a run in which an agent chooses the job that starts next, and perhaps its node."""
 
 from __future__ import annotations
 
@@ -12,7 +12,16 @@ from typing import Any
 from ksched.errors import InputError
 from ksched.framework import JobTable
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.jobs.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
+from ksched.framework.jobs.extra_observations import NODE_COLUMNS, parse_extras
+from ksched.framework.jobs.job_choice import (
+    CLUSTER_COLUMNS,
+    JOB_COLUMNS,
+    WINDOW,
+    Choice,
+    JobChooser,
+    JobNodeChooser,
+    is_valid,
+)
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.run_spec import RunSpec
@@ -30,14 +39,23 @@ class Agent(JobChooser):
     name = "Agent"
     ask: Callable[[tuple[Choice, JobTable]], int | None]
 
-    def _next_row(self, choice: Choice, jobs: JobTable) -> int | None:
+    def _next_action(self, choice: Choice, jobs: JobTable) -> int | None:
         return self.ask((choice, jobs))
+
+
+class JobNodeAgent(Agent, JobNodeChooser):
+    """That of an episode whose actions also name the node."""
+
+    name = "Agent"
+
+
+_AGENTS = {"job": Agent, "job-node": JobNodeAgent}
 
 
 class _JobRun(PausedRun):
     """Runs the simulation in a greenlet, so that it can pause within a plan, as a trained policy would decide there."""
 
-    def __init__(self, simulation: Simulation, window: int) -> None:
+    def __init__(self, simulation: Simulation, attributes: Mapping[str, Any]) -> None:
         super().__init__(simulation)
         self._pods = simulation.recorder.pods
         self._greenlet = _greenlet_class()(self._run)
@@ -45,7 +63,8 @@ class _JobRun(PausedRun):
             simulation.scheduler.omit_explanations()
         assert simulation.scheduler.jobs is not None
         agent = simulation.scheduler.jobs.planner.policies[-1].instance
-        agent.window, agent.ask = window, lambda question: self._greenlet.parent.switch(question)
+        vars(agent).update(attributes)
+        agent.ask = lambda question: self._greenlet.parent.switch(question)
         self._resume()
 
     def waiting(self) -> int:
@@ -55,19 +74,22 @@ class _JobRun(PausedRun):
         while self._next_event():
             pass
 
-    def _resume(self, row: int | None = None) -> None:
+    def _resume(self, action: int | None = None) -> None:
         self.mask = None
         self._greenlet.gr_context = self._greenlet.parent.gr_context  # has NumPy's error state, and the handovers
-        question = self._greenlet.switch(row)
+        question = self._greenlet.switch(action)
         if question is not None:
             self.choice, self.jobs = question
             self.mask = self.choice.mask
 
     def _act(self, action: int) -> None:
         assert self.mask is not None
-        row = self.choice.rows.item(action) if is_valid(action, self.mask[:-1]) else None
-        self.job = None if row is None else self.jobs.pod(row).job
-        self._resume(row)
+        if is_valid(action, self.mask[:-1]):
+            self.job = self.jobs.pod(self.choice.row_of(action)).job
+            self._resume(action)
+        else:
+            self.job = None
+            self._resume()
 
     def observe(self) -> tuple[State, dict[str, Any]]:
         return self.choice.state, {}
@@ -77,9 +99,9 @@ class _JobRun(PausedRun):
         planner = self.simulation.scheduler.jobs.planner
         agent: Agent = planner.policies[-1].instance
         agent.ask = lambda question: None
-        with planner.plugin_values.paused():
+        with planner.plugin_values.paused(), self.simulation.showing_features():
             plan, jobs = planner.plan(self._kernel.now)  # admission policies decide which jobs the agent sees
-        return agent._state_of(plan, jobs, NodeView(planner.capacity.table))
+            return agent._state_of(plan, jobs, NodeView(planner.capacity.table))
 
     def close(self) -> None:
         self._greenlet.throw()
@@ -102,6 +124,8 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
     ``info["action_mask"]`` mark the jobs that fit, and waiting while some job runs. An action whose mask is False
     counts as waiting, and ``info["invalid_action"]`` is True.
 
+    With ``action="job-node"``, the state and the actions are those of a :class:`JobNodeChooser`.
+
     ``info`` also has ``time_s``, and at the end ``run_seed``. A truncated step returns the state at the horizon.
     The arguments are those of :func:`make`. An episode must stay in the thread that reset it.
     """
@@ -120,15 +144,37 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         data: Path | str | None = None,
         render_mode: str | None = None,
         defaults: str | None = None,
+        action: str = "job",
+        extra_observations: Iterable[str] = (),
+        node_slots: int | None = None,
     ) -> None:
+        if action not in _AGENTS:
+            raise InputError(f'action={action!r}: expected "job" or "job-node"', where=CALLER)
+        extras = parse_extras(extra_observations)
         if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
         episodes = Episodes(source, keys, nodes=nodes, only=only, policy=policy, data=data)
         for run in episodes.runs:
             _check_run(run)
-        super().__init__(episodes, reward, window + 1, render_mode)
-        self._set_shapes(cluster=(len(CLUSTER_COLUMNS),), jobs=(window, len(JOB_COLUMNS)))
+        fewest = max(episodes.nodes, 1)
+        slots = fewest if node_slots is None else node_slots
+        if not (isinstance(slots, int) and slots >= fewest):
+            raise InputError(f"node_slots={slots!r}: expected at least {fewest}, the trace's nodes", where=CALLER)
+        self._agent = _AGENTS[action].__name__
+        self._attributes = {
+            "window": window,
+            "node_slots": slots,
+            "extra_observations": [extra.key for extra in extras],
+        }
+
+        shapes = {"cluster": (len(CLUSTER_COLUMNS),), "jobs": (window, len(JOB_COLUMNS))}
+        starts = window
+        if action == "job-node":
+            shapes["nodes"] = (slots, len(NODE_COLUMNS))
+            starts *= slots
+        super().__init__(episodes, reward, starts + 1, render_mode)
+        self._set_shapes({extra.key: extra.shape(window, slots) for extra in extras}, **shapes)
 
     def _with_agent(self, spec: RunSpec) -> RunSpec:
         assert spec.scheduler is not None
@@ -136,11 +182,11 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         data["profiles"] = data.get("profiles") or [{}]
         for profile in data["profiles"]:
             point = profile.setdefault("plugins", {}).setdefault("multiPoint", {})
-            point["enabled"] = [*point.get("enabled", ()), {"name": f"{__name__}:{Agent.__name__}"}]
+            point["enabled"] = [*point.get("enabled", ()), {"name": f"{__name__}:{self._agent}"}]
         return replace(spec, scheduler=replace(spec.scheduler, data=data))
 
     def _paused(self, simulation: Simulation) -> _JobRun:
-        return _JobRun(simulation, self._actions - 1)
+        return _JobRun(simulation, self._attributes)
 
     def __del__(self) -> None:
         with suppress(Exception):  # the garbage collector cannot free a paused greenlet
@@ -150,6 +196,11 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         """Return the names of the jobs in the occupied slots for the pending decision."""
         run = self._run
         return [] if run is None or run.mask is None else [run.jobs.pod(row).job for row in run.choice.rows]
+
+    def node_names(self) -> list[str]:
+        """Return the names of the nodes in the occupied slots for the pending decision."""
+        run = self._run
+        return [] if run is None or run.mask is None else list(run.simulation.scheduler.cache.table.node_names)
 
 
 @own_copy()

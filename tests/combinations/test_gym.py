@@ -10,7 +10,7 @@ pytest.importorskip("gymnasium", reason="needs the extra rl")
 
 import ksched.gym
 from ksched.errors import InputError
-from ksched.framework.jobs.job_choice import JobChooser
+from ksched.framework.jobs.job_choice import JobChooser, JobNodeChooser
 from ksched.gym.base import Episodes
 from ksched.gym.rewards import OfResults
 from ksched.runs.simulation import simulate
@@ -25,9 +25,17 @@ class Youngest(JobChooser):
         return mask.nonzero()[0][-1] if state["cluster"][0] < 0.3 else mask[:-1].nonzero()[0][-1]
 
 
+class YoungestOnLast(Youngest, JobNodeChooser):
+    name = "Agent"
+    node_slots = 30
+    extra_observations = ("run_times", "busy_s")
+
+
 @pytest.mark.sample(2)
 @pytest.mark.slow
-@pytest.mark.parametrize(("action", "seed"), [("node", 1), ("node", 5), ("job", 0), ("job", 19)])
+@pytest.mark.parametrize(
+    ("action", "seed"), [("node", 1), ("node", 5), ("job", 0), ("job", 19), ("job-node", 0), ("job-node", 19)]
+)
 def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch):
     scenario = draw_scenario(seed, draw_features(seed, direct=bool(seed % 2)))
     scenario.rival = None
@@ -45,6 +53,8 @@ def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch)
     monkeypatch.setattr(OfResults, "at_end", keep_tables)
     try:
         options = {"candidates": 50} if action == "node" else {}
+        if action == "job-node":
+            options = {name: getattr(YoungestOnLast, name) for name in ("node_slots", "extra_observations")}
         env = ksched.gym.make(trace, action=action, policy=policy, cluster=cluster, reward="lost_jobs", **options)
         state, info = env.reset(seed=1)
     except InputError as error:
@@ -54,8 +64,9 @@ def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch)
         chosen = info.get("preferred", 0) if action == "node" else Youngest().choose(state, info["action_mask"])
         state, _, *ends, info = env.step(chosen)
         assert state in env.observation_space
-    if action == "job":
-        policy = {**policy, "plugins": [*policy.get("plugins", ()), f"{__name__}:Youngest"]}
+    if action != "node":
+        chooser = "Youngest" if action == "job" else "YoungestOnLast"
+        policy = {**policy, "plugins": [*policy.get("plugins", ()), f"{__name__}:{chooser}"]}
     (spec,) = Episodes(trace, {"cluster": cluster}, nodes=None, only=(), policy=policy, data=None).runs
     expected = simulate(replace(spec, seed=1), lambda done, total: None).tables
     for name in ("jobs", "replicas", "pods"):

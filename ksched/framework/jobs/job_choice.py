@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import CapacityModel
+from ksched.framework.jobs.extra_observations import LONGEST_S, NodeObserver, parse_extras, resource_units
 from ksched.framework.jobs.plan import JobPlan
-from ksched.framework.jobs.table import GPUS_PER_UNIT, JobTable
+from ksched.framework.jobs.table import JobTable
 from ksched.framework.observation import Float32Array
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NODE, NodeView
@@ -21,7 +23,7 @@ JOB_COLUMNS = ("fits", "wait", "estimate", "cpu", "memory", "gpu", "priority")
 CLUSTER_COLUMNS = ("free_cpu", "free_memory", "free_gpu", "waiting", "next_end")
 """Free capacity, the length of the queue, and the estimated time until a running job ends."""
 WINDOW = 32
-_LOG_LONGEST = math.log1p(30 * 86_400)
+_LOG_LONGEST = math.log1p(LONGEST_S)
 _PRIORITY_SCALE = 1000
 
 
@@ -31,6 +33,13 @@ class Choice(NamedTuple):
     state: dict[str, Float32Array]
     mask: BoolArray
     rows: IntArray
+    actions_per_job: int = 1
+    rejected: Sequence[int] = ()
+    """The rows that were said to fit, but that the filters allow on no node."""
+
+    def row_of(self, action: int) -> int:
+        """Return the row of the job that an action starts."""
+        return int(self.rows[action // self.actions_per_job])
 
 
 class JobChooser:
@@ -52,8 +61,21 @@ class JobChooser:
     ``cluster`` float32[5] has the unused shares of cpu, memory and GPUs (1 without any), n / (n + window) for n waiting
     jobs, and the estimated time until a running job ends.
 
+    Each of the ``extra_observations`` adds an array under its own key. These are not scaled, and are 0 where a slot is
+    unused, a cell is empty, or a job cannot run or has no estimate.
+
+    | key | shape | value |
+    |---|---|---|
+    | `job:COLUMN` | [window] | an own column of the job table; `job:type=web` is 1 where it has that value |
+    | `node:COLUMN` | [node_slots] | a column of the node table, likewise |
+    | `signal:NAME` | [node_slots] | the present value of a signal, such as `carbon` |
+    | `run_times` | [window, node_slots] | the estimated seconds that each job needs on each node |
+    | `busy_s` | [node_slots] | the estimated seconds until a node's last job ends, at most 30 days |
+
     Attributes:
         window: The number of slots for jobs. It must be the one that the agent was trained with.
+        node_slots: The number of slots for nodes; by default one for each present node.
+        extra_observations: The keys of further parts of the state.
 
     Examples:
         >>> import ksched
@@ -69,6 +91,8 @@ class JobChooser:
 
     name: str
     window = WINDOW
+    node_slots: int | None = None
+    extra_observations: Sequence[str] = ()
     saves_work = False
     _version: object = None
 
@@ -84,14 +108,15 @@ class JobChooser:
         """
         raise NotImplementedError
 
-    def _next_row(self, choice: Choice, jobs: JobTable) -> int | None:
+    def _next_action(self, choice: Choice, jobs: JobTable) -> int | None:
+        """Return a valid action that starts a job, or None to wait."""
         action = self.choose(choice.state, choice.mask)
         if np.ndim(action) or np.asarray(action).dtype.kind not in "iu" or not is_valid(action, choice.mask):
             raise PluginError(
                 f"plugin {self.name}: choose returned {action!r}, expected one of {choice.mask.nonzero()[0].tolist()}",
                 hint="return the index of an action whose mask is True",
             )
-        return None if action == self.window else choice.rows.item(action)
+        return None if action == len(choice.mask) - 1 else int(action)
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         """Start the chosen jobs."""
@@ -106,23 +131,43 @@ class JobChooser:
             if not np.count_nonzero(fits):
                 return
             observer = observer or _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
-            row = self._next_row(observer.choice(rows, fits, self.window), jobs)
-            if row is None:
+            choice = observer.choice(rows, fits, self.window)
+            choice = self._with_nodes(choice, plan, jobs, nodes)
+            if choice.rejected:  # other jobs may take their slots
+                failed += choice.rejected
+                continue
+            action = self._next_action(choice, jobs)
+            if action is None:
                 return
-            if not plan.start(row):  # the mask does not cover topology constraints, or gangs whose pods differ
-                failed.append(row)
-            elif len(nodes) == 1:
+            row = choice.row_of(action)
+            if not self._start(plan, choice, action):
+                failed.append(row)  # the mask does not cover topology constraints, or gangs whose pods differ
+            elif len(nodes) == 1 and not self._observes_nodes():
                 rows = rows[rows != row]
             else:  # what fits next depends on the nodes that the scores choose
                 plan.repeat()
                 return
+
+    def _observes_nodes(self) -> bool:
+        return bool(self.extra_observations)
+
+    def _with_nodes(self, choice: Choice, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> Choice:
+        """Add the extra observations."""
+        if self.extra_observations:
+            observer = NodeObserver(plan, jobs, nodes, self.node_slots)
+            for extra in parse_extras(self.extra_observations):
+                choice.state[extra.key] = observer.extra(extra, choice.rows, self.window)
+        return choice
+
+    def _start(self, plan: JobPlan, choice: Choice, action: int) -> bool:
+        return plan.start(choice.row_of(action))
 
     def _state_of(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> dict[str, Float32Array]:
         """Observe a plan in which no job needs to fit."""
         rows = plan.waiting.nonzero()[0]
         fits = plan.may_fit_on_nodes(rows) if len(rows) else np.zeros(0, np.bool_)
         observer = _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
-        return observer.choice(rows, fits, self.window).state
+        return self._with_nodes(observer.choice(rows, fits, self.window), plan, jobs, nodes).state
 
     def _shape_shares(self, capacity: CapacityModel, nodes: NodeView) -> FloatArray:
         """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""
@@ -130,9 +175,75 @@ class JobChooser:
         version = len(capacity.examples), table.structure, table.logs[NODE].position  # a new resource is a new shape
         if version != self._version:
             total = np.maximum([*nodes.allocatable_of((CPU, MEMORY)).sum(1), nodes.devices.count.sum()], 1)
-            units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in capacity.resources]
-            self._version, self._shares = version, capacity.requests @ (np.array(units) / total)
+            self._version, self._shares = version, capacity.requests @ (resource_units(capacity.resources) / total)
         return np.asarray(self._shares)
+
+
+class JobNodeChooser(JobChooser):
+    """A :class:`JobChooser` that also chooses the job's node, as an agent of ``ksched.gym.make(action="job-node")``.
+
+    The action ``job_slot * node_slots + node_slot`` starts a job on a node, and the last action waits, so that
+    ``mask[:-1].reshape(window, -1)`` has the valid pairs: the job fits in the cluster, and its next pod passes the
+    profile's filters on that node.
+
+    The node gets as many of the job's pods as fit. The rest of a gang goes to the nodes with space for the most pods.
+    If a topology or unequal pods rule that out, the profile's scores place the gang.
+
+    The state also has ``nodes`` float32[node_slots, 5], in the order of the scheduler's table:
+
+    | column of ``nodes`` | value |
+    |---|---|
+    | 0 | 1 if the slot has a node |
+    | 1, 2, 3 | its free cpu, memory and GPUs, as shares of the largest node |
+    | 4 | the estimated time until its last job ends, scaled like the times of jobs |
+    """
+
+    def _observes_nodes(self) -> bool:
+        return True
+
+    def _with_nodes(self, choice: Choice, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> Choice:
+        """Add the state of the nodes, and turn the mask of jobs into one of pairs."""
+        choice = super()._with_nodes(choice, plan, jobs, nodes)
+        observer = NodeObserver(plan, jobs, nodes, self.node_slots)
+        choice.state["nodes"] = observer.node_state()
+        pairs = np.zeros((self.window, observer.node_slots), np.bool_)
+        rejected = []
+        for slot in choice.mask[:-1].nonzero()[0].tolist():
+            row = choice.rows.item(slot)
+            feasible = _feasible_nodes(plan, row)
+            pairs[slot, feasible] = True
+            if not feasible:
+                rejected.append(row)
+        return Choice(choice.state, np.append(pairs, choice.mask[-1]), choice.rows, observer.node_slots, rejected)
+
+    def _start(self, plan: JobPlan, choice: Choice, action: int) -> bool:
+        row = choice.row_of(action)
+        node = action % choice.actions_per_job
+        room = plan.room(row)
+        room = room * choice.mask[action - node :][: len(room)]
+        added = np.zeros_like(room)
+        added[node] = min(room[node], min(plan.size_limits[row], plan.jobs.pods[row]) - plan.size_of(row))
+        missing = plan.missing(row) - added[node]
+        for other in (-room).argsort(kind="stable").tolist():
+            if missing <= 0:
+                break
+            if other != node:
+                added[other] = min(room[other], missing)
+                missing -= added[other]
+        counts = added + np.bincount(plan.nodes(row), minlength=len(room))
+        if missing <= 0 and plan.start(row, plan.size_of(row) + int(added.sum()), among=counts):
+            return True
+        return bool(plan.jobs.pods[row] > 1) and plan.start(row)
+
+
+def _feasible_nodes(plan: JobPlan, row: int) -> list[int]:
+    """List the nodes that have the capacity for a job's next pod, and pass the profile's filters."""
+    shape = plan.jobs.shape.item(row)
+    candidates = plan.room(row).nonzero()[0].tolist()
+    if shape in plan.capacity.means:  # the mean of unequal pods may fit nowhere, although each of them does
+        candidates = list(range(plan.capacity.table.n))
+    rejections = plan.planner.rejections(plan.jobs.record(row), shape, candidates, [])
+    return [node for node in candidates if node not in rejections]
 
 
 def is_valid(action: int | np.integer, mask: BoolArray) -> bool:

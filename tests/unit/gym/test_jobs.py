@@ -213,7 +213,7 @@ def test_a_plugin_that_ignores_the_mask_fails():
 @pytest.mark.parametrize(
     ("keys", "message"),
     [
-        ({"action": "pod"}, '"node" or "job"'),
+        ({"action": "pod"}, '"node", "job" or "job-node"'),
         ({"window": 0}, "from 1 to"),
         ({"candidates": 2}, "does not apply"),
         ({"action": "node", "window": 2}, "does not apply"),

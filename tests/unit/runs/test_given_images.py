@@ -117,14 +117,17 @@ def test_a_comparison_assumes_a_bandwidth_and_says_so(tmp_path, monkeypatch, cap
     table([0, 30], "a:1", image_size_bytes=500_000_000).to_csv("jobs.csv", index=False)
     NODE.to_csv("nodes.csv", index=False)
     words = "compare jobs.csv --nodes nodes.csv --policy ImageLocality --rival none --draws 0 -j 1 --no-figures -o out"
-    assert not main(words.split())
+    monkeypatch.setattr("sys.argv", ["ksched", *words.split()])
+    with pytest.raises(SystemExit, match="0"):
+        main()
     assert "assumed to pull images at 125 MB/s" in " ".join(capsys.readouterr().err.split())
     assert set(ksched.open_results("out").table("pods").t_running_us) == {4_000_000, 30_000_000}
 
 
 @pytest.mark.slow
 def test_fixed_defaults_pull_nothing_and_warn(capsys):
-    assert start_times(table([0], "a:1", image_mb=800), defaults=None) == [0]
+    result = ksched.evaluate(["default"], table([0], "a:1", image_mb=800), nodes=NODE)
+    assert result.table("pods").t_running_us.tolist() == [0]
     assert "pulls no images" in capsys.readouterr().err
 
 
