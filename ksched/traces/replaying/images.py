@@ -10,7 +10,7 @@ from ksched.traces.trace import Trace, per_trace, workload_rows
 
 def has_image_sizes(trace: Trace) -> bool:
     """Return whether a trace gives the size of any image."""
-    return trace.workloads["image_b"].null_count < trace.workloads.num_rows
+    return bool(trace.workloads["image_b"].null_count < trace.workloads.num_rows)
 
 
 def image_sizes(trace: Trace) -> dict[str, int]:
@@ -21,7 +21,7 @@ def image_sizes(trace: Trace) -> dict[str, int]:
 
 def has_images(trace: Trace) -> bool:
     """Return whether a trace names the image of any workload."""
-    return trace.workloads["image"].null_count < trace.workloads.num_rows
+    return bool(trace.workloads["image"].null_count < trace.workloads.num_rows)
 
 
 @per_trace
