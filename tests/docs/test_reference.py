@@ -137,6 +137,11 @@ def test_every_recorded_table_is_described(results: Path) -> None:
         "plugin_values",
         "node_replicas",
         "service_spread",
+        "fastest",
+        "job_columns",
+        "node_columns",
+        "node_power",
+        "signals",
     }
 
 

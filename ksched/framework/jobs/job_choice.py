@@ -259,6 +259,8 @@ class _Observer:
         self._columns = columns = np.empty((len(JOB_COLUMNS), len(jobs)))
         np.subtract(plan.now_s, jobs.submit_s + jobs.ran_s, columns[1])
         columns[2] = self._left_s
+        if jobs.has_speeds:  # for the time until the next end
+            self._left_s = np.where(jobs.running, jobs.end_s - plan.now_s, jobs.left_s)
         columns[3:6] = shape_shares.take(jobs.shape, 0).T
         if np.count_nonzero(priority := jobs.priority):
             columns[6] = 0.5 + priority / (2 * (abs(priority) + _PRIORITY_SCALE))
