@@ -26,6 +26,7 @@ MAIN_METRICS = {
     "preemption": "lost_pods",
     "control_plane": "rejected_pods",
     "freed_nodes": "cost_kept",
+    "energy": "job_carbon",
 }
 
 

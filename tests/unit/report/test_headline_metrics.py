@@ -15,7 +15,7 @@ from .fabricated import small_run
 from .test_metrics import EXPECTED
 
 HOUR = 3_600_000_000
-ENERGY = {"energy": {"machines": {"*": [100, 200]}}}
+ENERGY = {"energy": {"machines": {"*": [100, 200]}, "carbon": 400, "price": 0.2}}
 
 
 def pod(workload, node, begin, end, *, created=None, stopped=None, **more):
@@ -183,6 +183,10 @@ BY_HAND = [
     (queued, "makespan", 3 * 3600),
     (queued, "slowdown_mean", (1 + 3 / 2) / 2),
     (queued, "energy", 3 * 0.125),
+    (queued, "job_energy", 3 * 0.025),
+    (queued, "carbon", 3 * 0.125 * 0.4),
+    (queued, "job_carbon", 3 * 0.025 * 0.4),
+    (queued, "energy_price", 3 * 0.125 * 0.2),
     (service, "services_on_one_node", 1 / 4),
     (service, "services_in_one_zone", 3 / 4),
     (snapshot, "nodes_freed", 2),
