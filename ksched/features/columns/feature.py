@@ -47,7 +47,6 @@ class ColumnsFeature(Feature[None]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         if self._columns.of_nodes:
             cluster.api.observe(Node, self._node_changed)
-            self._nodes = {node.name: node for node in cluster.scheduler.cache.table.nodes}
 
     def _node_changed(self, event: WatchEvent) -> None:
         self._nodes[event.object.name] = event.object

@@ -35,7 +35,6 @@ class EnergyFeature(Feature[None]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         if has_power_data(self.setup.trace()):
             cluster.api.observe(Node, self._node_changed)
-            self._nodes = {node.name: node for node in cluster.scheduler.cache.table.nodes}
 
     def _node_changed(self, event: WatchEvent) -> None:
         self._nodes[event.object.name] = event.object
