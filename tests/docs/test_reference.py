@@ -121,11 +121,6 @@ def test_every_recorded_table_is_described(results: Path) -> None:
     """A generated trace has no recorded schedule and is no cluster; other tests check those tables."""
     assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {
         "node_pools",
-        "node_power",
-        "signals",
-        "node_columns",
-        "job_columns",
-        "fastest",
         "kept_nodes",
         "requests",
         "violations",
