@@ -18,6 +18,7 @@ class Shortcut(Enum):
     """A shortcut, by the name that turns it off."""
 
     DIRECT_PATH = "direct-path"
+    TABLE_LOOP = "table-loop"
     QUEUE_BYPASS = "queue-bypass"
     SIGNATURE_CACHE = "signature-cache"
     BULK_RETRIES = "bulk-retries"

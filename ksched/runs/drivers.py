@@ -142,14 +142,47 @@ class Driver:
         self.kernel.stop()
 
 
-class Timestamp(Driver):
-    """Submits by the trace's clock. The run ends at the horizon, or when nothing more can happen."""
+class TimedDriver(Driver):
+    """Follows the trace's clock. The run ends at the horizon, or when nothing more can happen."""
 
-    def begin(self) -> None:
-        cluster, horizon = self.cluster, self.options.get("horizon")
+    def _begin_ledger(self) -> None:
+        cluster = self.cluster
         self.arrived_replicas = 0
         assert self.recorder.ledger is not None
-        self._ledger = ledger = self.recorder.ledger
+        self._ledger = self.recorder.ledger
+        last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
+        horizon = self.options.get("horizon")
+        self._end = RunEnd(
+            cluster, cluster.features, self._ledger, self._stop, horizon=horizon, last_node_change=last_change
+        )
+
+    def _begin_samples(self) -> None:
+        last = self.replay.last_ns()
+        horizon = self.options.get("horizon")
+        self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
+        self._samples = 0
+        if self.recorder.takes_samples:
+            self._sample()
+
+    def _sample(self) -> None:
+        self.recorder.sample()
+        self.progress(self._submitted, self._total)  # a slow replay may have few arrivals, or none left
+        self._samples += 1
+        if self._samples % SAMPLES == 0:
+            self._step_ns *= 2  # a backlog can extend the run far beyond the trace
+        self.kernel.call_later(self._step_ns, self._sample, priority=OBSERVE)
+
+    def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
+        return {"pods": pods, **self._ledger.log.tables(pods, self.end_ns // 1000)}
+
+
+class Timestamp(TimedDriver):
+    """Submits the objects or rows of any trace at their times."""
+
+    def begin(self) -> None:
+        self._begin_ledger()
+        cluster = self.cluster
+        ledger = self._ledger
         # Without a race, a kubelet rejects a pod only if the policy lacks a filter.
         nodes_change = bool(self.node_changes) or any(feature.changes_nodes for feature in cluster.features)
         has_races = nodes_change or len(cluster.schedulers) > 1 or "start" in self.options
@@ -179,16 +212,10 @@ class Timestamp(Driver):
             ledger.on_closed.append(self._scales.closed)
         if self.replay.awaited:
             ledger.on_closed.append(lambda arrival: self._dependencies.replica_ended(arrival.workload_id))
-        last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
-        self._end = RunEnd(cluster, cluster.features, ledger, self._stop, horizon=horizon, last_node_change=last_change)
         self._dependencies = Dependencies(self.replay, self.kernel, self._release, self._end)
-        last = self.replay.last_ns()
-        self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
-        self._samples = 0
         self._wait_for_next()
         self._wait_for_end_of_history()
-        if self.recorder.takes_samples:
-            self._sample()
+        self._begin_samples()
 
     def _wait_for_end_of_history(self) -> None:
         """Keep the run going for as long as its cluster was observed, since its services and nodes cost until then."""
@@ -278,20 +305,9 @@ class Timestamp(Driver):
         self._end.expected -= 1
         self._end.changed()
 
-    def _sample(self) -> None:
-        self.recorder.sample()
-        self.progress(self._submitted, self._total)  # a slow replay may have few arrivals, or none left
-        self._samples += 1
-        if self._samples % SAMPLES == 0:
-            self._step_ns *= 2  # a backlog can extend the run far beyond the trace
-        self.kernel.call_later(self._step_ns, self._sample, priority=OBSERVE)
-
     def finish(self) -> None:
         super().finish()
         self._ledger.finish(self._dependencies.held())
-
-    def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
-        return {"pods": pods, **self._ledger.log.tables(pods, self.end_ns // 1000)}
 
     def notes(self) -> tuple[str, ...]:
         counts = self._recovery.restarts + Counter({PREEMPTION.reason: self._ledger.suspensions})

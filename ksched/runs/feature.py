@@ -164,6 +164,10 @@ class Feature(Generic[OptionsT]):
         """Return why a run cannot take the direct path, where pods bypass the api-server and kubelets; else None."""
         return f"{self.key} is set"
 
+    def leaves_table_loop(self) -> str | None:
+        """Return why a run cannot take the table loop, where no pod passes the ledger or the pod log; else None."""
+        return f"the run has {self.name.replace('_', ' ')}"
+
     def observes_writes(self) -> str | None:
         """Return why results could depend on how many writes an otherwise ideal control plane gets; else None."""
         return None

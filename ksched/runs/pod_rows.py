@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ksched.tables import PodView
-from ksched.traces.replaying.replay import Arrival
+from ksched.traces.replaying.replay import Arrival, Replay
 
 
 class PodRowIndex:
@@ -19,8 +19,17 @@ class PodRowIndex:
         self._by_pod: dict[tuple[str, int | None], int] = {}
         self._indexed = 0
 
-    def register(self, arrival: Arrival) -> Arrival:
-        """Note the rows of an arrival's pods, and pass it on."""
+    def follow(self, replay: Replay) -> Replay:
+        """Return a replay whose pods are registered by the time that they arrive."""
+        plain = replay.plain_jobs()
+        if plain is None:
+            return replay.changed(self._register)
+        self.workloads += plain.names
+        self.indexes += [0] * len(plain.names)
+        self.rows += plain.rows.tolist()
+        return replay
+
+    def _register(self, arrival: Arrival) -> Arrival:
         self.workloads += [arrival.workload] * len(arrival.pod_rows)
         self.indexes += arrival.indexes
         self.rows += arrival.pod_rows

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -32,9 +32,11 @@ from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
-from ksched.runs.direct.omitted import NeedsFullModel, OmittedFieldRead, watching_for_handovers
+from ksched.runs.direct.loop.conditions import table_jobs
+from ksched.runs.direct.loop.table_loop import TableLoop
+from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
 from ksched.runs.disclosures import disclosures_of
-from ksched.runs.drivers import MODES
+from ksched.runs.drivers import MODES, Driver
 from ksched.runs.feature import Setup, feature_classes
 from ksched.runs.input_names import trace_names
 from ksched.runs.jobs.ledger import JobLedger
@@ -45,7 +47,7 @@ from ksched.runs.recording.recorder import Recorder, original_names, submitter_t
 from ksched.runs.recording.request_rate import RequestRate, controller_warnings
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
-from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
+from ksched.runs.source import Source, expected_pods, release_trace, setup_source, shapes, trace_of
 from ksched.runs.unobserved import message_observers, omitting_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
@@ -89,17 +91,24 @@ def simulate(
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
     """Take the fastest way that the run allows. If a plugin reads what that leaves out, start again with more."""
     not_direct = observer = "the kernel's events are logged" if log is not None else None
+    not_looped = "the plugins are profiled" if profile_plugins else None
     while True:
         with _fresh_setup(spec) as setup:
             not_direct = not_direct or next(full_model_reasons(setup), None)
             observer = observer or next(message_observers(setup), None)
             try:
                 with rare_collections(), watching_for_handovers(), logged_kernel(log) as kernel:
-                    simulation = Simulation(spec, progress, kernel, setup=setup, direct=not_direct is None)
+                    simulation = Simulation(
+                        spec, progress, kernel, setup=setup, direct=not_direct is None, may_loop=not_looped is None
+                    )
+                    not_looped = not_looped or simulation.not_looped
                     is_unobserved = not_direct is not None and observer is None
                     with omitting_refreshes(simulation.cluster) if is_unobserved else nullcontext():
                         output = _complete(simulation, profile_plugins, observer)
                     del simulation  # before the collection
+            except LeavesTableLoop as error:
+                not_looped = str(error)
+                continue
             except NeedsFullModel as error:
                 if not_direct is None:
                     not_direct = str(error)
@@ -111,7 +120,8 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
                     raise
                 continue
         if not_direct is None:
-            return replace(output, path="direct", path_reason="the control plane is ideal and nothing observes it")
+            reason = "the table loop covers the run" if not_looped is None else f"not in the table loop: {not_looped}"
+            return replace(output, path="direct", path_reason=reason)
         return replace(output, path_reason=not_direct)
 
 
@@ -193,7 +203,8 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
 class Simulation:
     """A run in progress, advanced by :meth:`step`. Its pods are in the api-server unless it is ``direct``.
 
-    Advance it within :meth:`resumed`.
+    Advance it within :meth:`resumed`. With ``may_loop``, a direct run takes the table loop if that covers it, and
+    otherwise has the reason in ``not_looped``.
     """
 
     def __init__(
@@ -205,8 +216,11 @@ class Simulation:
         setup: Setup | None = None,
         direct: bool = False,
         takes_samples: bool = True,
+        may_loop: bool = False,
     ) -> None:
         setup = setup or _setup(spec)
+        self._may_loop = may_loop
+        self.not_looped: str | None = None
         self.copy = setup.copy
         with self.copy.active():
             seed_generators(spec.seed)
@@ -267,11 +281,20 @@ class Simulation:
             feature.record(cluster, self.recorder)
         self._mode = options["mode"]
         self._wants_estimates = setup.is_timed and "estimates" not in options
-        self._driver = MODES[self._mode](cluster, client, self.recorder, source, options, progress)
+        self._driver = self._driver_type(source)(cluster, client, self.recorder, source, options, progress)
         if spec.external is None:
             count_effects(frameworks, sampled_share(self.pods))
         with self.showing_features():
             self._driver.begin()
+
+    def _driver_type(self, source: Source) -> Callable[..., Driver]:
+        if self._may_loop and isinstance(self.cluster, DirectCluster):
+            try:
+                with self.showing_features():
+                    return partial(TableLoop, table_jobs(self.cluster, self.recorder, source))
+            except LeavesTableLoop as reason:
+                self.not_looped = str(reason)
+        return MODES[self._mode]
 
     @contextmanager
     def showing_features(self) -> Iterator[None]:

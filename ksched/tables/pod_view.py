@@ -105,6 +105,24 @@ class SpecInfo:
     """What it shares with the specs that differ from it only in their amounts, if there are any."""
 
 
+class LazySpecInfo(SpecInfo):
+    """The data of a ``template`` with other ``requests``. Its spec is built by ``build`` when it is first read."""
+
+    __slots__ = ("_build",)
+
+    def __init__(self, template: SpecInfo, requests: Mapping[str, int], build: Callable[[], PodSpec]) -> None:
+        nonzero = {name: requests.get(name, default) for name, default in template.nonzero_requests.items()}
+        values = (template.priority, requests, nonzero, nonzero, nonzero, *_after_amounts(template), template, build)
+        for name, value in zip(_LAZY_FIELDS, values, strict=True):
+            object.__setattr__(self, name, value)
+
+    def __getattr__(self, name: str) -> Any:
+        if name != "spec":
+            raise AttributeError(name)
+        object.__setattr__(self, name, self._build())
+        return self.spec
+
+
 @dataclass(frozen=True, slots=True)
 class ExpectedPod:
     """A common pod shape in a workload, with its number of pods."""
@@ -565,6 +583,7 @@ _assumed: IdentityCache[Pod, PodView] = IdentityCache()
 _unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
 """The latest compiled spec without a node, by its containers, which its bound copies share."""
 _FIELDS = [field.name for field in fields(SpecInfo) if field.name != "template"]
+_LAZY_FIELDS = (*_FIELDS[1:], "template", "_build")
 _after_spec = attrgetter(*_FIELDS[1:])
 _after_amounts = attrgetter(*_FIELDS[_FIELDS.index("tolerations") :])
 

@@ -9,7 +9,7 @@ from collections.abc import Hashable, Sequence
 from typing import NamedTuple
 
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.framework import Cycle, Decision, QueuedPod
+from ksched.framework import ClusterEvent, Cycle, Decision, QueuedPod
 from ksched.objects import Pod
 from ksched.tables import PodView
 
@@ -27,6 +27,9 @@ class Dispatcher:
 
     def proceed(self) -> None:
         """Deal with the pods that have bypassed the queue since ``is_called_next`` was set."""
+
+    def cluster_changed(self, event: ClusterEvent) -> None:
+        """Note an event that may help the waiting pods which the dispatcher keeps itself."""
 
     def hold(self, queued: QueuedPod) -> bool:
         """Return whether the dispatcher keeps a popped pod, to :meth:`Scheduler.conclude` its cycle later."""

@@ -372,6 +372,7 @@ class EventHandlers:
         ``check`` filters the pods, unless queueing hints are enabled.
         """
         self._progress.version += 1
+        self._state.dispatcher.cluster_changed(event)
         if self._queue.move(event, self._kernel.now, old=old, new=new, check=None if self._has_hints else check):
             self._wake()
 

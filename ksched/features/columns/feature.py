@@ -29,6 +29,9 @@ class ColumnsFeature(Feature[None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         self._columns = TraceColumns(self.setup)
         self._nodes: dict[str, Node] = {}
@@ -36,7 +39,7 @@ class ColumnsFeature(Feature[None]):
     def transform(self, source: Source) -> Source:
         if source.replay is None or not self._columns.of_jobs:
             return source
-        replay = source.replay.changed(self._columns.pods.register)
+        replay = self._columns.pods.follow(source.replay)
         if self.setup.is_served:
             replay = replay.changed(self._columns.annotated)
         return source._replace(replay=replay)

@@ -52,6 +52,9 @@ class ForecastFeature(Feature[ForecastOptions | None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         if self.setup.replay is None:
             raise InputError("signals belong to a trace", where=self.setup.where((self.key,)), hint="remove this key")

@@ -43,6 +43,9 @@ class GangsFeature(Feature[None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         self._count = gang_count(self.setup.trace())
         self._scheduler: Scheduler = cluster.scheduler

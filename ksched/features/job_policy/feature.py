@@ -71,6 +71,9 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return f"{self.key} is set" if self.options is not None else None
+
     def attach(self, cluster: Cluster) -> None:
         if not self.setup.is_timed:
             where = self.setup.where((self.key,))

@@ -22,6 +22,9 @@ class RulesFeature(Feature[None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return None
+
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._logs: list[ViolationLog | RefusalLog | QuotaLog] = []
         self._logs.append(ViolationLog(self.setup, cluster.schedulers, recorder.pods))

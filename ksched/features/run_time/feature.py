@@ -99,6 +99,9 @@ class RunTimeFeature(Feature[RunTimeOptions]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return f"{self.key} is set" if self._has_options else None
+
     def attach(self, cluster: Cluster) -> None:
         find_node = partial(cluster.api.lookup.find, "nodes", None)
         where = self.setup.where((self.key,))
@@ -132,7 +135,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         if self.options.scaling:
             replay = with_curves(replay, self.setup.trace(), self.options.curves)
         if self._of_trace is not None and self._of_trace.matrix is not None:
-            replay = replay.changed(self._of_trace.pods.register)
+            replay = self._of_trace.pods.follow(replay)
         return source._replace(replay=replay)
 
     def shown_to_plugins(self) -> AbstractContextManager[None]:
@@ -285,7 +288,7 @@ class RunTimeLog:
         work.on_stop.append(self._ran)
 
     def _ran(self, ran: Ran) -> None:
-        if WORKER_OF in ran.pod.annotations:
+        if not ran.pod.is_current and WORKER_OF in ran.pod.annotations:  # a worker is never a row
             return
         work_s = ran.work / SECOND
         row: tuple[int | float | str, ...] = (
@@ -309,4 +312,5 @@ class RunTimeLog:
         return ("pods run as fast as without run_time, as nothing it names is in this trace or no node is so full",)
 
     def to_arrow(self) -> pa.Table:
-        return pa.table({name: pa.array(self._columns[name], kind) for name, kind in _KINDS.items()})
+        table = pa.table({name: pa.array(self._columns[name], kind) for name, kind in _KINDS.items()})
+        return table.sort_by([("t_end_us", "ascending"), ("pod", "ascending")])

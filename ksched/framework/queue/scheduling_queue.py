@@ -54,9 +54,9 @@ class SchedulingQueue:
         self._sort_key = sort_key
         self._order_changes = order_changes
         self._pre_enqueue = pre_enqueue
-        self._options = options or QueueOptions()
-        self._failures_for_longest_backoff = self._options.failures_for_longest_backoff()
-        self._interests = Interests(events or {}, hints=self._options.queueing_hints, shipped=shipped)
+        self.options = options or QueueOptions()
+        self._failures_for_longest_backoff = self.options.failures_for_longest_backoff()
+        self._interests = Interests(events or {}, hints=self.options.queueing_hints, shipped=shipped)
         self.members = Members()
         self._pods: dict[str, QueuedPod] = {}
         """Every pod that waits or is in flight, by uid."""
@@ -64,14 +64,14 @@ class SchedulingQueue:
         """Returns a true value while there is such a pod. Otherwise events have no effect."""
         self._active = Heap(Place.ACTIVE)
         self._backoff = Heap(Place.BACKOFF)
-        self._errors = Heap(Place.BACKOFF) if self._options.pop_from_backoff else self._backoff
+        self._errors = Heap(Place.BACKOFF) if self.options.pop_from_backoff else self._backoff
         """Back-off after an error, which is never cut short."""
         self._parked = Pool(Place.UNSCHEDULABLE)
         self._gated = Pool(Place.GATED)
         self._waiting_at: dict[Place | None, SubQueue] = {
             queue.place: queue for queue in (self._active, self._backoff, self._parked, self._gated)
         }
-        self._missed = MissedEvents() if self._options.queueing_hints else None
+        self._missed = MissedEvents() if self.options.queueing_hints else None
         self._cycle = 0
         self._move_cycle = -1
         self._replaced = 0
@@ -94,7 +94,7 @@ class SchedulingQueue:
         heap = self._active
         if not heap.size:
             heap = self._backoff
-            if not (heap.size and self._options.pop_from_backoff):
+            if not (heap.size and self.options.pop_from_backoff):
                 return None
         elif self._order_changes and heap.size > 1 and heap.sort_again(self._key_of):
             self._replaced += 1
@@ -191,7 +191,7 @@ class SchedulingQueue:
         """
         bundles = self._active.leading_bundles(most) if self._active.bundles else []
         size = sum([bundle.size for bundle in bundles])
-        if self._options.pop_from_backoff and size == self._active.size and self._backoff.bundles:
+        if self.options.pop_from_backoff and size == self._active.size and self._backoff.bundles:
             bundles += self._backoff.leading_bundles(most - size)
         if len(bundles) > 1:
             key = self._key_after_failure(bundles[0], now)
@@ -357,6 +357,10 @@ class SchedulingQueue:
             reading.isdisjoint(self._parked.seen) and reading.isdisjoint(self._gated.seen)
         )
 
+    def interest(self, event: ClusterEvent) -> Interest:
+        """Return the plugins' registrations for an event."""
+        return self._interests[event]
+
     def awaits(self, event: ClusterEvent) -> bool:
         """Return whether any plugin has registered for the event."""
         return bool(self._interests[event].hints)
@@ -371,12 +375,12 @@ class SchedulingQueue:
         for backing_off in (self._backoff, self._errors):
             while backing_off.size and next_flush(backing_off.first()[0][0]) <= now:
                 backing_off.remove(entry := backing_off.first()[2])
-                if self._options.pop_from_backoff:  # PreEnqueue ran when the back-off began
+                if self.options.pop_from_backoff:  # PreEnqueue ran when the back-off began
                     self._active.push(self._key_of(entry), entry)
                 else:
                     for part in self._split_at_unsigned(entry):
                         self._activate(part)
-        while self._parked.size and self._options.periodic_retry((oldest := self._parked.oldest()).queued_at) <= now:
+        while self._parked.size and self.options.periodic_retry((oldest := self._parked.oldest()).queued_at) <= now:
             self._parked.remove(oldest)
             self._retry(oldest, now)
             self._move_cycle = self._cycle  # upstream does this as a move by an event of its own
@@ -387,7 +391,7 @@ class SchedulingQueue:
             return None
         times = [next_flush(heap.first()[0][0]) for heap in (self._backoff, self._errors) if heap.size]
         if self._parked.size:
-            times.append(self._options.periodic_retry(self._parked.oldest().queued_at))
+            times.append(self.options.periodic_retry(self._parked.oldest().queued_at))
         if self._timed_retries:
             times.append(self._timed_retries[0][0])
         return min(times)
@@ -400,23 +404,23 @@ class SchedulingQueue:
         if queued.place is Place.GATED:
             return None
         if queued.place is Place.UNSCHEDULABLE:
-            due = self._options.periodic_retry(queued.queued_at) if periodic else None
-        elif queued.place is Place.BACKOFF and not (self._options.pop_from_backoff and queued.plugins):
+            due = self.options.periodic_retry(queued.queued_at) if periodic else None
+        elif queued.place is Place.BACKOFF and not (self.options.pop_from_backoff and queued.plugins):
             due = next_flush(self._backoff_ends(queued))
         else:
             return now
         return min((max(time, now) for time in (due, queued.retry_at) if time is not None), default=None)
 
     def _backoff_ends(self, queued: QueuedPod) -> int:
-        failures = getattr(queued, self._options.failure_counter(rejected=not queued.errors))
-        return self._options.backoff_ends(queued.queued_at, failures) if failures else queued.queued_at
+        failures = getattr(queued, self.options.failure_counter(rejected=not queued.errors))
+        return self.options.backoff_ends(queued.queued_at, failures) if failures else queued.queued_at
 
     def _by_backoff(self, entry: Entry, now: int) -> Iterator[tuple[Entry, int]]:
         """Split an entry by the end of the back-off. Pods whose back-off is over stay together."""
         if isinstance(entry, QueuedPod):
             yield entry, self._backoff_ends(entry)
             return
-        options = self._options
+        options = self.options
         since = entry.queued_at
         latest = options.backoff_ends(since, self._failures_for_longest_backoff)
         if latest <= now:
@@ -472,7 +476,7 @@ class SchedulingQueue:
         return [part for part in (*parts, entry.select(slice(start, None))) if part.size]
 
     def _back_off(self, entry: Entry, ends: int) -> None:
-        if not self._options.pop_from_backoff:
+        if not self.options.pop_from_backoff:
             self._backoff.push((ends,), entry)
         elif not entry.plugins:
             self._errors.push((ends,), entry)
@@ -559,7 +563,7 @@ class SchedulingQueue:
     @property
     def has_active(self) -> bool:
         """Whether :meth:`pop` would return a pod."""
-        return self._active.size > 0 or (self._options.pop_from_backoff and self._backoff.size > 0)
+        return self._active.size > 0 or (self.options.pop_from_backoff and self._backoff.size > 0)
 
     def version(self) -> tuple[Hashable, int]:
         """Return a version of :meth:`waiting`. Popping an active pod only decrements its second element."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 from typing import Any
 
 from ksched.cluster.apiserver.client import Client
@@ -24,6 +25,7 @@ from ksched.runs.direct.new_rows import LastingRows
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.direct.port import DirectPort
+from ksched.runs.direct.row_objects import RowObjects
 from ksched.runs.direct.rows import Rows
 from ksched.runs.direct.scaling_port import DirectScalingPort
 from ksched.runs.direct.store import PodStore, StoredPod, stored_name
@@ -158,7 +160,8 @@ class DirectCluster(AssembledCluster):
         super().__init__(setup, kernel)
         self._pods.hides_covered_pods = bool(budgets) and not setup.is_timed
         self._port.may_lack_nodes = bool(source.node_changes or self._pods.scalers or not source.nodes())
-        self._jobs, self._nodes = Jobs(self, self._pods), None
+        self.jobs = Jobs(self, self._pods)
+        self._nodes = None
         frameworks = self.scheduler.frameworks.values()
         self._admits = not all(map(_filters_as_kubelets_do, frameworks))
         if self._admits and self.runs_kubelets:
@@ -166,7 +169,7 @@ class DirectCluster(AssembledCluster):
         if self.config.kubelet.enabled:
             self._nodes = Nodes(self, self._pods, admits=self._admits, warns=is_cluster(setup.trace()))
             self._port.starts_at_binding = not any(each.post_binds or each.order_changes for each in frameworks)
-        self._workloads = _DirectClient(self, self._pods, self._jobs, budgets if setup.is_timed else ())
+        self._workloads = _DirectClient(self, self._pods, self.jobs, budgets if setup.is_timed else ())
 
     def _new_load(self) -> None:
         """Count nothing, since most requests are never made."""
@@ -183,17 +186,28 @@ class DirectCluster(AssembledCluster):
     def workload_client(self, client: Client) -> WorkloadClient:
         return self._workloads
 
+    @cached_property
+    def row_objects(self) -> RowObjects:
+        """Admits rows and builds their objects."""
+        return RowObjects(self, self._pods, self.jobs)
+
+    @property
+    def can_have_rows(self) -> bool:
+        """Whether pods can start at their binding, without a kubelet's checks or an admission of their own."""
+        if self._nodes is None or self._admits or not self._port.starts_at_binding:
+            return False
+        return self.api.admission.set_requests is None
+
     def row_client(self, ledger: JobLedger | None, recorder: Recorder) -> Rows | LastingRows | None:
         has_run_time_model = self.processes.work is not None
-        if self._nodes is None or self._admits or has_run_time_model or not self._port.starts_at_binding:
+        if not self.can_have_rows or has_run_time_model:
             return None
         if self._source.node_changes:  # a drain follows the pods of its node in the ledger
             return None
-        if self.api.admission.set_requests is not None:  # one admission stands for all rows of a spec
-            return None
+        assert self._nodes is not None
         if ledger is None:
-            return LastingRows(self, self._pods, self._nodes, self._jobs, recorder)
-        return Rows(self, self._pods, self._nodes, self._jobs, ledger, recorder)
+            return LastingRows(self, self._pods, self._nodes, self.jobs, recorder)
+        return Rows(self, self._pods, self._nodes, self.jobs, ledger, recorder)
 
     def pods(self) -> dict[str, Pod]:
         pods = [stored.pod for stored in self._pods.by_name.values()] + [row.pod for row in self._pods.rows.values()]

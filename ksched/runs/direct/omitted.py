@@ -38,6 +38,10 @@ class OmittedFieldRead(NeedsFullModel):
     """A plugin has read a field that is right only if the full model makes all writes."""
 
 
+class LeavesTableLoop(NeedsFullModel):
+    """The run needs more than the table loop, but perhaps no more than the rest of the direct path."""
+
+
 def hand_over(reason: str, kind: type[NeedsFullModel] = NeedsFullModel) -> NoReturn:
     """Leave the direct path from within a plugin."""
     _handovers.get([]).append(kind(reason))

@@ -72,16 +72,16 @@ class Submission:
         self.unfinished = len(arrival.run_ns)
 
 
-class _OnFirstUse:
+class OnFirstUse:
     """An attribute of a row that is built when it is first read. ``functools.cached_property`` would take a lock."""
 
-    def __init__(self, build: Callable[[PodRow], Mapping[str, str]]) -> None:
+    def __init__(self, build: Callable[[Any], Any]) -> None:
         self._build = build
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
 
-    def __get__(self, row: PodRow, owner: type) -> Mapping[str, str]:
+    def __get__(self, row: PodRow, owner: type) -> Any:
         value = self._build(row)
         setattr(row, self._name, value)
         return value
@@ -118,8 +118,8 @@ class PodRow(PodView):
     is_current = True
     index = 0
     job = ""
-    plain_labels: Any = _OnFirstUse(_labels_of)
-    plain_annotations: Any = _OnFirstUse(_annotations_of)
+    plain_labels: Any = OnFirstUse(_labels_of)
+    plain_annotations: Any = OnFirstUse(_annotations_of)
     _assumption = None
     _label_key = None
     _start_unit = None
@@ -226,6 +226,9 @@ class PodRow(PodView):
         self._assumption = None
         if annotations:
             self.plain_annotations = {**self.plain_annotations, **annotations}
+        self._note_binding()
+
+    def _note_binding(self) -> None:
         if (job := self.submission.job) is not None:
             job.controller.note_event(job)  # in the order of the bindings, which orders the syncs that follow
 

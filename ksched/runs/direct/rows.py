@@ -24,7 +24,7 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.traces.replaying.replay import Arrival, PodRows
 
 if TYPE_CHECKING:
-    from ksched.runs.builder import AssembledCluster
+    from ksched.runs.direct.cluster import DirectCluster
 
 _MAX_FUTILE = 10
 """Suspensions without progress after which pods become objects, since only those can end a run that is stuck."""
@@ -36,7 +36,7 @@ class Rows(NewRows):
 
     def __init__(
         self,
-        cluster: AssembledCluster,
+        cluster: DirectCluster,
         store: PodStore,
         nodes: Nodes,
         jobs: Jobs,

@@ -109,6 +109,10 @@ class CountedPods:
         """Return :meth:`WorkProgress.head_start` of a pod; None if it is not one of these."""
         return None
 
+    def waiting_specs(self) -> list[SpecInfo]:
+        """List the specs of the pods that have no node, and that :meth:`store_all` leaves counted."""
+        return []
+
 
 class JobLedger:
     """The jobs of one run. The attributes ``on_*`` are lists of listeners."""

@@ -116,7 +116,8 @@ class RunEnd:
         now, ledger = self._kernel.now, self._ledger
         yield self._last_change
         unfinished = [replica for replica in ledger.unsettled if replica.is_open]
-        if not unfinished:
+        counted = ledger.counted_pods.waiting_specs()
+        if not (unfinished or counted):
             return
         yield self._last_node_change
         if any(replica.active is None or replica.active.node for replica in unfinished):
@@ -126,7 +127,7 @@ class RunEnd:
         yield self._cluster.scheduler.next_change() or 0
         waiting = list({compile_spec(pods_of(replica.arrival.objects[0]).spec) for replica in unfinished})
         for feature in self._features:
-            yield feature.busy_until(now, self._last_change, waiting)
+            yield feature.busy_until(now, self._last_change, waiting + counted)
 
     def _reason_to_give_up(self) -> str | None:
         restarts = self._ledger.futile_restarts.most_common(1)
@@ -134,6 +135,8 @@ class RunEnd:
             row, count = restarts[0]
             workload = next(each.arrival.workload for each in self._ledger.open_replicas() if each.row == row)
             problem = f"{workload} was interrupted {count:,} times without progress"
+        elif self._idle_checks >= MAX_IDLE_CHECKS and not self._ledger.unsettled:
+            problem = "jobs were unfinished and none had made progress for more than a day"
         elif self._idle_checks >= MAX_IDLE_CHECKS:
             first = min(self._ledger.unsettled, key=lambda replica: replica.row)
             problem = f"{first.arrival.workload} was unfinished and no job had made progress for more than a day"

@@ -9,7 +9,7 @@ Numbers are stored in an ``array``, strings in :class:`Texts` or, with few disti
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +41,19 @@ def numbers(values: array[int]) -> np.ndarray[tuple[int], np.dtype[Any]]:
     """Return a zero-copy NumPy view; the array cannot grow while the view exists."""
     kind = np.dtype(values.typecode)
     return np.frombuffer(values, dtype=kind) if values else np.zeros(0, dtype=kind)
+
+
+def extend(columns: Iterable[array[Any]], values: np.ndarray[Any, Any]) -> None:
+    """Append the same values to some columns."""
+    for column in columns:
+        column.frombytes(values.astype(column.typecode).tobytes())
+
+
+def distinct_rows(rows: np.ndarray[Any, Any]) -> tuple[dict[Any, int], np.ndarray[Any, Any]]:
+    """Number the distinct rows of a matrix. Return the numbers by row, as a tuple, and the number of each row."""
+    codes: dict[Any, int] = {}
+    of_rows = np.array([codes.setdefault(row, len(codes)) for row in map(tuple, rows.tolist())])
+    return codes, of_rows
 
 
 class Texts:
@@ -105,6 +118,10 @@ class Labels:
     def extend(self, texts: Iterable[str | None]) -> None:
         """Append values in bulk."""
         self.codes.extend(map(self._codes.__getitem__, texts))
+
+    def extend_by_position(self, texts: Sequence[str], positions: np.ndarray[Any, Any]) -> None:
+        """Append ``texts[position]`` for each position."""
+        self.extend(map(texts.__getitem__, positions.tolist()))
 
     def fill(self, text: str | None, count: int) -> None:
         """Append ``count`` copies of a value."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
@@ -32,7 +32,7 @@ from ksched.objects.wellknown import (
     WORKLOAD_ANNOTATION,
 )
 from ksched.runs.jobs.interruptions import NODE_PRESSURE, OUT_OF_MEMORY, PREEMPTION, Interruption, interruption_of
-from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
+from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, distinct_rows, extend, integers, numbers, times
 from ksched.runs.recording.preferences import NodeVersions, Preferences
 from ksched.tables import PodView, SpecInfo
 from ksched.units import SECOND
@@ -92,6 +92,34 @@ class FirstPods(NamedTuple):
     attempts: Ints
 
 
+class CompletedPods(NamedTuple):
+    """Columns of jobs of one pod each, which ran to their end. Times are in us or NEVER.
+
+    ``labels``, ``template`` and ``node`` are positions in ``label_sets``, ``templates`` and ``node_names``.
+    """
+
+    keys: list[str]
+    workloads: list[str]
+    label_sets: Sequence[Mapping[str, str]]
+    labels: Ints
+    templates: Sequence[SpecInfo]
+    template: Ints
+    requests: Mapping[str, Ints]
+    node_names: Sequence[str]
+    node: Ints
+    attempts: Ints
+    run_ns: Ints
+    created_us: Ints
+    started_us: Ints
+    ended_us: Ints
+    deleted_us: Ints
+
+    def requested(self) -> Ints:
+        """Return each pod's millicores, bytes and milli-GPUs, int64[pods, 3]."""
+        gpus = np.array([requested(info)[2] for info in self.templates])[self.template]
+        return np.stack([self.requests[CPU], self.requests[MEMORY], gpus], axis=1)
+
+
 class PodLog:
     """One row per pod, in order of creation. Only existing pods are in the index from uid to row.
 
@@ -131,6 +159,7 @@ class PodLog:
         """Rows of existing pods whose outcome is final."""
         self._node = Labels()
         self._outcome = Labels()
+        self._outcome.code("pending")
         self._reason = Labels()
         self._attempts = array("i")
         self._tried = array("i")
@@ -209,9 +238,49 @@ class PodLog:
             labels = pod.shared_labels
             if labels is not latest:  # the pods of a job come in a row
                 latest = labels
-                keys = labels.keys() - _GENERATED_LABELS
-                text = label_list((key, labels[key]) for key in keys) if keys else ""
+                text = _own_labels(labels)
             self._labels.append(text)
+
+    def count_created(self) -> None:
+        """Count a pod that gets its row from :meth:`add_completed`, as do those of the next two methods."""
+        self._count += 1
+        self.pending += 1
+
+    def count_unschedulable(self) -> None:
+        """Note that a pod has found no node."""
+        self._outcome.code("unschedulable")
+
+    def count_started(self) -> None:
+        """Count a pod that has been bound."""
+        self._outcome.code("scheduled")
+        self.pending -= 1
+        self.running += 1
+        self.scheduled += 1
+
+    def add_completed(self, pods: CompletedPods) -> None:
+        """Fill in the rows of all pods at once."""
+        count = len(pods.keys)
+        self._names.extend(pods.keys)
+        self._workload.extend(pods.workloads)
+        self._job.extend(pods.workloads)
+        self._labels.extend_by_position([_own_labels(labels) for labels in pods.label_sets], pods.labels)
+        self._node.extend_by_position(pods.node_names, pods.node)
+        self._outcome.fill("scheduled", count)
+        self._reason.fill(None, count)
+
+        requests = np.array([self._requests_of(info) for info in pods.templates], dtype=np.int64)[pods.template]
+        requests[:, :3] = pods.requested()
+        requests[:, _Requests._fields.index("disk_b")] = pods.requests[EPHEMERAL_STORAGE]
+        self._codes, codes = distinct_rows(requests)
+        extend([self._requests], codes)
+
+        extend([self._index, self._replica, self._wasted_ns], np.zeros(count))
+        extend([self._attempts], pods.attempts)
+        extend([self._useful_ns], pods.run_ns)
+        extend([self._t_create], pods.created_us)
+        extend([self._t_scheduled, self._t_running], pods.started_us)
+        extend([self._t_finished, self._t_end, self._t_stopped], pods.ended_us)
+        extend([self._t_deleted], pods.deleted_us)
 
     def _grow(self) -> None:
         self._room += _GROWTH
@@ -537,6 +606,11 @@ class PodLog:
 def requested(info: SpecInfo) -> tuple[int, int, int]:
     """Return the millicores, bytes and milli-GPUs that a spec requests."""
     return (info.requests.get(CPU, 0), info.requests.get(MEMORY, 0), info.gpu.total_milli if info.gpu else 0)
+
+
+def _own_labels(labels: Mapping[str, str]) -> str:
+    keys = labels.keys() - _GENERATED_LABELS
+    return label_list((key, labels[key]) for key in keys) if keys else ""
 
 
 def label_list(labels: Iterable[tuple[str, str]]) -> str:

@@ -99,6 +99,11 @@ class PodMetadata:
                 labels[position][MAX_PER_NODE_LABEL] = str(limit)
         return list(zip(labels, annotations, strict=True))
 
+    def label_sets(self, workloads: Rows) -> tuple[Rows, list[dict[str, str]]]:
+        """Return the position of each workload's labels among the distinct ones, and those. Node limits add others."""
+        _, firsts, positions = np.unique(self._set_of[workloads], return_index=True, return_inverse=True)
+        return positions, [self._named(workload)[0] for workload in workloads[firsts].tolist()]
+
     def _named(self, workload: int) -> tuple[dict[str, str], dict[str, str]]:
         """Return the labels, and annotations for texts that are not valid label values."""
         number = self._set_of.item(workload)

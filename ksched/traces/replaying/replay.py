@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 from itertools import chain, pairwise
 from typing import Any, Literal, NamedTuple
 
@@ -22,7 +22,7 @@ from ksched.traces.kubernetes.recorded import Origin, as_recorded, bare_workload
 from ksched.traces.own_columns import own_columns
 from ksched.traces.replaying.dependencies import dependencies
 from ksched.traces.replaying.nodes import cluster_nodes, there_at_start
-from ksched.traces.replaying.pod_metadata import PodMetadata, label_text
+from ksched.traces.replaying.pod_metadata import PodMetadata, label_text, node_limits
 from ksched.traces.replaying.service_identity import DerivedOwners, table_identities
 from ksched.traces.replaying.specs import object_name, priority_classes, shapes_of, us_to_ns
 from ksched.traces.schema import EndState, ReplayMode
@@ -175,13 +175,33 @@ OrderFunction = Callable[[InflateProblem, int], Order]
 """(problem, seed) -> order."""
 
 
+class PlainJobs(NamedTuple):
+    """The arrivals of a replay as columns, if each is a whole job: one pod with a run time, which waits for no other.
+
+    ``rows`` are those of the trace's pods, and ``labels`` the position of each pod's own in ``label_sets``.
+    """
+
+    names: list[str]
+    rows: Array
+    submit_ns: Array
+    run_ns: Array
+    labels: Array
+    label_sets: list[dict[str, str]]
+    is_bare: bool
+
+
+def _no_part(arrivals: slice) -> list[Arrival]:
+    raise LookupError("only a replay by timestamp is built in parts")
+
+
 @dataclass(eq=False, repr=False)
 class Replay:
     """The arrivals of a trace, which create ``pods`` pods. Except in mode inflate, each pass builds them in chunks.
 
     ``awaited`` has the pod count of each workload that others depend on, and ``think_ns`` each workload's least delay
     after its dependencies end. ``node_ranks`` is for :func:`cluster_nodes`. In mode timestamp, ``last_ns()`` is when
-    the last pod would end if none waited. ``owners`` have to exist before the pods, and are not in the trace.
+    the last pod would end if none waited, ``part`` builds some of the arrivals, and ``plain_jobs()`` has all of them
+    as columns if they are that simple. ``owners`` have to exist before the pods, and are not in the trace.
     """
 
     mode: ReplayMode
@@ -193,6 +213,8 @@ class Replay:
     last_ns: Callable[[], int] = lambda: 0
     think_ns: Mapping[int, int] = field(default_factory=dict)
     owners: tuple[KubeObject, ...] = ()
+    part: Callable[[slice], list[Arrival]] = _no_part
+    plain_jobs: Callable[[], PlainJobs | None] = lambda: None
 
     def __len__(self) -> int:
         return self._arrivals
@@ -207,7 +229,9 @@ class Replay:
 
     def changed(self, change: Callable[[Arrival], Arrival]) -> Replay:
         """Return a replay with ``change`` applied to each arrival."""
-        return replace(self, _make=lambda: map(change, self._make()))
+        return replace(
+            self, _make=lambda: map(change, self._make()), part=lambda arrivals: [*map(change, self.part(arrivals))]
+        )
 
 
 def timestamp(
@@ -256,6 +280,8 @@ def timestamp(
         last_ns=groups.last_ns,
         think_ns=dict(zip(work.workload_id[think > 0].tolist(), think[think > 0].tolist(), strict=True)),
         owners=work.derived.objects,
+        part=partial(groups.arrivals, bare=expand == "pods", rows=rows),
+        plain_jobs=cache(partial(groups.plain_jobs, bare=expand == "pods")),
     )
 
 
@@ -588,8 +614,23 @@ class _Submissions:
         """Build the arrivals a chunk at a time, which bounds their memory and keeps this code in the CPU caches."""
         chunk_of = np.cumsum(self._stop - self._start) // _CHUNK
         for begin, end in pairwise([*np.flatnonzero(np.diff(chunk_of, prepend=-1)).tolist(), len(self)]):
-            chunk = slice(begin, end)
-            yield self._arrivals(chunk, self._templates(chunk, bare=bare), rows=rows)
+            yield self.arrivals(slice(begin, end), bare=bare, rows=rows)
+
+    def arrivals(self, chunk: slice, *, bare: bool, rows: bool) -> list[Arrival]:
+        """Build some of the arrivals."""
+        return self._arrivals(chunk, self._templates(chunk, bare=bare), rows=rows)
+
+    def plain_jobs(self, *, bare: bool) -> PlainJobs | None:
+        """Return the arrivals as columns; None unless each is a whole job of one pod, with a name of its own."""
+        work = self.work
+        if work.origins is not None or self._nodes or self.dependencies.after or work.siblings.max() > 1:
+            return None
+        if self._censored.any() or not self._completes.all() or node_limits(work.trace).any():
+            return None
+        names = work.workload_names(self._workload)
+        if len(set(names)) < len(names):
+            return None
+        return PlainJobs(names, self._row, self._time, self._lasts, *work.metadata.label_sets(self._workload), bare)
 
     def _arrivals(self, chunk: slice, contents: _Contents, *, rows: bool) -> list[Arrival]:
         arrivals, after = [], self.dependencies.after

@@ -168,7 +168,7 @@ class Ran(NamedTuple):
     """A pod has run on ``node`` from ``begin`` to ``end``, and done ``work`` (ns). ``alone``: its speed there without
     neighbours, as of the end. ``added``: the part of that time before its work began (ns)."""
 
-    pod: RunningPod
+    pod: PodView
     node: str
     begin: int
     end: int
@@ -297,6 +297,20 @@ class Work:
             del self._gangs[run.gang][uid]
             self._job_speeds.pop(run.gang, None)
             self._keep_step(run.gang)
+
+    def undisturbed_ns(self, pod: PodView, run_ns: int) -> int:
+        """Return how long a bound pod runs, under a model that reads only its identity and its node."""
+        pace = round(self._speed_alone(pod) * UNIT)
+        return (2 * run_ns * UNIT + pace) // (2 * pace)  # the nearest ns
+
+    def end_undisturbed(self, pod: PodView, run_ns: int, began: int) -> None:
+        """Report that such a pod has done its work."""
+        ran = Ran(pod, pod.node_name, began, self._kernel.now, run_ns, self._speed_alone(pod))
+        for listener in self.on_stop:
+            listener(ran)
+
+    def _speed_alone(self, pod: Any) -> float:
+        return self._asked(pod, self._machine(pod.node_name, []), [])
 
     def follow(self, usage: Usage) -> None:
         """Recompute speeds whenever replayed usage changes in a way that the model can notice."""

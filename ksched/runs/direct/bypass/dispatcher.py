@@ -40,7 +40,7 @@ _Placed = list[tuple[PodRow, str, dict[str, str]]]
 """Pods with their nodes and the annotations that binding adds."""
 
 
-class _Route(NamedTuple):
+class Route(NamedTuple):
     """The framework of a spec's pods, whether it has Reserve plugins for them, and whether gangs of them qualify."""
 
     framework: Framework
@@ -67,7 +67,7 @@ class QueueBypass(Dispatcher):
         """Pods of this instant that the queue has not received."""
         self._is_due = False
         self._has_enqueued = False
-        self._routes: Memo[SpecInfo, _Route | None] = Memo()
+        self._routes: Memo[SpecInfo, Route | None] = Memo()
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
         order = first.at["queueSort"][0]
@@ -107,7 +107,7 @@ class QueueBypass(Dispatcher):
                 self._scheduler.queue.add(self._new.popleft(), self._kernel.now)
             self._loop.wake()
 
-    def _route(self, pod: PodView) -> _Route | None:
+    def _route(self, pod: PodView) -> Route | None:
         framework = self._scheduler.frameworks.get(pod.scheduler_name)
         if framework is None:
             return None
@@ -115,7 +115,7 @@ class QueueBypass(Dispatcher):
         if framework.skips_by_template:
             shared = shared.template or shared
         if shared not in self._routes:
-            self._routes[shared] = _route_through(framework, pod)
+            self._routes[shared] = route_through(framework, pod)
         route = self._routes[pod.info] = self._routes[shared]
         return route
 
@@ -212,7 +212,7 @@ class QueueBypass(Dispatcher):
             pods.append(pod)
         return pods
 
-    def _room_for_gang(self, route: _Route, pods: list[PodRow]) -> Int64Array | None:
+    def _room_for_gang(self, route: Route, pods: list[PodRow]) -> Int64Array | None:
         """Return how many of the pods fit on each node. None unless they are a whole gang that is certain to fit."""
         first = pods[0]
         gangs = self._scheduler.objects.gangs
@@ -224,7 +224,7 @@ class QueueBypass(Dispatcher):
             return None
         return room
 
-    def _decide(self, pod: PodRow, route: _Route, row: int | None, placed: _Placed) -> bool:
+    def _decide(self, pod: PodRow, route: Route, row: int | None, placed: _Placed) -> bool:
         """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known.
 
         Return whether other pods may follow without the queue.
@@ -278,7 +278,7 @@ class QueueBypass(Dispatcher):
         self._loop.wake()
 
 
-def _route_through(framework: Framework, pod: PodView) -> _Route | None:
+def route_through(framework: Framework, pod: PodView) -> Route | None:
     """Return None if a plugin takes part in queueing, permitting or binding pods of this spec that are in no gang."""
 
     # A dormant plugin waits for kinds of object that the direct path does not have, so it stays dormant.
@@ -304,4 +304,4 @@ def _route_through(framework: Framework, pod: PodView) -> _Route | None:
     choice = None
     if framework.signature_cache is not None and framework.searches_all:
         choice = DirectChoice(framework, framework.signature_cache)
-    return _Route(framework, choice, bool(reserving), takes_gangs, is_direct)
+    return Route(framework, choice, bool(reserving), takes_gangs, is_direct)

@@ -1,0 +1,134 @@
+"""Decide before a run whether the table loop can replay it. Each function yields the reasons why not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.framework import Framework
+from ksched.framework.decide.uncached import UncachedCalls
+from ksched.framework.protocols import POINTS
+from ksched.framework.shortcuts import PLAIN_VARIABLE, Shortcut
+from ksched.objects import Node, PriorityClass
+from ksched.objects.core.tolerations import NO_EXECUTE
+from ksched.objects.job_identity import POD_GROUP_LABEL
+from ksched.runs.direct.bypass.dispatcher import route_through
+from ksched.runs.direct.cluster import DirectCluster
+from ksched.runs.direct.loop.table_jobs import TableJobs, resource_filter
+from ksched.runs.direct.omitted import LeavesTableLoop
+from ksched.runs.estimates import Estimates
+from ksched.runs.recording.recorder import Recorder
+from ksched.runs.source import Source
+from ksched.tables import WHOLE, PodView
+from ksched.traces.times import observed_span
+
+
+def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> TableJobs:
+    """Return the jobs of a run as columns. Raise LeavesTableLoop if it needs more than the loop."""
+    assert source.replay is not None
+    _require(_run_reasons(cluster, recorder, source))
+    _require(_policy_reasons(cluster.scheduler))
+    plain = source.replay.plain_jobs()
+    if plain is None or any(POD_GROUP_LABEL in labels for labels in plain.label_sets):
+        raise LeavesTableLoop("not every job is one pod with a run time, a name of its own and no dependency")
+    jobs = TableJobs(cluster, source.replay, plain)
+    _require(_job_reasons(cluster, jobs))
+    return jobs
+
+
+def _require(reasons: Iterator[str]) -> None:
+    if (reason := next(reasons, None)) is not None:
+        raise LeavesTableLoop(reason)
+
+
+def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> Iterator[str]:
+    setup = cluster.setup
+    assert setup.replay is not None
+    if not Shortcut.TABLE_LOOP.is_on():
+        yield f"{PLAIN_VARIABLE} is set"
+    if not setup.is_timed:
+        yield f"the mode is {setup.replay['mode']}"
+    if recorder.keeps_decisions:
+        yield "the run stores its decisions"
+    if setup.replay.get("horizon") is not None:
+        yield "the replay has a horizon"
+    if Estimates.model_validate(setup.replay.get("estimates", {})).source == "history":
+        yield "estimates are learned from completed jobs"
+    yield from filter(None, (feature.leaves_table_loop() for feature in cluster.features))
+    if source.node_changes or source.daemons or source.budget_changes:
+        yield "nodes, DaemonSets or budgets come and go"
+    if observed_span(setup.trace()) is not None or not all(
+        type(obj) in (Node, PriorityClass) for obj in source.objects
+    ):
+        yield "the trace has more than jobs and nodes"
+    if any(taint.effect == NO_EXECUTE for node in source.nodes() for taint in node.spec.taints):
+        yield "a node has a NoExecute taint"
+    if not cluster.can_have_rows:
+        yield "the policy needs kubelets or admission for each pod"
+    if cluster.scheduler.cache.table.on_reserve is not None or recorder.pods.on_add:
+        yield "each placement is checked against rules that the policy could break"
+
+
+def _policy_reasons(scheduler: Scheduler) -> Iterator[str]:
+    framework, *others = scheduler.frameworks.values()
+    options = scheduler.queue.options
+    if others:
+        yield "there are several profiles"
+    if not scheduler.state.decides_at_once or scheduler.config.rate_limit:
+        yield "decisions take time"
+    if not (options.pop_from_backoff and options.queueing_hints and options.max_backoff + 1 < options.unschedulable):
+        yield "the scheduling queue is not that of a recent kube-scheduler"
+    if not framework.searches_all or framework.signature_cache is None:
+        yield "the policy samples nodes, places batches or has no cache"
+    if scheduler.jobs is not None:
+        planner = scheduler.jobs.planner
+        if not planner.allocates or any(policy.reads_completed_jobs for policy in planner.policies):
+            yield "a job policy only admits jobs, or reads the completed ones"
+    yield from _plugin_reasons(framework)
+
+
+def _plugin_reasons(framework: Framework) -> Iterator[str]:
+    (order,) = framework.at["queueSort"]
+    if not (order.is_shipped and order.name == "PrioritySort"):
+        yield f"{order.name} sorts the queue"
+    for plugin in framework.at["postFilter"]:
+        if not (plugin.is_shipped and plugin.skips_hopeless_groups):
+            yield f"{plugin.name} has {POINTS['postFilter']}"
+    for plugin in framework.records.values():
+        if plugin.may_skip_by_amounts or (plugin.hooks & {"pod_gone", "pod_ended"} and not plugin.only_gangs):
+            yield f"{plugin.name} skips pods, or follows those that end"
+    for plugin in resource_filter(framework)[1]:
+        if not (plugin.is_shipped and plugin.node_local and plugin.ignores_amounts):
+            yield f"{plugin.name} filters before the resources are compared"
+
+
+def _job_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
+    examples = [template.example for template in jobs.templates]
+    if len({pod.priority for pod in examples}) > 1:
+        yield "jobs have different priorities"
+    for pod in examples:
+        yield from _template_reasons(jobs.framework, pod)
+    if cluster.processes.work is not None and not jobs.run_ns.all():
+        yield "a job without work runs on nodes with speeds"
+    if not jobs.fit_empty_nodes():
+        yield "a job fits on no node"
+
+
+def _template_reasons(framework: Framework, pod: PodView) -> Iterator[str]:
+    if pod.scheduler_name != framework.profile.scheduler_name:
+        yield "pods name another scheduler"
+    if pod.host_ports or pod.info.pod_affinity or pod.spec.topology_spread_constraints or pod.info.volumes:
+        yield "pods have host ports, volumes or rules about other pods"
+    if pod.gpu is not None and pod.gpu.milli < WHOLE:
+        yield "pods share GPUs"
+    if route_through(framework, pod) is None:
+        yield "a plugin takes part in queueing, permitting or binding pods"
+
+    # Where no node has the resources, the loop calls no plugin, so PreFilter must have no say.
+    contents = framework.objects.kinds_seen, False
+    for plugin in UncachedCalls(framework.deciding, pod, {}, contents).pre_filters:
+        if not (plugin.is_shipped and (plugin.node_local or plugin.only_gangs or plugin.skips_unconcerned_pods)):
+            yield f"{plugin.name} has {POINTS['preFilter']}"
+    outcome = framework.evaluation(pod, framework.new_cycle(pod)).pre_filter()
+    if outcome.status is not None or outcome.node_names is not None:
+        yield "pods name their nodes"
