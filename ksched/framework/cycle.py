@@ -417,26 +417,25 @@ class NodeLocalPod(PodView):
     In a :class:`~ksched.framework.Framework` the ``labels`` note which keys are read, which makes them part of it.
     """
 
-    __slots__ = ("_labels", "_origins", "_source", "plugin")
+    __slots__ = ("_labels", "_source", "plugin")
 
-    def __init__(self, pod: PodView, plugin: str, labels: Mapping[str, str]) -> None:
+    def __init__(self, pod: PodView, plugin: str, labels: Mapping[str, str] | None = None) -> None:
         self.info = pod.info
         self.gpu = pod.gpu
         self.plugin = plugin
         self._labels = labels
-        self._origins = pod.plain_annotations
         self._source = pod
         self.namespace = pod.namespace
 
     @property
     def labels(self) -> Mapping[str, str]:
         """The pod's labels; those that are read belong to the signature."""
-        return _WatchedLabels(self._labels) if unknown_names.watches_pods else self._labels
+        return _WatchedLabels(self.plain_labels) if unknown_names.watches_pods else self.plain_labels
 
     @property
     def plain_labels(self) -> Mapping[str, str]:
         """:attr:`labels` for optional keys."""
-        return self._labels
+        return self._source.plain_labels if self._labels is None else self._labels
 
     @property
     def spec(self) -> PodSpec:
@@ -451,7 +450,7 @@ class NodeLocalPod(PodView):
         return cell
 
     def _texts(self) -> Mapping[str, str]:
-        return self._origins
+        return self._source.plain_annotations
 
     def __repr__(self) -> str:
         return f"NodeLocalPod(of {self.plugin})"

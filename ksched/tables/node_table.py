@@ -45,7 +45,7 @@ from ksched.tables.pod_counts import CountColumn, PodCounts, PodSelector, Select
 from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
 from ksched.tables.replica_counts import ReplicaCounts
-from ksched.tables.resource_columns import NONZERO_ROWS, POD_SLOTS, ResourceColumns, packed
+from ksched.tables.resource_columns import NONZERO_ROWS, ResourceColumns, packed
 from ksched.tables.run_times import RunTimes, shown_run_times
 from ksched.tables.volumes import VolumeColumns
 
@@ -85,7 +85,7 @@ class PlacedPod(NamedTuple):
 class _Contribution:
     """What each pod with one spec adds to its node."""
 
-    held: Int64Array
+    held: list[int]
     """Its part of the first rows of the table's ``held``."""
     amounts: list[tuple[int, int]]
     """The same as (row, amount), without zeros."""
@@ -94,6 +94,8 @@ class _Contribution:
     priority: int
     columns: list[NodeTableColumn]
     """The other columns that track it. Most pods concern none, and so pay nothing for them."""
+    array: Int64Array | None = None
+    """``held``, once it has been needed in this form."""
 
 
 class Served(Protocol):
@@ -681,7 +683,10 @@ class NodeTable:
 
     def held_by(self, pod: PodView) -> Int64Array:
         """Return a pod's contribution to the first rows of ``held``, int64[h]; treat it as read-only."""
-        return self._contribution(pod.info).held
+        contribution = self._contribution(pod.info)
+        if contribution.array is None:
+            contribution.array = np.array(contribution.held, dtype=np.int64)
+        return contribution.array
 
     def state_step(self, pod: PodView) -> int:
         """Return what a pod adds to the resource state of its node."""
@@ -695,20 +700,18 @@ class NodeTable:
         return contribution
 
     def _new_contribution(self, info: SpecInfo) -> _Contribution:
-        requests = {NONZERO_ROWS + self.resource_row(resource): amount for resource, amount in info.requests.items()}
         nonzero = info.held_nonzero if self._sidecar_requests else info.held_without_sidecars
-        held = [0] * (max([POD_SLOTS, *requests]) + 1)
-        held[:NONZERO_ROWS] = nonzero[CPU], nonzero[MEMORY]
-        for row, amount in requests.items():
-            held[row] = amount
-        held[POD_SLOTS] += 1
-        return _Contribution(
-            held=np.array(held, dtype=np.int64),
-            amounts=[(row, amount) for row, amount in enumerate(held) if amount],
-            step=packed(held),
-            priority=info.priority,
-            columns=[column for column in self._columns if column.tracks(info)],
-        )
+        held = [nonzero[CPU], nonzero[MEMORY], 1]  # the first resource is the pod's slot
+        for resource, amount in info.requests.items():
+            row = NONZERO_ROWS + self.resource_row(resource)
+            held += [0] * (row + 1 - len(held))
+            held[row] += amount
+        amounts = [(row, amount) for row, amount in enumerate(held) if amount]
+        if info.template is None:
+            columns = [column for column in self._columns if column.tracks(info)]
+        else:  # no column chooses its pods by their amounts
+            columns = self._contribution(info.template).columns
+        return _Contribution(held, amounts, packed(held), info.priority, columns)
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:
         """Return the total contribution of each group of pods, in the form that :meth:`shift` takes."""

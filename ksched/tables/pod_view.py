@@ -106,21 +106,27 @@ class SpecInfo:
 
 
 class LazySpecInfo(SpecInfo):
-    """The data of a ``template`` with other ``requests``. Its spec is built by ``build`` when it is first read."""
+    """The data of a ``template`` with other ``requests``. ``build`` makes its spec when that is first read."""
 
     __slots__ = ("_build",)
+    __setattr__ = object.__setattr__  # type: ignore[assignment]  # a frozen dataclass is slow to build
 
-    def __init__(self, template: SpecInfo, requests: Mapping[str, int], build: Callable[[], PodSpec]) -> None:
+    def __init__(self: Any, template: SpecInfo, requests: Mapping[str, int], build: Callable[[], PodSpec]) -> None:
         nonzero = {name: requests.get(name, default) for name, default in template.nonzero_requests.items()}
-        values = (template.priority, requests, nonzero, nonzero, nonzero, *_after_amounts(template), template, build)
-        for name, value in zip(_LAZY_FIELDS, values, strict=True):
-            object.__setattr__(self, name, value)
+        self._build = build
+        self.template = template
+        self.requests = requests
+        self.nonzero_requests = self.held_nonzero = self.held_without_sidecars = nonzero
+        self.priority = template.priority
+        self.gpu = template.gpu
+        self.scheduler_name = template.scheduler_name
 
     def __getattr__(self, name: str) -> Any:
-        if name != "spec":
+        if name not in _FIELDS:
             raise AttributeError(name)
-        object.__setattr__(self, name, self._build())
-        return self.spec
+        value = self._build() if name == "spec" else getattr(self.template, name)
+        setattr(self, name, value)
+        return value
 
 
 @dataclass(frozen=True, slots=True)
@@ -583,7 +589,6 @@ _assumed: IdentityCache[Pod, PodView] = IdentityCache()
 _unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
 """The latest compiled spec without a node, by its containers, which its bound copies share."""
 _FIELDS = [field.name for field in fields(SpecInfo) if field.name != "template"]
-_LAZY_FIELDS = (*_FIELDS[1:], "template", "_build")
 _after_spec = attrgetter(*_FIELDS[1:])
 _after_amounts = attrgetter(*_FIELDS[_FIELDS.index("tolerations") :])
 

@@ -15,7 +15,6 @@ _FIXED_RESOURCES = (PODS, CPU, MEMORY, EPHEMERAL_STORAGE)
 """First, and side by side, since nearly every pod requests them: a slice reads them without a copy."""
 NONZERO_ROWS = 2
 """Rows of ``held`` before those of the resources."""
-POD_SLOTS = NONZERO_ROWS + _FIXED_RESOURCES.index(PODS)
 _FIELD_BITS = 64
 _SIZE_MASK = (1 << _FIELD_BITS) - 1
 _TOP_BIT = 1 << (_FIELD_BITS - 1)
@@ -62,7 +61,12 @@ class ResourceColumns(NodeTableColumn):
 
 def packed(held: Iterable[int]) -> int:
     """Return what a pod adds to a state, given its contribution to the rows of ``NodeTable.held``."""
-    return sum(amount << _FIELD_BITS * field for field, amount in enumerate(held, start=1))
+    state = 0
+    shift = 0
+    for amount in held:
+        shift += _FIELD_BITS
+        state += amount << shift
+    return state
 
 
 class ResourceStates:

@@ -17,13 +17,16 @@ from ksched.framework.decide.totals import StateTotals
 from ksched.framework.shortcuts import Shortcut, disabled_shortcuts
 from ksched.runs import drivers, unobserved
 from ksched.runs.direct.bypass.dispatcher import QueueBypass
+from ksched.runs.direct.loop.table_loop import TableLoop
 from ksched.runs.direct.rows import Rows
 
 from .features import FEATURES, draw_scenario
 from .paths import run
+from .test_table_loop import draw_run
 
 WITNESSES = {
     Shortcut.DIRECT_PATH: (Rows, "start"),
+    Shortcut.TABLE_LOOP: (TableLoop, "_start"),
     Shortcut.QUEUE_BYPASS: (QueueBypass, "_place_next"),
     Shortcut.SIGNATURE_CACHE: (StateTotals, "refresh"),
     Shortcut.BULK_RETRIES: (SchedulingQueue, "fail_next"),
@@ -35,6 +38,8 @@ WITNESSES = {
 
 
 def contended_run(shortcut, seed, folder):
+    if shortcut is Shortcut.TABLE_LOOP:
+        return draw_run(seed, folder)
     scenario = draw_scenario(seed, [[], ["gangs", "coscheduling"], ["no_decisions"], ["gpus"]][seed % 4])
     FEATURES["backlog"].apply(scenario, Random(seed))
     if shortcut is Shortcut.SKIPPED_PLANS:

@@ -125,7 +125,7 @@ Evaluation: TypeAlias = PlainEvaluation
 
 def node_local_args(plugin: str, pod: PodView) -> CallArgs:
     """Return the cycle and the pod for a call of a node-local plugin whose results are not cached."""
-    return NodeLocalCycle(plugin), NodeLocalPod(pod, plugin, pod.plain_labels)
+    return NodeLocalCycle(plugin), NodeLocalPod(pod, plugin)
 
 
 def always_filters(plugin: PluginRecord) -> bool:

@@ -27,7 +27,7 @@ from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.framework.plugin_record import PluginRecord
-from ksched.tables import ALL_GROUPS, USAGE, NodeTable, NodeView, PodView
+from ksched.tables import ALL_GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows
 
@@ -110,6 +110,21 @@ class SignatureEntry(CachedResults):
         # Changes that no score followed, because the pod fitted nowhere, are not added up.
         self._unscored = None if self._unscored_groups else feasible
         self._unscored_groups |= moved
+
+    def is_indifferent(self) -> bool:
+        """Return whether the verdicts are current although pods have moved, and the scores of all nodes are equal."""
+        node, _, images = self._watermark.positions
+        if node != self.table.logs[NODE].position or images != self.table.logs[IMAGES].position:
+            return False
+        for column in self.columns:
+            if column.groups & USAGE:
+                return False
+        for part in self.parts:
+            if part.constant is None or self._unscored_groups & ~USAGE:
+                return False
+            if part.column.groups & USAGE or not part.column.uniform:
+                return False
+        return True
 
     def _filter_all(self) -> None:
         self.first = self._first_verdicts(slice(None), self.table.n)

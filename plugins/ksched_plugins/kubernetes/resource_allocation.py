@@ -19,6 +19,7 @@ from ksched.tables.arrays import Int64Array
 from ksched_plugins.plugin_args import PluginArgs
 
 NATIVE_RESOURCES = (CPU, MEMORY, EPHEMERAL_STORAGE)
+_NATIVE = frozenset(NATIVE_RESOURCES)
 _DEFAULTED = (CPU, MEMORY)
 _FEW = 64
 _EXACT = 1 << 46
@@ -58,20 +59,20 @@ def pod_share(resources: tuple[ResourceSpec, ...], pod: PodView, *, with_default
     ``with_defaults``: cpu and memory count 100m and 200 MiB for containers that request none. An extended resource
     the pod does not request is left out with its weight.
     """
-    counted = []
+    names = []
+    amounts = []
+    weights = []
     for resource in resources:
         name = resource.name
         defaulted = with_defaults and name in _DEFAULTED
         added = pod.nonzero_requests[name] if defaulted else pod.request(name)
         if name in NATIVE_RESOURCES or (added and is_scalar(name)):
-            counted.append((name, added, resource.weight))
-    return PodShare(
-        tuple(name for name, _, _ in counted),
-        np.array([[added] for _, added, _ in counted], dtype=np.int64).reshape(-1, 1),
-        np.array([[weight] for _, _, weight in counted], dtype=np.int64).reshape(-1, 1),
-        sum(weight for _, _, weight in counted),
-        any(name not in NATIVE_RESOURCES for name, _, _ in counted),
-    )
+            names.append(name)
+            amounts.append(added)
+            weights.append(resource.weight)
+    added_and_weights = np.array([amounts, weights], dtype=np.int64)[:, :, np.newaxis]
+    has_extended = not _NATIVE.issuperset(names)
+    return PodShare(tuple(names), added_and_weights[0], added_and_weights[1], sum(weights), has_extended)
 
 
 class Amounts(NamedTuple):
@@ -100,7 +101,7 @@ def percent(part: Int64Array, whole: Int64Array) -> Int64Array:
     Processors divide doubles several times faster than integers, so many are divided as doubles where that is exact.
     """
     hundredfold = part * 100
-    if part.size > _FEW and whole.max() <= _EXACT:
+    if part.size > _FEW and whole.item(whole.argmax()) <= _EXACT:
         return (hundredfold / whole).astype(np.int64)
     quotient: Int64Array = hundredfold // whole
     return quotient

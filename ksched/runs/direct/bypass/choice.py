@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import Any
 
 import numpy as np
 
@@ -16,10 +17,12 @@ from ksched.framework.decide.templates import with_free_amounts
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.framework import Framework
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import Int64Array, IntArray
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 from ksched.tables.changes import Rows
 
 NewCycle = Callable[[Framework, PodView], Cycle]
+WithRoom = Callable[[Any], BoolArray]
+"""Marks the nodes that have the resources for a pod."""
 
 
 class DirectChoice:
@@ -56,17 +59,18 @@ class DirectChoice:
                 return None
         return calls
 
-    def row(self, pod: PodView, new_cycle: NewCycle) -> int | None:
+    def row(self, pod: PodView, new_cycle: NewCycle, with_room: WithRoom | None = None) -> int | None:
         """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle.
 
-        ``new_cycle`` is called if Score plugins are. None is returned before any that keeps state.
+        ``new_cycle`` is called if Score plugins are. None is returned before any that keeps state. ``with_room``
+        replaces the comparison of the pod's requests with the free resources.
         """
         if self._check is not None and self._check.is_due:
             return None
         if self._effects is not None and self._effects.samples(pod):
             return None
         if self._cache.is_rare(pod):
-            tied = self._best_by_template(pod, new_cycle)
+            tied = self._best_by_template(pod, new_cycle, with_room)
         else:
             tied = self._best_by_signature(pod, new_cycle)
         if tied is None:
@@ -108,23 +112,28 @@ class DirectChoice:
         rows = (state.totals >= 0).nonzero()[0]
         return self._best_with_scores(calls, args, rows, state.totals.take(rows))
 
-    def _best_by_template(self, pod: PodView, new_cycle: NewCycle) -> Rows | None:
+    def _best_by_template(self, pod: PodView, new_cycle: NewCycle, with_room: WithRoom | None) -> Rows | None:
         """Return the best rows, from the results for the pod's template and a comparison of its amounts."""
         entry = self._templates.entry(pod)
         calls = self._calls_without_cycle(entry, pod)
         if calls is None:
             return None
 
-        entry.filter()
+        is_indifferent = entry.is_indifferent()
+        if not is_indifferent:
+            entry.filter()
         feasible = entry.feasible
-        for plugin in calls.resource_filters:
-            feasible = with_free_amounts(self._table, feasible, plugin.call("required_resources", pod))
+        if with_room is not None and len(calls.resource_filters) == 1:
+            feasible = feasible & with_room(pod)
+        else:
+            for plugin in calls.resource_filters:
+                feasible = with_free_amounts(self._table, feasible, plugin.call("required_resources", pod))
         rows = feasible.nonzero()[0]
         if not len(rows) or self._framework.verdicts.has_errors:
             return None
 
         self._cache.count_use(pod)
-        totals = entry.score(feasible).totals if entry.parts else None
+        totals = entry.score(feasible).totals if entry.parts and not is_indifferent else None
         return self._best_with_scores(calls, (new_cycle(self._framework, pod), pod), rows, totals)
 
     def _best_with_scores(

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Framework
+from ksched.framework.decide.plain import PlainEvaluation
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.protocols import POINTS
 from ksched.framework.shortcuts import PLAIN_VARIABLE, Shortcut
@@ -57,9 +58,8 @@ def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> 
     yield from filter(None, (feature.leaves_table_loop() for feature in cluster.features))
     if source.node_changes or source.daemons or source.budget_changes:
         yield "nodes, DaemonSets or budgets come and go"
-    if observed_span(setup.trace()) is not None or not all(
-        type(obj) in (Node, PriorityClass) for obj in source.objects
-    ):
+    has_other_objects = any(type(obj) not in (Node, PriorityClass) for obj in source.objects)
+    if has_other_objects or observed_span(setup.trace()) is not None:
         yield "the trace has more than jobs and nodes"
     if any(taint.effect == NO_EXECUTE for node in source.nodes() for taint in node.spec.taints):
         yield "a node has a NoExecute taint"
@@ -129,6 +129,6 @@ def _template_reasons(framework: Framework, pod: PodView) -> Iterator[str]:
     for plugin in UncachedCalls(framework.deciding, pod, {}, contents).pre_filters:
         if not (plugin.is_shipped and (plugin.node_local or plugin.only_gangs or plugin.skips_unconcerned_pods)):
             yield f"{plugin.name} has {POINTS['preFilter']}"
-    outcome = framework.evaluation(pod, framework.new_cycle(pod)).pre_filter()
+    outcome = PlainEvaluation(framework.deciding, pod, framework.new_cycle(pod)).pre_filter()
     if outcome.status is not None or outcome.node_names is not None:
         yield "pods name their nodes"

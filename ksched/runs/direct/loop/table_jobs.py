@@ -118,10 +118,15 @@ class TableJobs:
         free: Int64Array = table.allocatable[rows, nodes] - table.requested[rows, nodes]
         return free
 
-    def fits_somewhere(self, job: int) -> bool:
-        """Return whether a node that a job may use has its resources free."""
-        has_enough = np.logical_and.reduce(self._free(slice(self._table.n)) >= self._needs[:, job : job + 1])
-        return bool(np.count_nonzero(has_enough & self._allowed[self._template.item(job)]))
+    def nodes_with_room(self, pod: TablePod) -> BoolArray:
+        """Mark the nodes that have a pod's resources free."""
+        needs = self._needs[:, pod.number : pod.number + 1]
+        has_room: BoolArray = np.logical_and.reduce(self._free(slice(self._table.n)) >= needs)
+        return has_room
+
+    def fits_somewhere(self, pod: TablePod) -> bool:
+        """Return whether a pod may use one of those."""
+        return bool(np.count_nonzero(self.nodes_with_room(pod) & self._allowed[self._template.item(pod.number)]))
 
     def fit_on(self, jobs: IntArray, row: int) -> BoolArray:
         """Mark those of some jobs that may use a node, and for which it has the resources free."""

@@ -1,8 +1,8 @@
 """Replay a plain job table: jobs arrive, find a node or wait, run, and end.
 
 The kernel calls three steps, in this order within an instant: :meth:`TableLoop._finish` for each job that ends,
-:meth:`TableLoop._submit_due` for those that arrive, and :meth:`TableLoop._schedule`. They write to one array per fact. The
-result tables are built from those after the run.
+:meth:`TableLoop._submit_due` for those that arrive, and :meth:`TableLoop._schedule`. They write to one array per fact.
+The result tables are built from those after the run.
 """
 
 from __future__ import annotations
@@ -109,7 +109,9 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         else:
             self._end.expected -= 1
             self._end.all_arrived()
-        if self._new:
+        if self._new and self.kernel.comes_next(SCHEDULE):  # which saves an event
+            self._schedule()
+        elif self._new:
             self._request_turn()
 
     def _schedule(self) -> None:
@@ -163,7 +165,9 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         """Filter and score the nodes for a pod, and reserve the best. Return whether there was one."""
         pod.earlier_attempts = self._waiting.attempts.item(pod.number)
         framework, choice, reserves, _, is_direct = self._route(pod)
-        row = choice.row(pod, self._new_cycle) if choice is not None and is_direct else None
+        row = None
+        if choice is not None and is_direct:
+            row = choice.row(pod, self._new_cycle, self._jobs.nodes_with_room)
         cycle = self._new_cycle(framework, pod) if row is None or reserves else None
         node = self._table.node_names[row] if row is not None else self._run_cycle(pod, cycle)
         if node is None:
@@ -181,9 +185,9 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         return True
 
     def _run_cycle(self, pod: TablePod, cycle: Any) -> str | None:
-        """Run a whole scheduling cycle, unless no node has the resources. Return the node, or note why there is none."""
+        """Run a whole scheduling cycle, unless no node has the resources. Return the node, or note the cause."""
         framework = self._framework
-        lacks_resources = not self._jobs.fits_somewhere(pod.number)
+        lacks_resources = not self._jobs.fits_somewhere(pod)
         is_sampled = cycle.attempt == 1 and framework.effects is not None and framework.effects.samples(pod)
         if lacks_resources and not is_sampled:
             plugins = self._jobs.plugins_of_shortage(pod.number)
@@ -226,8 +230,7 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         now = self.kernel.now
         job = pod.number
         pod.bind(node, {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}, now)
-        if self._scheduler.jobs is not None:
-            self._events.rows_bound([pod])
+        self._events.rows_bound([pod])
         run_ns = self._jobs.run_ns.item(job)
         if self._work is not None:
             run_ns = self._work.undisturbed_ns(pod, run_ns)
@@ -261,9 +264,11 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
             self.kernel.call_at(self.kernel.now, self._schedule, priority=SCHEDULE)
 
     def _request_periodic_retry(self) -> None:
-        if self._periodic_retry is None or not self._periodic_retry.pending:
-            if (due := self._waiting.next_periodic_retry()) is not None:
-                self._periodic_retry = self.kernel.call_at(due, self._request_turn, priority=SCHEDULE)
+        if self._periodic_retry is not None and self._periodic_retry.pending:  # it can only be too early
+            return
+        due = self._waiting.next_periodic_retry()
+        if due is not None:
+            self._periodic_retry = self.kernel.call_at(due, self._request_turn, priority=SCHEDULE)
 
     # -- the end of the run ---------------------------------------------------------------------------------
 

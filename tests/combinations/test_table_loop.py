@@ -1,0 +1,258 @@
+"""The table loop gives the tables of the full model, on random job tables with every kind of policy that it covers."""
+
+import csv
+import warnings
+from random import Random
+from unittest.mock import patch
+
+import pytest
+import yaml
+
+from ksched.experiments import load_experiment
+from ksched.experiments.plan import make_plan
+from ksched.runs import drivers
+
+from .paths import differences, run
+
+LOOPED = "the table loop covers the run"
+PLUGINS = '''
+import numpy as np
+from ksched.framework import BestOnlyNormalizer, MinMaxNormalizer, Status
+
+
+class FreeMemory:
+    name = "FreeMemory"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return nodes.free("memory") / nodes.allocatable("memory")
+
+
+class Weighted:
+    name = "Weighted"
+    node_local = True
+    normalizer = MinMaxNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return nodes.column("pue") * pod.column("weight") - nodes.free("cpu") / 1000
+
+
+class Fastest:
+    name = "Fastest"
+    normalizer = MinMaxNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return -nodes.run_time(pod)
+
+
+class Witness:
+    """Records all that it can see, and draws its scores."""
+
+    name = "Witness"
+
+    def score(self, cycle, pod, nodes):
+        return (cycle.random(np.arange(len(nodes))) % 3).astype(int)
+
+    def reserve(self, cycle, pod, node_name):
+        others = cycle.cluster.pods()
+        cycle.record(
+            attempt=cycle.attempt,
+            own=str((pod.name, pod.uid, pod.job, pod.owner, pod.user, pod.deadline_s, pod.estimated_run_s)),
+            metadata=str((sorted(pod.labels.items()), sorted(pod.annotations.items()))),
+            spec=str((pod.spec.to_dict(), pod.limits, pod.pod.metadata.creation_timestamp)),
+            others=str(sorted((other.key, other.node_name, other.device_indices) for other in others)),
+            ran_s=float(cycle.running.ran_s.sum()),
+        )
+
+
+class TwoPerNode:
+    name = "TwoPerNode"
+    node_local = True
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.requested("pods") < 2
+
+
+class Moody:
+    """Its verdicts depend on the attempt and the time, so every retry has to be made."""
+
+    name = "Moody"
+
+    def filter(self, cycle, pod, nodes):
+        return np.full(len(nodes), cycle.random() % 4 > 0 or cycle.now % 7 == 3)
+
+
+class CleanOnly:
+    name = "CleanOnly"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.signal("carbon") < 250
+
+
+class Impatient:
+    name = "Impatient"
+
+    def filter(self, cycle, pod, nodes):
+        cycle.retry_after(3)
+        return np.full(len(nodes), cycle.attempt > 1)
+
+
+class Nosy:
+    name = "Nosy"
+
+    def score(self, cycle, pod, nodes):
+        return np.arange(len(nodes)) % (len(cycle.queue) + 1)
+
+
+class Never:
+    name = "Never"
+
+    def filter(self, cycle, pod, nodes):
+        return np.full(len(nodes), pod.job != "job-3")
+
+
+class Refusing:
+    name = "Refusing"
+
+    def reserve(self, cycle, pod, node_name):
+        return Status.unschedulable("not yet") if cycle.attempt == 1 else None
+
+
+class Preparing:
+    name = "Preparing"
+
+    def pre_filter(self, cycle, pod):
+        return None
+
+    def filter(self, cycle, pod, nodes):
+        return np.ones(len(nodes), bool)
+'''
+SCORES = [{}, "MostAllocated", "BestFit", "own.py:FreeMemory", "own.py:Weighted", "own.py:Fastest", "own.py:Witness"]
+FILTERS = ["own.py:TwoPerNode", "own.py:Moody", "own.py:CleanOnly"]
+ORDERS = ["fcfs", "sjf", "edf", "backfill-oracle", "mct"]
+
+
+def draw_tables(rng):
+    """Draw jobs and nodes whose sizes and times are small multiples of a unit, so that fits are exact and events tie."""
+    has_gpus, has_selectors, has_speeds = (rng.random() < 0.3 for _ in range(3))
+    is_distinct = rng.random() < 0.3
+    tick = rng.choice([0.25, 1, 1, 30, 150])
+    nodes = []
+    for number in range(rng.randint(2, 5)):
+        node = {"name": f"n{number}", "cpu_milli": 4000 if number < 2 else rng.choice([2000, 4000, 8000])}
+        node |= {"memory_mib": 8192, "pue": rng.choice([1.1, 1.5]), "disk_type": ["ssd", "hdd"][number % 2]}
+        if has_gpus:
+            node["gpus"] = 2 if number < 2 else rng.choice([0, 4])
+        if has_selectors:
+            node["taints"] = "team=a:NoSchedule" if number == 2 else rng.choice(["", "old=yes:PreferNoSchedule"])
+        if has_speeds:
+            node["speed"] = rng.choice([0.5, 1, 3])
+        nodes.append(node)
+    jobs = []
+    submit = 0
+    for number in range(rng.randint(10, 40)):
+        submit += tick * rng.choice([0, 0, 1, 1, 2, 5])
+        run_s = tick * rng.choice([0 if rng.random() < 0.3 and not has_speeds else 1, 1, 2, 3, 8, 20])
+        job = {"job": f"job-{number}", "submit_s": submit, "run_s": run_s, "deadline_s": submit + rng.randint(1, 900)}
+        job["cpu_milli"] = rng.choice([1000, 2000, 4000])
+        job["memory_mib"] = rng.choice([2048, 4096, 8192]) - is_distinct * rng.choice([0, 0, rng.randrange(999)])
+        job |= {"user": rng.choice("ab"), "weight": rng.randint(1, 3)}
+        if has_gpus:
+            job["gpus"] = rng.choice([0, 1, 2])
+        if has_selectors:
+            job["node_selector"] = rng.choice(["", "", "disk_type=ssd", "disk_type=hdd"])
+            job["tolerations"] = rng.choice(["", "team=a:NoSchedule"])
+        jobs.append(job)
+    signals = [
+        {"time_s": step * 11 * tick, "carbon": rng.choice([100, 300]) if step % 3 else 90} for step in range(400)
+    ]
+    return {"jobs": jobs, "nodes": nodes, "signals": signals}
+
+
+def plan_run(folder, tables, policy, *, seed=1, replay=(), **keys):
+    folder.mkdir(exist_ok=True)
+    (folder / "own.py").write_text(PLUGINS)
+    for name, rows in tables.items():
+        with (folder / f"{name}.csv").open("w", newline="") as file:
+            writer = csv.DictWriter(file, rows[0])
+            writer.writeheader()
+            writer.writerows(rows)
+    trace = {"jobs": "jobs.csv", "nodes": "nodes.csv", "signals": ["signals.csv"]}
+    trace["replay"] = {"decisions": "none", "estimates": "run-time", **dict(replay)}
+    experiment = {"name": "loop", "trace": trace, "axes": {"policy": {"p": policy}, "seed": [seed]}, **keys}
+    (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment))
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        (spec,) = make_plan(load_experiment(folder / "experiment.yaml")).selected
+    return spec
+
+
+def draw_run(seed, folder):
+    rng = Random(seed)
+    tables = draw_tables(rng)
+    names = [rng.choice(SCORES)]
+    kind = seed % 3
+    if kind:
+        names.append(rng.choice(FILTERS if kind == 1 else ORDERS))
+    policy = "+".join(filter(None, names)) or {}
+    return plan_run(folder, tables, policy, seed=seed, replay={"expand": rng.choice(["workloads", "pods"])})
+
+
+@pytest.fixture(autouse=True)
+def few_samples():
+    with patch.object(drivers, "SAMPLES", 10):
+        yield
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [range(24), pytest.param(range(24, 200), marks=pytest.mark.release)], ids=str)
+def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path):
+    reasons = []
+    longest_wait_s = 0
+    for seed in seeds:
+        spec = draw_run(seed, tmp_path / str(seed))
+        output = run(spec)
+        assert list(differences(spec, output)) == [], seed
+        reasons.append(output.path_reason)
+        if output.path_reason == LOOPED:
+            longest_wait_s = max(longest_wait_s, *output.tables["replicas"]["wait_s"].to_pylist())
+    assert reasons.count(LOOPED) > 0.8 * len(seeds), set(reasons)
+    assert longest_wait_s > 600
+
+
+def plain_tables(**first_job):
+    jobs = [{"job": f"job-{n}", "submit_s": n, "run_s": 10, "cpu_milli": 2000, "priority": 0} for n in range(8)]
+    jobs[0] |= first_job
+    nodes = [{"name": f"n{n}", "cpu_milli": 2000} for n in range(2)]
+    return {"jobs": jobs, "nodes": nodes, "signals": [{"time_s": 0, "carbon": 1}, {"time_s": 9000, "carbon": 2}]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("policy", "first_job", "keys", "reason"),
+    [
+        ("own.py:Impatient", {}, {}, "retry_after"),
+        ("own.py:Nosy", {}, {}, "cycle.queue"),
+        ("own.py:Never", {}, {}, "never starts"),
+        ("own.py:Refusing", {}, {}, "Reserve"),
+        ("own.py:Preparing", {}, {}, "Preparing has pre_filter"),
+        (
+            {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"preempt": True}}},
+            {"run_s": 99},
+            {},
+            "stops",
+        ),
+        ({}, {"priority": 5}, {}, "priorities"),
+        ({}, {"cpu_milli": 2001}, {}, "fits on no node"),
+        ({}, {}, {"replay": {"decisions": "all"}}, "decisions"),
+        ({}, {}, {"replay": {"horizon": "15s"}}, "horizon"),
+        ({}, {}, {"cluster": {"kubernetes": "1.30"}}, "queue"),
+        ({}, {}, {"job_overheads": {"start": "1s"}}, "job_overheads"),
+    ],
+)
+def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, keys, reason, tmp_path):
+    spec = plan_run(tmp_path, plain_tables(**first_job), policy, **keys)
+    output = run(spec)
+    assert output.path == "direct" and output.path_reason.startswith("not in the table loop")
+    assert reason in output.path_reason
+    assert list(differences(spec, output)) == []
