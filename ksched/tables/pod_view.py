@@ -109,7 +109,7 @@ class LazySpecInfo(SpecInfo):
     """The data of a ``template`` with other ``requests``. ``build`` makes its spec when that is first read."""
 
     __slots__ = ("_build",)
-    __setattr__ = object.__setattr__  # type: ignore[assignment]  # a frozen dataclass is slow to build
+    __setattr__ = object.__setattr__  # a frozen dataclass is slow to build
 
     def __init__(self: Any, template: SpecInfo, requests: Mapping[str, int], build: Callable[[], PodSpec]) -> None:
         nonzero = {name: requests.get(name, default) for name, default in template.nonzero_requests.items()}

@@ -1,7 +1,9 @@
-"""Cost of a replayed pod with few and with distinct requests, and with a decision time.
+"""Cost of a replayed pod with few and with distinct requests, with a decision time, and with speeds.
 
 pytest tests/benchmarks/test_distinct_requests.py --benchmark-timer=time.process_time --benchmark-columns=mean
 """
+
+import time
 
 import numpy as np
 import pandas as pd
@@ -28,6 +30,8 @@ CASES = {
     "default": ({}, 100, UNSTORED),
     "stored-decisions": ({}, 100, {}),
     "long-queue": ({}, 30, UNSTORED),
+    "own-score-long-queue": (MostFreeMemory, 30, UNSTORED),
+    "bare-pods": ({}, 100, {"replay": {"decisions": "none", "expand": "pods"}}),
     "job-policy": ("ShortestJobFirst", 30, UNSTORED),
     "decision-time": ({}, 100, UNSTORED | {"cluster": {"scheduler": {"decision": "3s"}}}),
 }
@@ -57,3 +61,31 @@ def test_replay(benchmark, case, is_distinct):
     pods = 50 if benchmark.disabled else PODS
     result = benchmark.pedantic(replay, (pods,), rounds=1)
     assert (result.table("jobs")["state"] == "completed").sum() == pods
+
+
+def cpu_per_job(benchmark, jobs, nodes, policy, **keys):
+    """Replay a table once, and note the CPU time of a job in microseconds."""
+
+    def replay(table):
+        began = time.process_time()
+        result = ksched.evaluate({"p": policy}, table, nodes=nodes, jobs=1, progress=False, **UNSTORED, **keys)
+        benchmark.extra_info["us_per_job"] = round(1e6 * (time.process_time() - began) / len(table))
+        return result
+
+    replay(jobs[:20])  # imports
+    result = benchmark.pedantic(replay, (jobs,), rounds=1)
+    assert (result.table("jobs")["state"] == "completed").sum() == len(jobs)
+
+
+@pytest.mark.parametrize("count", [50_000, 500_000])
+def test_growth(benchmark, count):
+    nodes = pd.DataFrame({"name": ["n"], "count": 100, "cpu": 32, "mem_gb": 128})
+    cpu_per_job(benchmark, jobs_of(50 if benchmark.disabled else count, True), nodes, MostFreeMemory)
+
+
+@pytest.mark.parametrize("has_speeds", [False, True], ids=["equal-nodes", "speeds"])
+def test_node_speeds(benchmark, has_speeds):
+    nodes = pd.DataFrame({"name": ["slow", "fast"], "count": 50, "cpu": 32, "mem_gb": 128})
+    if has_speeds:
+        nodes["speed"] = [0.8, 1.25]
+    cpu_per_job(benchmark, jobs_of(50 if benchmark.disabled else 20_000, True), nodes, {})

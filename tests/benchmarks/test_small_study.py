@@ -1,4 +1,4 @@
-"""Cost of a first comparison: one score on 150 jobs, with default settings and one worker.
+"""Cost of a first comparison: one score on 150 or 3,000 jobs that queue, with default settings and one worker.
 
     pytest tests/benchmarks/test_small_study.py --benchmark-columns=mean
 
@@ -7,6 +7,7 @@ The command runs in its own process, since imports are part of its cost. ``extra
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -14,9 +15,9 @@ from pathlib import Path
 
 import numpy as np
 import pandas as pd
+import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
-JOBS = 150
 POLICY = """from ksched.framework import BestOnlyNormalizer
 
 class Mine:
@@ -28,14 +29,14 @@ class Mine:
 """
 
 
-def write_inputs(folder: Path) -> None:
+def write_inputs(folder: Path, count: int, gap_s: float) -> None:
     rng = np.random.default_rng(1)
     jobs = {
-        "job": range(JOBS),
-        "cpu": rng.choice([1, 2, 4, 8, 12], JOBS),
-        "mem_gb": rng.choice([2, 8, 24], JOBS),
-        "run": 1 + rng.lognormal(6, 1, JOBS).astype(int),
-        "submit": rng.exponential(23, JOBS).cumsum().astype(int),
+        "job": range(count),
+        "cpu": rng.choice([1, 2, 4, 8, 12], count),
+        "mem_gb": rng.choice([2, 8, 24], count),
+        "run": 1 + rng.lognormal(6, 1, count).astype(int),
+        "submit": rng.exponential(gap_s, count).cumsum().astype(int),
     }
     nodes = {"name": [f"n{i}" for i in range(8)], "cpu": 16, "mem_gb": 64}
     pd.DataFrame(jobs).to_csv(folder / "jobs.csv", index=False)
@@ -51,11 +52,15 @@ def run_command(folder: Path, arguments: str) -> float:
     return after.children_user + after.children_system - before.children_user - before.children_system
 
 
-def test_small_study(benchmark: BenchmarkFixture, tmp_path: Path) -> None:
-    write_inputs(tmp_path)
+@pytest.mark.parametrize(("count", "gap_s"), [(150, 23), (3000, 30)])
+def test_small_study(benchmark: BenchmarkFixture, tmp_path: Path, count: int, gap_s: float) -> None:
+    if benchmark.disabled and count > 150:
+        pytest.skip("the smaller study covers the same code")
+    write_inputs(tmp_path, count, gap_s)
     run_command(tmp_path, "traces import jobs.csv --nodes nodes.csv -o trace")
     # A second round would reuse the runs.
     cpu_s = benchmark.pedantic(run_command, (tmp_path, "compare trace --policy mine.py -j 1 -o out"), rounds=1)
     benchmark.extra_info["cpu_s"] = round(cpu_s, 1)
-    # Three policies replay the trace and 12 draws of it.
-    assert len(list(tmp_path.glob("out/runs/*/run.json"))) == 3 * 13
+    facts = [json.loads(file.read_text(encoding="utf-8")) for file in tmp_path.glob("out/runs/*/run.json")]
+    benchmark.extra_info["runs"] = len(facts)
+    assert {run["path_reason"] for run in facts} == {"the table loop covers the run"}

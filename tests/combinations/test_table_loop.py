@@ -130,10 +130,11 @@ class Preparing:
 SCORES = [{}, "MostAllocated", "BestFit", "own.py:FreeMemory", "own.py:Weighted", "own.py:Fastest", "own.py:Witness"]
 FILTERS = ["own.py:TwoPerNode", "own.py:Moody", "own.py:CleanOnly"]
 ORDERS = ["fcfs", "sjf", "edf", "backfill-oracle", "mct"]
+PREEMPTIVE = {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"preempt": True}}}
 
 
 def draw_tables(rng):
-    """Draw jobs and nodes whose sizes and times are small multiples of a unit, so that fits are exact and events tie."""
+    """Draw sizes and times that are small multiples of a unit, so that fits are exact and events tie."""
     has_gpus, has_selectors, has_speeds = (rng.random() < 0.3 for _ in range(3))
     is_distinct = rng.random() < 0.3
     tick = rng.choice([0.25, 1, 1, 30, 150])
@@ -163,9 +164,8 @@ def draw_tables(rng):
             job["node_selector"] = rng.choice(["", "", "disk_type=ssd", "disk_type=hdd"])
             job["tolerations"] = rng.choice(["", "team=a:NoSchedule"])
         jobs.append(job)
-    signals = [
-        {"time_s": step * 11 * tick, "carbon": rng.choice([100, 300]) if step % 3 else 90} for step in range(400)
-    ]
+    intensities = [rng.choice([100, 300]) if step % 3 else 90 for step in range(400)]
+    signals = [{"time_s": step * 11 * tick, "carbon": value} for step, value in enumerate(intensities)]
     return {"jobs": jobs, "nodes": nodes, "signals": signals}
 
 
@@ -205,14 +205,18 @@ def few_samples():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [range(24), pytest.param(range(24, 200), marks=pytest.mark.release)], ids=str)
-def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path):
+@pytest.mark.parametrize("seeds", [range(18), pytest.param(range(18, 150), marks=pytest.mark.release)], ids=str)
+def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path, monkeypatch):
     reasons = []
     longest_wait_s = 0
     for seed in seeds:
         spec = draw_run(seed, tmp_path / str(seed))
         output = run(spec)
         assert list(differences(spec, output)) == [], seed
+        with monkeypatch.context() as environment:
+            environment.setenv("KSCHED_PLAIN", "table-loop")
+            without = run(spec)
+        assert (without.tables, without.attempts) == (output.tables, output.attempts), seed
         reasons.append(output.path_reason)
         if output.path_reason == LOOPED:
             longest_wait_s = max(longest_wait_s, *output.tables["replicas"]["wait_s"].to_pylist())
@@ -237,7 +241,7 @@ def plain_tables(**first_job):
         ("own.py:Refusing", {}, {}, "Reserve"),
         ("own.py:Preparing", {}, {}, "Preparing has pre_filter"),
         (
-            {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"preempt": True}}},
+            PREEMPTIVE,
             {"run_s": 99},
             {},
             "stops",

@@ -108,7 +108,7 @@ class TableJobs:
         if resource == PODS:
             return np.ones(len(self), dtype=np.int64)
         is_checked = np.array([resource in template.resources for template in self.templates])
-        return self._requests[resource] * is_checked[self._template]
+        return np.where(is_checked[self._template], self._requests[resource], 0)
 
     # -- resources ------------------------------------------------------------------------------------------
 
@@ -131,9 +131,9 @@ class TableJobs:
     def fit_on(self, jobs: IntArray, row: int) -> BoolArray:
         """Mark those of some jobs that may use a node, and for which it has the resources free."""
         fits: BoolArray = np.logical_and.reduce(self._needs.take(jobs, axis=1) <= self._free(slice(row, row + 1)))
-        if len(self.templates) == 1:
-            return fits & self._allowed[0, row]
-        return fits & self._allowed[:, row][self._template[jobs]]
+        allowed = self._allowed[:, row]
+        fits &= allowed if len(allowed) == 1 else allowed[self._template[jobs]]
+        return fits
 
     def fit_empty_nodes(self) -> bool:
         """Return whether every job fits on some node. Ask before any is placed."""

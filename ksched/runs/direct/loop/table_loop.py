@@ -166,16 +166,20 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         pod.earlier_attempts = self._waiting.attempts.item(pod.number)
         framework, choice, reserves, _, is_direct = self._route(pod)
         row = None
+        cycle = None
         if choice is not None and is_direct:
             row = choice.row(pod, self._new_cycle, self._jobs.nodes_with_room)
-        cycle = self._new_cycle(framework, pod) if row is None or reserves else None
-        node = self._table.node_names[row] if row is not None else self._run_cycle(pod, cycle)
-        if node is None:
+        if row is None:
+            cycle = self._new_cycle(framework, pod)
+            row = self._run_cycle(pod, cycle)
+        if row is None:
             return False
 
+        node = self._table.node_names[row]
         devices = None
-        if cycle is not None:
-            if reserves and framework.reserve(cycle, pod, node) is not None:
+        if reserves:
+            cycle = cycle or self._new_cycle(framework, pod)
+            if framework.reserve(cycle, pod, node) is not None:
                 _leave("a Reserve plugin rejects a pod")
             devices = cycle.devices
         self._table.add_pod(pod, node, devices)
@@ -184,8 +188,8 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         placed.append((pod, node, devices))
         return True
 
-    def _run_cycle(self, pod: TablePod, cycle: Any) -> str | None:
-        """Run a whole scheduling cycle, unless no node has the resources. Return the node, or note the cause."""
+    def _run_cycle(self, pod: TablePod, cycle: Cycle) -> int | None:
+        """Run a whole scheduling cycle, unless no node has the resources. Return a row, or note the cause."""
         framework = self._framework
         lacks_resources = not self._jobs.fits_somewhere(pod)
         is_sampled = cycle.attempt == 1 and framework.effects is not None and framework.effects.samples(pod)
@@ -194,7 +198,7 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         else:
             decision = framework.schedule(pod, cycle)
             if decision.node is not None:
-                return decision.node
+                return self._table.index[decision.node]
             if decision.outcome is Outcome.ERROR or cycle.retry_at is not None:
                 _leave("a plugin returns an error, or calls cycle.retry_after")
             plugins = decision.plugins
