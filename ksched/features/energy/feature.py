@@ -29,6 +29,9 @@ class EnergyFeature(Feature[None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         self._nodes: dict[str, Node] = {}
 
