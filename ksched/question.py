@@ -103,6 +103,7 @@ class Goal(NamedTuple):
         rival: The built-in policy with the same goal.
         delaying_rival: The one for a policy that chooses when jobs run, if that is another.
         batch: The metric and the rival if all jobs are submitted at once, if these are others.
+        related: The other metrics that have the same rival.
     """
 
     input: str
@@ -111,14 +112,25 @@ class Goal(NamedTuple):
     rival: str
     delaying_rival: str = ""
     batch: tuple[str, str] | None = None
+    related: tuple[str, ...] = ()
+
+    @property
+    def reason(self) -> str:
+        """The reason that a study stores with its choice of the metric."""
+        return f"the policy reads {self.noun}"
 
 
+BY_WATTS = Goal("watts", "the nodes' watts", "energy", "PowerAware", related=("job_energy", "power_final"))
+BY_DEADLINES = Goal("deadlines", "deadlines", "deadline_misses", "edf", related=("tardiness_mean",))
+BY_RUN_TIMES = Goal(
+    "run times by node", "run times by node", MEAN_JCT, "mct", batch=("makespan", "lp-rounding"), related=("makespan",)
+)
 GOALS = (
-    Goal("signal carbon", "carbon intensity", "carbon", "CleanestNode", "CarbonDelay"),
+    Goal("signal carbon", "carbon intensity", "carbon", "CleanestNode", "CarbonDelay", related=("job_carbon",)),
     Goal("signal price", "the price of electricity", "energy_price", "cheapest-electricity", "price-delay"),
-    Goal("watts", "the nodes' watts", "energy", "PowerAware"),
-    Goal("deadlines", "deadlines", "deadline_misses", "edf"),
-    Goal("run times by node", "run times by node", MEAN_JCT, "mct", batch=("makespan", "lp-rounding")),
+    BY_WATTS,
+    BY_DEADLINES,
+    BY_RUN_TIMES,
 )
 """Of several, the first counts: a policy that saves carbon also reads deadlines and run times, as its constraints."""
 
@@ -128,7 +140,7 @@ def goal_of(inputs_read: Collection[str], metric: str = "") -> Goal | None:
     for goal in GOALS:
         if not metric and goal.input in inputs_read:
             return goal
-        if metric in (goal.metric, *(goal.batch or ())[:1]):
+        if metric in (goal.metric, *goal.related):
             return goal
     return None
 
@@ -293,6 +305,7 @@ class Question(NamedTuple):
         baseline: The policy to compare with on a trace.
         rival: The node score to beat.
         further: The metrics that are tested too, unless the experiment names its own. They may hold ``{resource}``.
+        goal: The row of :data:`GOALS` that names its rivals, if the workload has that input.
     """
 
     metrics: tuple[str, ...] = ()
@@ -301,6 +314,7 @@ class Question(NamedTuple):
     baseline: str = OTHER.baseline
     rival: str = OTHER.rival
     further: tuple[str, ...] = ()
+    goal: Goal | None = None
 
     @property
     def metric(self) -> str:

@@ -183,6 +183,8 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     if not meters:
         warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
+    job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
+    was_outranked = any(level.planner.was_outranked for level in job_levels)
     feature_facts = simulation.feature_facts()
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
@@ -192,6 +194,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "inputs_read": sorted(simulation.unknown_names.inputs_read),
+        "was_outranked": was_outranked,
         **feature_facts,
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),

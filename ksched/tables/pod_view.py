@@ -57,7 +57,7 @@ from ksched.tables.arrays import FloatArray
 from ksched.tables.known_names import preferred_labels
 from ksched.tables.memo import Memo
 from ksched.tables.own_columns import pod_cell
-from ksched.tables.unknown_names import note, note_optional, note_present, note_run_time, watched
+from ksched.tables.unknown_names import note, note_input, note_optional, note_present, note_run_time, watched
 from ksched.tables.usage_history import Unknown, UsageSamples, history_of, query
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
 
@@ -276,7 +276,9 @@ class PodView:
     def deadline_s(self) -> float | None:
         """The deadline in seconds on the clock of ``cycle.now`` (which is in ns); None if there is none."""
         deadline = self.plain_annotations.get(DEADLINE)
-        if deadline is None and unknown_names.watches_pods:
+        if deadline is not None:
+            note_input("deadlines")
+        elif unknown_names.watches_pods:
             note_optional("column", "deadline")
         return _number(deadline)
 

@@ -23,7 +23,7 @@ from ksched.objects import Node, ObjectMeta
 from ksched.objects.core.node import NodeSpec, NodeStatus, NodeSystemInfo
 from ksched.objects.machinery.base import KubeModel
 from ksched.objects.resources import CPU, MEMORY
-from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
+from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables.arrays import StrArray
 from ksched.tables.known_names import OWNERS, Kind, KnownNames
 
@@ -300,7 +300,7 @@ def note_column(subject: str, name: str) -> None:
 
 @contextmanager
 def reading_for_the_model() -> Iterator[None]:
-    """Keep what is read within the context from counting as a policy's knowledge."""
+    """Keep what a model or the framework reads within the context from counting as a policy's knowledge."""
     noted = _noted
     if noted is None:
         yield
@@ -379,6 +379,8 @@ class _WatchedMap(dict[str, str]):
         value = dict.__getitem__(self, key)
         if key in (ESTIMATED_RUN, REQUESTED_RUN):
             note_run_time(key)
+        elif key == DEADLINE:
+            note_input("deadlines")
         return value
 
     def __missing__(self, key: str) -> str:

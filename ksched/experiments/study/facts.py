@@ -26,6 +26,8 @@ class Purpose(Enum):
 class Fact(Enum):
     """Something that only a replay can reveal. The value completes "a first replay shows ..."."""
 
+    INPUTS = "what the policy reads"
+    AT_ONCE = "whether all jobs are submitted at once"
     WAITS = "whether jobs wait under the baseline"
     OVERFULL = "whether pods are left without a node"
     BATCH = "whether most jobs run after the last arrival"
@@ -81,8 +83,8 @@ class Facts:
     """The facts that have been measured, and those that a choice had to assume.
 
     Attributes:
-        measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", and for
-            OVERLOAD the metric or "".
+        measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", for
+            OVERLOAD the metric or "", and for INPUTS their names.
         open: The assumed ones, in the order in which they were needed.
     """
 

@@ -48,6 +48,8 @@ class FirstReplays:
     def measure(self, fact: Fact) -> Any:
         """Make the replays that reveal a fact, and return it."""
         measures: dict[Fact, Callable[[], Any]] = {
+            Fact.INPUTS: self._inputs,
+            Fact.AT_ONCE: self._arrive_at_once,
             Fact.WAITS: self._waits,
             Fact.OVERLOAD: self._overload,
             Fact.OVERFULL: self._is_overfull,
@@ -60,6 +62,19 @@ class FirstReplays:
             Fact.PERIODS: self._periods,
         }
         return measures[fact]()
+
+    def _inputs(self) -> frozenset[str]:
+        experiment = self._study.experiment
+        if self._study.without_baseline:  # what the baseline's scores read says nothing of the policy
+            keys = plain_keys(experiment)
+            keys["axes"] = keys["axes"] | {"policy": keys["axes"]["policy"] | self._study.without_baseline}
+            experiment = rewritten(experiment, keys, "without the baseline's scores")
+        wanted = {"policy": self._study.studied, **self._every_table()}
+        replays = first_replays(self._plan(experiment), self._run, wanted)
+        return frozenset(name for replay in replays for name in replay.run.facts.get("inputs_read", ()))
+
+    def _arrive_at_once(self) -> bool:
+        return all(replay.replicas["t_submit_us"].nunique() == 1 for replay in self._of_baseline())
 
     def _waits(self) -> Waits:
         replays = self._of_baseline()

@@ -16,12 +16,13 @@ from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.metrics import experiment_metrics
 from ksched.experiments.study.policy_traits import PolicyTraits, policy_traits
 from ksched.experiments.workloads import TraceFragment, Workloads, study_traits
-from ksched.question import Workload, shared_traits, workload_of
+from ksched.question import BY_DEADLINES, BY_RUN_TIMES, BY_WATTS, Workload, shared_traits, workload_of
 from ksched.report.metrics.registry import Function, Metric
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.policies import ClusterTraits
 from ksched.runs.policies.recorded_queues import KUEUE
 from ksched.traces.analysis.load import capacities, requests
+from ksched.traces.analysis.traits import has_power_data
 from ksched.traces.edit.prices import priced
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
@@ -216,6 +217,21 @@ class Request:
         replays = {one.name: {"mode": one.mode, "resource": one.filled_resource} for one in self.traces}
         configs = [{"replay": replays[cell.axes["trace"]], "cluster": cell.cluster.data} for cell in self.cells]
         return workload_of(self.traits, configs, self.keys)
+
+    @cached_property
+    def inputs(self) -> frozenset[str]:
+        """The inputs of :data:`~ksched.question.GOALS` that all traces have, and by which a policy can be judged."""
+        inputs = set()
+        if "energy" in self.workload.keys or all(has_power_data(given.trace) for given in self.traces):
+            inputs.add(BY_WATTS.input)
+        if not (self.is_timed and self.workload.takes_time):
+            return frozenset(inputs)
+        inputs.update(f"signal {name}" for name in self.traits.signals)
+        if all(valid(given.trace.workloads, "deadline").any() for given in self.traces):
+            inputs.add(BY_DEADLINES.input)
+        if self.traits.has_speeds or self.cluster_values("run_time.factors") or self.cluster_values("run_time.model"):
+            inputs.add(BY_RUN_TIMES.input)
+        return frozenset(inputs)
 
     @property
     def sets_requests(self) -> bool:

@@ -64,7 +64,7 @@ def _slowdown(run: RunTables, statistic: str) -> float:
 
 
 METRICS = (interference_mean, interference_p99, run_time_factor)
-GUARDRAILS = (Guardrail((interference_mean.name,)),)
+GUARDRAILS = (Guardrail((interference_mean.name,), neutral=1.0),)
 
 
 def section(comparison: Comparison, workload: str) -> Section:

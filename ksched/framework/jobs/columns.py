@@ -15,6 +15,7 @@ from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, StrArray
 from ksched.tables.own_columns import Cell, column_array, job_dtype, pod_cell
+from ksched.tables.unknown_names import reading_for_the_model
 
 NEVER = (1 << 63) - 1
 TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
@@ -58,7 +59,10 @@ class Row:
 
     @property
     def deadline_s(self) -> float:
-        time = self._template.deadline_s if DEADLINE in self._template.plain_annotations else None
+        if DEADLINE not in self._template.plain_annotations:
+            return inf
+        with reading_for_the_model():  # the record of completed jobs has it, whether or not a policy asks
+            time = self._template.deadline_s
         return inf if time is None else time
 
     @property

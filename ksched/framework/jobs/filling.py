@@ -85,6 +85,9 @@ def _take_turns(
                 started[row] = None
             if len(plan.preempted) > preemptions:  # the victims get their turns, and may leave room for others
                 positions = _turns(plan, rows, position + 1, head_of_line)
+                if not (preempt or plan.planner.was_outranked):
+                    victim_rows = list(plan.preempted)[preemptions:]
+                    plan.planner.was_outranked = bool(np.isin(victim_rows, rows[:position]).any())
         elif head_of_line and not plan.size_of(row):
             plan.blocked = row
             return

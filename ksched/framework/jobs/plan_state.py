@@ -202,9 +202,19 @@ class PlanState:
         amounts = self.capacity.requests[pods.shapes]
         return Timeline(self.now_s, self.free.T, nodes[exists], times[exists], amounts[exists])
 
+    def priority_first(self, order: IntArray) -> IntArray:
+        """Sort a policy's order by pod priority, and record any change. It is not part of the plugin contract."""
+        planner = self.planner
+        if len(planner.store.priorities) == 1:
+            return order
+        priorities = self.jobs.priority[order]
+        if not planner.was_outranked:
+            planner.was_outranked = bool((np.diff(priorities[self.waiting[order]]) > 0).any())
+        return order[(-priorities).argsort(kind="stable")]
+
     def _planned_run_time(self, row: int) -> float:
         """Return how long a job takes at its planned size, on the slowest of its planned nodes."""
-        seconds = float(self.jobs.run_times(row)[self.nodes(row)].max(initial=0))
+        seconds = float(self.jobs.time_for(row, self.jobs.left_s[row])[self.nodes(row)].max(initial=0))
         if self.jobs.elastic[row]:
             seconds /= self.jobs.speedup(row, self.size_of(row))
         return seconds

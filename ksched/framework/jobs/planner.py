@@ -84,6 +84,8 @@ class Planner:
         self.log_warning: Callable[[str], object] = lambda message: None
         """Called with the reason why a pod is not moved, or may not return from a suspension."""
         self.warnings: dict[WarningRecord, None] = {}
+        self.was_outranked = False
+        """Whether pod priority has put a job ahead of one that the policy preferred."""
         self._framework = framework
         self.objects = framework.objects
         self.confines_pods = PlannedNodes.name in framework.plugins

@@ -9,6 +9,7 @@ import numpy as np
 from ksched.tables import NODE, NodeTable, NodeView
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray
 from ksched.tables.node_view import speeds_differ
+from ksched.tables.unknown_names import reading_for_the_model
 
 if TYPE_CHECKING:
     from ksched.framework.jobs.store import Job
@@ -68,10 +69,11 @@ class JobSpeeds:
         slots = len(self._ids) + np.arange(len(rows))
         nodes = NodeView(self._table)
         model = self._table.run_times
-        for slot, row in zip(slots.tolist(), rows.tolist(), strict=True):
-            self.speeds[slot] = nodes.speed(jobs[row].template)
-            if model is not None:
-                self.added_s[slot] = model.added_seconds(jobs[row].template, self._table)
+        with reading_for_the_model():  # backfilling needs them under any policy
+            for slot, row in zip(slots.tolist(), rows.tolist(), strict=True):
+                self.speeds[slot] = nodes.speed(jobs[row].template)
+                if model is not None:
+                    self.added_s[slot] = model.added_seconds(jobs[row].template, self._table)
         at = self._ids.searchsorted(ids[rows])
         self._ids = np.insert(self._ids, at, ids[rows])
         self._slots = np.insert(self._slots, at, slots)

@@ -125,7 +125,10 @@ class JobTable:
     def deadline_s(self) -> FloatArray:
         """When it is due; infinite without a deadline."""
         note("column", "deadline")
-        return self.columns.read("deadline_s")
+        deadlines = self.columns.read("deadline_s")
+        if len(deadlines) and deadlines.item(deadlines.argmin()) < inf:
+            note_input("deadlines")
+        return deadlines
 
     @_Column
     def requested_s(self) -> FloatArray:
@@ -155,7 +158,7 @@ class JobTable:
         ends = np.divide(self.estimate_s - read("done_s"), rates, out=np.full(len(self), inf), where=rates > 0)
         ends += read("works_since") / SECOND
         for row in np.flatnonzero(self.running & (rates == 0)).tolist():  # its pods are about to get their nodes
-            ends[row] = self._now / SECOND + self.run_times(row)[self.nodes(row)].max(initial=0)
+            ends[row] = self._now / SECOND + self.time_for(row, self.left_s[row])[self.nodes(row)].max(initial=0)
         return np.asarray(np.maximum(ends, self._now / SECOND))
 
     @_Column
@@ -257,6 +260,8 @@ class JobTable:
         The result is float64[rows, nodes], by default for all rows, or float64[nodes] for a single row. It is infinite
         where a job cannot run or has no estimate. A gang takes as long as on the slowest of its nodes.
         """
+        if self.has_speeds:
+            note_input("run times by node")
         numbers = np.arange(len(self))
         if rows is not None:
             numbers = numbers[np.asarray(rows)] if np.size(rows) else numbers[:0]
@@ -268,7 +273,7 @@ class JobTable:
         return self._store.speeds.differ
 
     def time_for(self, rows: IntArray | int, work_s: FloatArray | float) -> FloatArray:
-        """Return :meth:`run_times` for any work of those jobs. It is not part of the plugin contract."""
+        """Return :meth:`run_times` for any work, without noting an input. It is not part of the plugin contract."""
         work_s = np.asarray(work_s)[..., None]
         if not self.has_speeds:
             return work_s.repeat(self._store.capacity.table.n, -1)

@@ -10,7 +10,7 @@ from typing import Any
 
 from ksched.common import features
 from ksched.common.result_directory.layout import CELL
-from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, has_node_groups
+from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, goal_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
@@ -39,6 +39,8 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         rollout=_rollout(comparison, findings),
         cell_nodes=_cell_nodes(comparison),
         power=_power_model(comparison),
+        deciding_input=_deciding_input(comparison, column),
+        outranked=_outranked(comparison, findings),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
     assumptions = _about_traces(comparison, assumptions)
@@ -54,6 +56,24 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
+
+
+def _deciding_input(comparison: Comparison, column: MetricColumn) -> str:
+    goal = goal_of((), column.metric)
+    plan = comparison.results.plan
+    if goal is None or column.metric not in plan.get("asks", ()):  # a report may name another metric
+        return ""
+    is_chosen = any(choice["reason"] == goal.reason for choice in plan.get("choices", ()))
+    return goal.noun if is_chosen else ""
+
+
+def _outranked(comparison: Comparison, findings: Sequence[Finding]) -> tuple[str, ...]:
+    policies = []
+    for finding in findings:
+        result = finding.result
+        if any(run.facts.get("was_outranked") for run in comparison.runs[result.workload].get(result.policy, ())):
+            policies.append(result.policy)
+    return tuple(dict.fromkeys(policies))
 
 
 def _power_model(comparison: Comparison) -> PowerModel | None:

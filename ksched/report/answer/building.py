@@ -21,7 +21,7 @@ from ksched.report.answer.columns import (
 )
 from ksched.report.answer.crossings import curves_of
 from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
-from ksched.report.answer.guardrails import regressions, summary_rows, trade_off_metrics
+from ksched.report.answer.guardrails import largest_gain, regressions, summary_rows, trade_off_metrics
 from ksched.report.answer.leaders import (
     focused_policies,
     gains,
@@ -65,7 +65,8 @@ def build_answer(comparison: Comparison) -> Answer:
                 if result := from_baseline(comparison, policy, workload, column):
                     costs = regressions(comparison, policy, comparison.baseline, workload, trade_offs)
                     finding = _finding(comparison, result, tuple(costs), is_study)
-                    findings.append(replace(finding, chosen_from=chosen_from))
+                    gain = largest_gain(comparison, result, trade_offs) if is_study else None
+                    findings.append(replace(finding, chosen_from=chosen_from, gain=gain))
 
     subjects = [finding.result.policy for finding in findings]
     rows = tuple(summary_rows(comparison, column))

@@ -1,7 +1,7 @@
 """List the rows of the summary table, and rank the regressions among them.
 
 The rows are the primary metrics and then the guardrail metrics. They follow from what was simulated: a guardrail is
-left out only if it is undefined, or zero under every policy.
+left out only if it is undefined, or neutral (usually zero) under every policy.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.answer.columns import PREFERENCES, cells_of, columns_of
 from ksched.report.answer.differences import between
-from ksched.report.answer.record import Difference, MetricColumn
+from ksched.report.answer.leaders import gaps_beside
+from ksched.report.answer.record import Difference, MetricColumn, Significance
 from ksched.report.metrics.registry import Guardrail
 
 _MAX_PARTS = 6
@@ -37,6 +38,8 @@ def summary_rows(comparison: Comparison, headline: MetricColumn) -> list[MetricC
     keys = [(headline.metric, headline.part), *(key for key in primary if key[0] in asked)]
     for guardrail in _guardrails(comparison, headline):
         if guardrail.needs_baseline and not _baseline_has(comparison, guardrail.metrics[0]):
+            continue
+        if guardrail.neutral and _is_always(comparison, guardrail.metrics[0], guardrail.neutral):
             continue
         if not guardrail.requires or _is_defined(comparison, guardrail.requires):
             keys += _first_defined(comparison, keys_of(guardrail.metrics, resource))
@@ -123,6 +126,11 @@ def _baseline_has(comparison: Comparison, metric: str) -> bool:
     return not all(map(math.isnan, means))
 
 
+def _is_always(comparison: Comparison, metric: str, value: float) -> bool:
+    # Times are rounded to microseconds, so their ratios are not exact.
+    return all(math.isclose(comparison.mean(*cell, metric), value, rel_tol=1e-4) for cell in comparison.cells)
+
+
 def _is_nonzero(comparison: Comparison, key: Key) -> bool:
     return any(_mean_or_zero(comparison, *cell, *key) for cell in comparison.cells)
 
@@ -180,10 +188,31 @@ def regressions(
             continue
         counted = difference.overall or difference
         if counted.is_worse:
-            whole = reference_size(comparison, workload, row, [counted.value, counted.other_value])
-            share = abs(counted.value - counted.other_value) / whole
-            worse.append(replace(difference, share=share))
+            worse.append(_with_share(comparison, difference))
     return sorted(worse, key=lambda difference: -difference.share)
+
+
+def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[MetricColumn]) -> Difference | None:
+    """Find the row in which a policy gains most, if its ``result`` is worse or unchanged."""
+    if not (result.is_worse or result.is_noise):
+        return None
+    if gaps_beside(comparison, result.policy, result.workload, result.column):  # less work improves most rows
+        return None
+    gains = []
+    for row in rows:
+        difference = between(comparison, result.policy, result.other, result.workload, row)
+        if difference is None or difference.is_worse or difference.is_zero:
+            continue
+        if difference.overall or not difference.is_comparable or difference.evidence.significance is Significance.OPEN:
+            continue
+        gains.append(_with_share(comparison, difference))
+    return max((gain for gain in gains if gain.is_notable), key=lambda gain: gain.share, default=None)
+
+
+def _with_share(comparison: Comparison, difference: Difference) -> Difference:
+    counted = difference.overall or difference
+    whole = reference_size(comparison, difference.workload, difference.column, [counted.value, counted.other_value])
+    return replace(difference, share=abs(counted.value - counted.other_value) / whole)
 
 
 def reference_size(comparison: Comparison, workload: str, row: MetricColumn, values: Sequence[float]) -> float:

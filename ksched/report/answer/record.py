@@ -90,7 +90,7 @@ class Difference:
         verdict: As in :class:`Comparison`.
         is_comparable: False if it favours the side that did less work, or the rules differed.
         overall: The same over all jobs, if those that are not measured undo it.
-        share: The size of a regression, on the scale of the trade-off chart; NaN for other differences.
+        share: The size of a regression or gain, on the scale of the trade-off chart; NaN for other differences.
         is_of_subset: Whether the values leave out jobs that only one side started or finished.
     """
 
@@ -221,6 +221,7 @@ class Finding:
         harms: The services that are worse off than under the baseline, the most harmed first; None without services.
         patches: What its requests alone give, if it rolled out any.
         measured_risks: The risk metrics that have a value. Only these can be said not to have risen.
+        gain: The row in which a policy under study gains most, if its result is worse or unchanged.
     """
 
     result: Difference
@@ -237,6 +238,7 @@ class Finding:
     harms: tuple[Harm, ...] | None = None
     patches: Patches | None = None
     measured_risks: tuple[str, ...] = ()
+    gain: Difference | None = None
 
     @property
     def matches_record(self) -> bool:
@@ -386,6 +388,8 @@ class Assumptions:
         traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
         columns_read: The own columns that each policy read, by "job" or "node".
         power: What the power model assumed, if there is one.
+        deciding_input: The input of the policies under study that chose the primary metric, as a noun.
+        outranked: The policies of the summary whose order of jobs gave way to pod priorities.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -423,6 +427,8 @@ class Assumptions:
     traffic_units: tuple[str, ...] = ()
     columns_read: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
     power: PowerModel | None = None
+    deciding_input: str = ""
+    outranked: tuple[str, ...] = ()
 
 
 class Obstacle(Enum):

@@ -215,6 +215,8 @@ def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> lis
     if finding.named_costs:
         opening = "It also has" if result.is_worse else "Trade-off:"
         sentences.append(f"{opening} {costs_text(finding.named_costs, with_values=with_values)}.")
+    if finding.gain:
+        sentences.append(f"Its largest gain is {costs_text([finding.gain], with_values=with_values)}.")
     sentences += _details(answer, finding, _risk(answer, finding))
     if result.overall:
         change = clause(result.overall)
@@ -272,6 +274,8 @@ def _in_brief(answer: Answer, finding: Finding, with_values: bool) -> list[Sente
         text += f": {caveat(result)}"
     if finding.named_costs:
         text += f"; it has {costs_text(finding.named_costs, with_values=with_values)}"
+    if finding.gain:
+        text += f"; its largest gain is {costs_text([finding.gain], with_values=with_values)}"
     return [f"{text}.", *_details(answer, finding, [*_money(finding), *_risk(answer, finding)])]
 
 
@@ -464,7 +468,7 @@ def caveat(difference: Difference) -> str:
 
 
 def costs_text(regressions: Sequence[Difference], *, with_values: bool = True) -> str:
-    """Name some regressions: "higher mean JCT (9 s against 7 s) and more lost jobs (2 against 0)"."""
+    """Name some changes: "higher mean JCT (9 s against 7 s) and more lost jobs (2 against 0)"."""
     texts = []
     for regression in regressions:
         counted = regression.overall or regression
@@ -582,6 +586,9 @@ def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str
     if costs := [cost for finding in findings for cost in finding.costs if cost.is_notable]:
         opening = "Trade-off" if len(answer.policies) == 1 else f"Trade-off of {first.policy}"
         yield f"{opening}: {_counted_costs(answer, costs)}."
+    if gains := [finding.gain for finding in findings if finding.gain]:
+        largest = max(gains, key=lambda gain: gain.share)
+        yield f"The largest gain of {first.policy} is {costs_text([largest])} on {_places(answer, [largest.workload])}."
     if undone := [finding.result.workload for finding in findings if finding.result.overall]:
         yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
 
@@ -762,6 +769,11 @@ def _guessed_bounds(answer: Answer) -> Iterator[Sentence]:
 def assumed(answer: Answer) -> Iterator[Sentence]:
     """State the assumptions that a result rests on."""
     assumptions = answer.assumptions
+    if assumptions.deciding_input:
+        reason = f"The policy reads {assumptions.deciding_input}, which decides the primary metric"
+        yield Advised(reason, "`--metric` sets another")
+    if assumptions.outranked:
+        yield f"Pod priorities outranked the order of {names(assumptions.outranked)}."
     if assumptions.running_pods and not assumptions.starts_as_recorded:
         running = f"even the {assumptions.running_pods:,} that were running"
         yield Advised(

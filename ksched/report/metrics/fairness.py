@@ -273,12 +273,17 @@ def _of_fairness(statistic: str) -> Metric:
     )  # fmt: skip
 
 
+_OF_DEADLINES = (TIMED, owner_need("deadlines", "deadline"))
+
+
 @metric(
     "deadline_misses",
     title="Missed deadlines",
     unit="%",
     better="lower",
-    needs=(TIMED, owner_need("deadlines", "deadline")),
+    is_plural=True,
+    beside=("tardiness_mean",),
+    needs=_OF_DEADLINES,
 )
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
@@ -289,6 +294,17 @@ def deadline_misses(run: RunTables) -> float:
     late = due["ended"].fillna(math.inf) > due["deadline"]
     known = due["ended"].notna() | due["state"].isin(states.LOST) | (due["deadline"] <= run.run.t_end_us / 1e6)
     return 100 * float(late[known].mean()) if known.any() else math.nan
+
+
+@metric("tardiness_mean", title="Tardiness, mean", unit="s", better="lower", term="mean tardiness", needs=_OF_DEADLINES)
+def tardiness_mean(run: RunTables) -> float:
+    """Time by which a job ended after its deadline, or 0 if it met it; mean over the jobs with a deadline. A job that
+    was not done counts until the end of the run."""
+    if run.optional("submitters") is None or run.jobs["deadline"].isna().all():
+        return math.nan
+    due = run.jobs[run.jobs["deadline"].notna()]
+    late_s = due["ended"].fillna(run.run.t_end_us / 1e6) - due["deadline"]
+    return float(late_s.clip(lower=0).mean())
 
 
 FAIRNESS: tuple[Metric, ...] = (
@@ -303,4 +319,5 @@ FAIRNESS: tuple[Metric, ...] = (
     jain_index,
     *map(_of_fairness, _FAIRNESS),
     deadline_misses,
+    tardiness_mean,
 )

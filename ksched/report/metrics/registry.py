@@ -67,11 +67,13 @@ class Guardrail(NamedTuple):
         metrics: Alternatives, as ``name`` or ``name.part``. The row has the first that is defined.
         requires: A metric without which the row is left out.
         needs_baseline: Whether the row is left out if the baseline has no value.
+        neutral: The row is left out if every policy has this value.
     """
 
     metrics: tuple[str, ...]
     requires: str = ""
     needs_baseline: bool = False
+    neutral: float = 0.0
 
 
 @dataclass(frozen=True)

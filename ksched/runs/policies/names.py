@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ksched.common.signals import PRICE
 from ksched.errors import InputError
 from ksched.framework import default_configuration
 from ksched.framework.configure import registry
@@ -77,12 +78,19 @@ ESTIMATING_POLICIES = {
     "lp-rounding": QueuePolicy("A rounded linear programme for the shortest makespan.", ("LpRounding",)),
 }
 """They take any estimates. If none are set, they get the time limits, or the true run times if a job has no limit."""
+_BY_PRICE = {"signal": PRICE}
 QUEUE_POLICIES = {
     **SURVEYED_QUEUE_POLICIES,
     **ESTIMATING_POLICIES,
     "edf": QueuePolicy("The earliest deadline first.", ("EarliestDeadlineFirst",)),
+    "price-delay": QueuePolicy(
+        "Each job is held until electricity is cheapest.", ("CarbonDelay",), args={"CarbonDelay": _BY_PRICE}
+    ),
+    "cheapest-electricity": QueuePolicy(
+        "Each pod takes the node with the cheapest electricity.", ("CleanestNode",), args={"CleanestNode": _BY_PRICE}
+    ),
 }
-"""All short names of queue policies."""
+"""All short names. Nearly all are those of queue policies."""
 
 
 def plugins_of(name: str, base: Path | None = None, where: str | None = None) -> list[str]:

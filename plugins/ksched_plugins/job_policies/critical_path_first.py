@@ -32,7 +32,7 @@ class CriticalPathFirst:
             self._edges, self._tails = jobs.dependency_count, {}
         for row in np.flatnonzero(np.isnan(path_s)).tolist():
             path_s[row] = _length(jobs.estimate_s[row]) + self._tail(jobs, jobs.pod(row).job)
-        plan.fill(np.lexsort((-path_s, -jobs.priority)))
+        plan.fill(plan.priority_first((-path_s).argsort(kind="stable")))
 
     def _tail(self, jobs: JobTable, name: str) -> float:
         tails, stack = self._tails, [name]

@@ -56,4 +56,4 @@ class RackConsolidation:
 
 def _left_s(jobs: JobTable, row: int) -> float:
     """Return a running job's expected remaining time on the slowest of its nodes."""
-    return float(jobs.run_times(row)[jobs.nodes(row)].max())
+    return float(jobs.time_for(row, jobs.left_s[row])[jobs.nodes(row)].max())

@@ -69,7 +69,7 @@ class JobOrder:
             wins_ties = jobs.running
             if not self._args.preempt and plan.preempts_by_priority:
                 wins_ties = wins_ties & plan.waiting  # a job may grow first, but a victim queues behind older ones
-            self._fill(plan, np.lexsort((~wins_ties, ranks, -jobs.priority)))
+            self._fill(plan, plan.priority_first(np.lexsort((~wins_ties, ranks))))
             self._wake_when_outranked(plan, jobs, ranks)
 
     def _wake_when_outranked(self, plan: JobPlan, jobs: JobTable, ranks: FloatArray) -> None:

@@ -73,7 +73,7 @@ class LeastAttainedService(JobOrder):
         entered = (queues != previous).nonzero()[0]
         turns[entered], previous[:] = self._turns + np.arange(len(entered)), queues
         self._turns += len(entered)
-        order = np.lexsort((turns, queues, -jobs.priority))
+        order = plan.priority_first(np.lexsort((turns, queues)))
         plan.fill(order, preempt=self._args.preempt, head_of_line=self._args.head_of_line)
         if plan.is_tentative:  # a job that was skipped may yet fit, so it keeps its turn
             plan.repeat()

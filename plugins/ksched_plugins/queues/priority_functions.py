@@ -47,7 +47,7 @@ class PriorityFunction:
         run_s = np.where(is_known, np.maximum(jobs.estimate_s, 1), 1)
         size = jobs.pods * np.where(jobs.gpus > 0, jobs.gpus, jobs.request("cpu") / 1000)
         ranks = self.ranks(plan.now_s - jobs.submit_s - jobs.ran_s, run_s, size, np.maximum(jobs.submit_s, 1))
-        return np.lexsort((np.where(is_known, ranks, np.inf), -jobs.priority))
+        return plan.priority_first(np.where(is_known, ranks, np.inf).argsort(kind="stable"))
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         if plan.waiting.any():

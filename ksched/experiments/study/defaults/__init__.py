@@ -41,6 +41,7 @@ class Study(NamedTuple):
         messages: The choices that a user would not expect, and the warnings.
         sizers: The labels of the policies under study that set requests.
         unused_rollout: How it would roll out requests, if a policy set any; None if it does so already, or cannot.
+        without_baseline: The policies under study that got the scores of the user's baseline, as they were given.
     """
 
     experiment: Experiment
@@ -52,6 +53,7 @@ class Study(NamedTuple):
     messages: tuple[Message, ...]
     sizers: tuple[str, ...]
     unused_rollout: dict[str, str] | None
+    without_baseline: policies.Fragments
 
 
 def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
@@ -75,6 +77,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
 
     baseline = Baseline("", {}, {}, {}, {})
     rivals = policies.Rivals({}, (), [])
+    without_baseline: policies.Fragments = {}
     if request.compares_policies:
         baseline, choices = policies.choose_baseline(request, facts, asked)
         draft.apply(choices)
@@ -82,6 +85,8 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         if not request.baseline:
             listed = {baseline.label: baseline.keys, **listed}
             request = request.with_baseline(baseline.label)
+        elif baseline.scores:
+            without_baseline = {label: listed[label] for label, one in request.studied.items() if one.lacks_scores}
         rivals = policies.choose_rivals(request, facts, asked.question, baseline, scaler)
         draft.apply(rivals.choices)
         draft.policies, choices = policies.complete_all(request, baseline, listed | rivals.fragments)
@@ -113,4 +118,5 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         messages,
         sizers=tuple(label for label, policy in request.studied.items() if policy.sizing),
         unused_rollout=None if request.rolls_out_requests else request.usual_rollout,
+        without_baseline=without_baseline,
     )

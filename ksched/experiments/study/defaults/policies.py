@@ -23,7 +23,7 @@ from ksched.experiments.study.policy_traits import (
 )
 from ksched.experiments.study.request import Request
 from ksched.framework.protocols import REQUESTS
-from ksched.question import PLACEMENT, Question
+from ksched.question import BY_WATTS, PLACEMENT, Goal, Question
 from ksched.report.analysis.recorded import is_clearly_nearer
 from ksched.runs.policies.names import DEFAULT, DIKTYO, SURVEYED_QUEUE_POLICIES, WITH_PREFERENCES, fragment_of_names
 from ksched.traces.usage_windows import has_pod_usage
@@ -139,9 +139,13 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
             continue
         label = unused_label(shown, {baseline.label, *request.policies, *fragments})
         if name == _SIZING_RIVALS[0] and reason and not any(one.replaces_pods for one in request.studied.values()):
-            args = {name: {"mode": "Initial"}}
+            args: dict[str, Any] = {name: {"mode": "Initial"}}
             fragment["args"] = fragment.get("args", {}) | args
             choices.append(Explained(f"axes.policy.{label}.args", args, "the policy under study sizes a pod only once"))
+        if name == BY_WATTS.rival and reason and isinstance(energy := request.keys.get("energy"), dict):
+            args = {name: {"energy": energy}}
+            fragment["args"] = fragment.get("args", {}) | args
+            choices.append(Explained(f"axes.policy.{label}.args", args, "it gets the power model that judges it"))
         if _MOVER in name.split("+") and request.studied:
             movers.append(label)
             if matched := _match_moves(facts, label):
@@ -168,12 +172,17 @@ def _rival_names(
 
     if request.is_survey:
         names = _shipped_policies(request, question)
+        if question.goal is not None:
+            names += filter(None, (question.goal.rival, question.goal.delaying_rival))
         reason = "no policy is under study, so built-in ones are compared"
     else:
         schedulers = [policy for policy in request.schedulers if not policy.only_scales]
-        names = [_rival_of(policy, request, facts, question, baseline) for policy in schedulers]
+        names = []
+        for policy in schedulers:
+            same_goal = next((name for name in _rivals_by_goal(policy, question.goal) if not is_taken(name)), "")
+            names.append(same_goal or _rival_of(policy, request, facts, question, baseline))
         if not request.studied:  # the baseline is under study
-            names = [question.rival]
+            names = [question.goal.rival if question.goal else question.rival]
         # The usual rival may be the baseline, or under study itself.
         names = [question.topic.rival if is_taken(name) else name for name in names]
         # An autoscaler's settings have only today's to beat.
@@ -207,6 +216,17 @@ def _shipped_policies(request: Request, question: Question) -> list[str]:
         estimates, _ = choose_estimates(request)
         names += [name for name, policy in SURVEYED_QUEUE_POLICIES.items() if policy.estimates in (None, estimates)]
     return names
+
+
+def _rivals_by_goal(policy: PolicyTraits, goal: Goal | None) -> list[str]:
+    """Name the built-in policies with the same goal, the most similar first."""
+    if goal is None or policy.sizing:
+        return []
+    if not (goal.delaying_rival and policy.orders_jobs):
+        return [goal.rival]
+    if policy.chooses_nodes:
+        return [f"{goal.delaying_rival}+{goal.rival}", goal.rival]
+    return [goal.delaying_rival, goal.rival]
 
 
 def _rival_of(policy: PolicyTraits, request: Request, facts: Facts, question: Question, baseline: Baseline) -> str:

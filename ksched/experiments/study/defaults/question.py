@@ -10,6 +10,7 @@ from ksched.experiments.study.facts import Fact, Facts, Purpose, Stops
 from ksched.experiments.study.flags import advice
 from ksched.experiments.study.request import Request
 from ksched.question import (
+    BY_WATTS,
     FEW_WAITING,
     MEAN_WAIT,
     PROVISIONED,
@@ -17,6 +18,7 @@ from ksched.question import (
     Question,
     Workload,
     choose_question,
+    goal_of,
     metrics_of_features,
 )
 from ksched.runs.policies.names import DEFAULT
@@ -40,6 +42,37 @@ class Asked(NamedTuple):
 
 def ask(request: Request, facts: Facts) -> Asked:
     """Return a study's question. A fact is looked up only if the question depends on it, since it costs a replay."""
+    asked = _ask_inputs(request, facts) or _ask_experiment(request, facts)
+    return asked._replace(question=_with_goal(request, facts, asked.question))
+
+
+def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
+    """Return the question that the inputs of the policies under study show, if they read any."""
+    if request.metrics.names or request.is_search or not request.studied or not goal_of(request.inputs):
+        return None
+    goal = goal_of(request.inputs & facts.get(Fact.INPUTS, frozenset[str]()))
+    if goal is None:
+        return None
+    metric = goal.metric
+    if goal.batch and facts.get(Fact.AT_ONCE, False):
+        metric = goal.batch[0]
+    elif goal is BY_WATTS and not request.workload.takes_time:
+        metric = "power_final"
+    return Asked(choose_question([metric], request.workload, request.metrics.known), goal.reason)
+
+
+def _with_goal(request: Request, facts: Facts, question: Question) -> Question:
+    """Add the goal of a question's metric, unless the workload lacks the input that its rival reads."""
+    goal = goal_of((), question.metric)
+    if goal is None or goal.input not in request.inputs or request.is_search:
+        return question
+    if goal.batch and question.metric == goal.batch[0] and facts.get(Fact.AT_ONCE, False):
+        goal = goal._replace(rival=goal.batch[1])
+    # Periods test waits, and the choice of a node matters even if no job waits.
+    return question._replace(goal=goal, replicates="draws")
+
+
+def _ask_experiment(request: Request, facts: Facts) -> Asked:
     asked = _ask_workload(request, facts)
     if request.metrics.names or not metrics_of_features(request.workload):
         return asked

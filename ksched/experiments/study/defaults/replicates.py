@@ -177,6 +177,8 @@ def _is_resampled(request: Request, replicates: dict[str, Any]) -> bool:
 def _tests_waits(request: Request, question: Question) -> bool:
     if _is_about_failures(request, question):  # repeated work delays a job even if it never waits
         return False
+    if question.goal is not None:  # so does a slow node
+        return False
     return request.is_timed and question.topic is WAITS and not request.is_search
 
 

@@ -56,7 +56,7 @@ def losers(comparison: Comparison, workload: str) -> list[str]:
 
 
 _POINTS = 60
-_FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses")
+_FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses", "tardiness_mean")
 
 
 def owners_section(comparison: Comparison, workload: str) -> Section | None:
