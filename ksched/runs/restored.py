@@ -1,15 +1,20 @@
 """The cluster model in the state of a snapshot, for questions about what its controllers would do.
 
 Kubelets and node controllers do not run, because they would repair unready nodes and evict or refuse pods that the real
-cluster has. Instead, pods start and stop at once. The caller starts the controllers that its question needs.
+cluster has. Instead, pods stop at once, and start after a given time.
+The caller starts the controllers that its question needs.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
+from http import HTTPStatus
+from typing import Any
 
 from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.apiserver.registry import Names
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.controllers.common.context import Context
@@ -30,8 +35,41 @@ _LONG_AGO = "2000-01-01T00:00:00Z"
 """Since when existing pods have been ready, so that minReadySeconds has passed."""
 
 
+class CompletingClient(Client):
+    """A client that passes each new pod through ``complete``, as a mutating webhook would.
+
+    ``on_refusal`` receives the pods that admission refuses, with the reason.
+    """
+
+    def __init__(
+        self,
+        complete: Callable[[Pod], Pod],
+        api: ApiServer,
+        user: str,
+        on_refusal: Callable[[Pod, str], object] = lambda pod, reason: None,
+    ) -> None:
+        super().__init__(api, user)
+        self._complete = complete
+        self._on_refusal = on_refusal
+
+    def create(self, obj: Any, then: Then | None = None) -> None:
+        def answered(result: Any, error: ApiError | None) -> None:
+            if error is not None and error.code == HTTPStatus.FORBIDDEN:
+                self._on_refusal(obj, error.message)
+            if then is not None:
+                then(result, error)
+
+        if isinstance(obj, Pod):
+            super().create(self._complete(obj), answered)
+        else:
+            super().create(obj, then)
+
+
 class RestoredCluster:
-    """An api-server and a scheduler. ``context`` is for controllers, whose client ``new_client`` creates."""
+    """An api-server and a scheduler. ``context`` is for controllers, whose client ``new_client`` creates.
+
+    ``start_time`` returns how long a pod takes from its binding until it is ready (ns), or None if it never is.
+    """
 
     def __init__(
         self,
@@ -40,7 +78,9 @@ class RestoredCluster:
         *,
         tie_break: TieBreak = TieBreak.RANDOM,
         new_client: Callable[[ApiServer, str], Client] = Client,
+        start_time: Callable[[Pod], int | None] = lambda pod: 0,
     ) -> None:
+        self._start_time = start_time
         options = ClusterOptions(
             controllers=ControllersConfig(enabled=False),
             kubelet=KubeletConfig(enabled=False),
@@ -60,16 +100,24 @@ class RestoredCluster:
         """Store objects with their UIDs and status. Of two with one name, the first counts."""
         self.context.informer(Pod).add_handler(self._stop_if_deleted, self._pod_updated)
         for obj in sorted(objects, key=_is_pending):
-            self.cluster.api.serve(DECLARED[type(obj)])
+            if type(obj) in DECLARED:  # the caller serves any other kind
+                self.cluster.api.serve(DECLARED[type(obj)])
             self.cluster.api.restore(obj)
         self.cluster.run(0)
 
     def _pod_updated(self, old: Pod, new: Pod) -> None:
         if new.spec.node_name and not old.spec.node_name:
-            now = self.cluster.clock.timestamp()
-            self.cluster.client.patch(Pod, new.namespace, new.name, lambda pod: _ready(pod, now), subresource="status")
+            delay = self._start_time(new)
+            if delay == 0:
+                self._start(new)
+            elif delay is not None:
+                self.cluster.kernel.call_later(delay, self._start, new)
         if old.metadata.deletion_timestamp is None:
             self._stop_if_deleted(new)
+
+    def _start(self, pod: Pod) -> None:
+        ready = partial(_ready, since=self.cluster.clock.timestamp())
+        self.cluster.client.patch(Pod, pod.namespace, pod.name, ready, subresource="status", uid=pod.metadata.uid)
 
     def _stop_if_deleted(self, pod: Pod) -> None:
         if pod.metadata.deletion_timestamp is None:

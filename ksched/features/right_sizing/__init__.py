@@ -8,6 +8,7 @@ In a run:
   (``rollout.py``), which tests the rule on days that it has not seen.
 - ``advice.py`` then applies the rule to all days, and records the table ``requests``. For that, the safeguards also
   ask ``evidence.py`` about the usage, and ``spec_rules.py`` about the workload's fields.
+- ``rehearsal.py`` applies the patches to the end of the history in the cluster model (``snapshot_model.py``).
 
 After the runs, ``stored_advice.py`` reads that table, ``review.py`` has the patches replayed in rounds, and
 ``withholding.py`` takes out what did harm. ``patches.py`` writes them, and ``report.py`` shows them.

@@ -5,18 +5,21 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import pyarrow as pa
 
 from ksched.features.right_sizing.admission import Sizer
-from ksched.features.right_sizing.objections import Effect, Objection
+from ksched.features.right_sizing.objections import Effect, Objection, share_of_cluster
 from ksched.features.right_sizing.safeguards import Decision, Safeguards
-from ksched.features.right_sizing.templates import Template, resources_by_container
-from ksched.objects import CPU, MEMORY
-from ksched.objects.resources import is_sidecar, lasting_containers
+from ksched.features.right_sizing.templates import ROLLING_KINDS, Template, last_nodes, resources_by_container
+from ksched.objects import CPU, MEMORY, Node, allocatable_amounts
+from ksched.objects.resources import container_requests, is_sidecar, lasting_containers
+from ksched.runs.feature import Setup
 from ksched.tables import PodView
+from ksched.traces.recorded.recorded_sizing import service_names
 from ksched.traces.replaying.service_identity import ServiceId
+from ksched.traces.trace import Trace, is_cluster, per_trace
 
 _UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
 _SCHEMA = pa.schema(
@@ -31,12 +34,13 @@ _SCHEMA = pa.schema(
     | dict.fromkeys(("has_bursts", "had_other_resources"), pa.bool_())
     | dict.fromkeys(("wanted_cpu_milli", "wanted_memory_b"), pa.int64())
     | dict.fromkeys(("admissible_alone", "unchecked"), pa.string())
+    | dict.fromkeys(("capacity_cpu_milli", "capacity_memory_b"), pa.int64())
 )
 _KEPT_FOR = {"pod-level": "pod-level resources", "unmeasured": "no measured usage"}
 """The values that the column ``kept_for`` has for these objections."""
 
 
-def requests_table(sizer: Sizer, safeguards: Safeguards, replicas: Mapping[str, int]) -> pa.Table:
+def requests_table(sizer: Sizer, safeguards: Safeguards, replicas: Mapping[str, int], setup: Setup) -> pa.Table:
     """Tabulate the services whose jobs had ``replicas`` at the rollout, or were sized later.
 
     The plugins are asked once more, so the caller has to show them the whole history.
@@ -51,10 +55,63 @@ def requests_table(sizer: Sizer, safeguards: Safeguards, replicas: Mapping[str, 
     pods = {service: _as_today(pod, safeguards.templates.get(service)) for service, pod in sorted(examples.items())}
     # All are decided first, since a row depends on what the others leave of a quota.
     decisions = {service: sizer.ask(pod, safeguards, Counter()) for service, pod in pods.items()}
+    capacity = _capacity(setup.trace())
+    for service, objection in _rehearse(setup, safeguards, decisions, capacity).items():
+        decisions[service].objections.append(objection)
     rows = []
     for service, pod in pods.items():
-        rows += [row | {"replicas": at_rollout[service]} for row in _rows(sizer, safeguards, pod, decisions[service])]
+        shared = {"replicas": at_rollout[service], **{f"capacity_{_UNITS[name]}": capacity[name] for name in _UNITS}}
+        rows += [row | shared for row in _rows(sizer, safeguards, pod, decisions[service])]
     return pa.Table.from_pylist(rows, _SCHEMA)
+
+
+def _capacity(trace: Trace) -> Counter[str]:
+    capacity: Counter[str] = Counter()
+    for node in last_nodes(trace):
+        capacity.update(allocatable_amounts(node.status))
+    return capacity
+
+
+def _rehearse(
+    setup: Setup, safeguards: Safeguards, decisions: Mapping[ServiceId, Decision], capacity: Mapping[str, int]
+) -> dict[ServiceId, Objection]:
+    """Rehearse the patches against which nothing else speaks, in the order of their files."""
+    trace = setup.trace()
+    assert setup.replay is not None and setup.scheduler is not None
+    # A replay that is cut off only tests the first days, and gives no patches.
+    if not is_cluster(trace) or setup.replay.get("horizon") is not None:
+        return {}
+    order = []
+    for service, decision in decisions.items():
+        is_held_back = any(objection.effect in (Effect.CHECK, Effect.NO_PATCH) for objection in decision.objections)
+        if decision.sizes and service.kind in ROLLING_KINDS and service in safeguards.templates and not is_held_back:
+            template = safeguards.templates[service]
+            given = container_requests(template.spec)
+            added = [(key[1], amount - given[key[0]].get(key[1], 0)) for key, amount in decision.sizes.items()]
+            order.append((share_of_cluster(added, template.replicas, capacity), service_names(trace)[service], service))
+    patches = tuple((service, tuple(decisions[service].sizes.items())) for *_, service in sorted(order))
+    on_offer = [node for node in setup.possible_nodes() if node.metadata.generate_name]
+    return _rehearsed(trace, patches, setup.scheduler.kubernetes.name, tuple(map(_Example, on_offer)))
+
+
+class _Example(NamedTuple):
+    """A node on offer, which its name identifies."""
+
+    node: Node
+
+    def __hash__(self) -> int:
+        return hash(self.node.name)
+
+
+@per_trace
+def _rehearsed(
+    trace: Trace, patches: tuple[Any, ...], kubernetes: str, on_offer: tuple[_Example, ...]
+) -> dict[ServiceId, Objection]:
+    """Rehearse once for all seeds."""
+    from ksched.features.right_sizing.rehearsal import rehearse  # most runs load no controller
+
+    sizes = {service: dict(items) for service, items in patches}
+    return rehearse(trace, sizes, kubernetes, [example.node for example in on_offer])
 
 
 def _as_today(pod: PodView, template: Template | None) -> PodView:

@@ -32,6 +32,8 @@ _FAR_MORE = 4
 _MIN_START_MILLI = 250
 """A start is named if it needs this many times the new CPU request, and at least these millicores."""
 _MAX_EARLY_EXCESS = 0.1
+_MIN_RISE = 0.01
+_MIN_SAMPLES_OF_TREND = 12
 _MIN_SAMPLED_OF_SERVICE = 0.9
 _MIN_SAMPLED_OF_PODS = 0.6
 """Replicas may differ, as a primary does from its standby, so one of two cannot stand for both."""
@@ -63,6 +65,29 @@ class Evidence:
                 yield from _against_cut(name, resource, amount, observed[name, resource])
                 if resource == CPU:
                     yield from self._early_peak(template, name, amount)
+                else:
+                    yield from self._rising_memory(template, name, amount)
+
+    def _rising_memory(self, template: Template, name: str, request: int) -> Iterator[Objection]:
+        """Object to a cut of memory whose peak and median both rose over the last three quarters of a pod's series.
+
+        The cut is withheld if that pace would take the pod beyond the request within the length of its series.
+        """
+        recorded = self.series[MEMORY]
+        spans = spans_by_container(self._trace, recorded, template.release)[name]
+        longest_us = max(span.end_us - span.start_us for span in spans)
+        for span in sorted(spans, key=lambda span: -span.peak):
+            samples = recorded.values[span.first : span.last + 1]
+            # A young pod may still be warming up to the level that older ones have shown.
+            if len(samples) < _MIN_SAMPLES_OF_TREND or 2 * (span.end_us - span.start_us) < longest_us:
+                continue
+            quarters = np.array_split(samples, 4)[1:]
+            levels = np.array([(np.median(quarter), quarter.max()) for quarter in quarters])
+            if (levels[1:] > (1 + _MIN_RISE) * levels[:-1]).all() and quarters[-1].max() == samples.max():
+                expected = levels[-1, 1] + 4 * (levels[-1, 0] - levels[-2, 0])
+                text = f"its memory was still rising at {rounded_up(MEMORY, samples.max())}, so its peak is unknown"
+                yield Objection("rising", Effect.WITHHOLD if expected > request else Effect.NOTE, text, name, MEMORY)
+                return
 
     def _early_peak(self, template: Template, name: str, request: int) -> Iterator[Objection]:
         """Object to a cut of CPU below a large peak that only the first half has.

@@ -234,7 +234,7 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
         history = None if self._history is None else self._history.as_recorded(until)
         safeguards = self._safeguards.for_patches(_series_of(history))
         with showing(history):
-            return {"requests": requests_table(self._sizer, safeguards, self._rollout.replicas)}
+            return {"requests": requests_table(self._sizer, safeguards, self._rollout.replicas, self.setup)}
 
 
 def _series_of(history: UsageHistory | None) -> Mapping[str, Recorded]:

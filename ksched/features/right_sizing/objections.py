@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
 from ksched.objects.resources import CPU, MEMORY, shown
 
 GRAINS = {CPU: 1, MEMORY: 1 << 20}
+UNFINISHED_ROLLOUT = "unfinished-rollout"
+LOST_REPLICAS = "lost-replicas"
+"""The kinds of objection that a rehearsal gives."""
 
 
 class Effect(StrEnum):
@@ -44,3 +49,8 @@ class Objection(NamedTuple):
 def rounded_up(resource: str, amount: float) -> str:
     """Format an amount in whole millicores or MiB."""
     return shown(resource, int(-(-amount // GRAINS[resource])) * GRAINS[resource])
+
+
+def share_of_cluster(added: Iterable[tuple[str, int]], replicas: int, capacity: Mapping[str, float]) -> float:
+    """Return the share of the cluster that a patch requests in addition, by which the patches are ordered."""
+    return math.fsum(replicas * amount / (capacity.get(resource) or math.inf) for resource, amount in added)

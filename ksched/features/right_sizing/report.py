@@ -15,7 +15,7 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.nouns import first_of
-from ksched.features.right_sizing.objections import Effect
+from ksched.features.right_sizing.objections import Effect, share_of_cluster
 from ksched.features.right_sizing.patches import patch_name, patch_text, undo_text
 from ksched.features.right_sizing.review import Review, review
 from ksched.features.right_sizing.review import follow_ups as follow_ups
@@ -45,7 +45,7 @@ _UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
 _NAMED_KINDS = (
     "outdated",
     *("downtime", "most-replicas", "oom-killed", "capped", "reverted"),
-    *("young", "slow-start", "above-limit", "init-container", "only-replica"),
+    *("rising", "young", "slow-start", "above-limit", "init-container", "only-replica"),
 )
 """The objections that the answer names although the patch is offered, the most important first."""
 _UNCHECKED_EARLIER = '["rollout strategies", "init containers", "environment variables", "gaps in usage"]'
@@ -115,13 +115,13 @@ def _review(comparison: Comparison, policy: str, workload: str) -> Review | None
 
 
 def _growth(advice: Advice, capacity: Mapping[str, float]) -> float:
-    """Return the share of the cluster that a workload will request in addition."""
-    growth = 0.0
+    """Return the key of a patch's file. Results of earlier releases lack the capacity that ordered the rehearsal."""
+    first = advice.containers[0]
+    capacity = {name: first.get(f"capacity_{unit}", capacity.get(name, 0)) for name, unit in UNITS.items()}
+    added = []
     for row in advice.containers:
-        for resource, amount in changes(row).items():
-            added = row["current_replicas"] * (amount - row[f"given_{UNITS[resource]}"])
-            growth += added / capacity.get(resource, math.inf)
-    return growth
+        added += [(name, amount - row[f"given_{UNITS[name]}"]) for name, amount in changes(row).items()]
+    return share_of_cluster(added, first["current_replicas"], capacity)
 
 
 def _used(resource: str, amount: float) -> str:
@@ -302,5 +302,7 @@ def _unchecked(reviewed: Review) -> Iterator[str]:
     if any(row["autoscaled"] is None and row["written_requests"] is None for row in rows):
         yield "HorizontalPodAutoscalers"
     yield from dict.fromkeys(name for row in rows for name in json.loads(row.get("unchecked", _UNCHECKED_EARLIER)))
+    if rows and "capacity_cpu_milli" not in rows[0]:
+        yield from ("room for rollouts", "quotas at the peak")
     if rows and not rows[0]["has_bursts"]:
         yield "CPU bursts"

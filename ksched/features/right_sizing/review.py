@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched.common.result_directory.layout import FOLLOW_UPS, ROUND, FollowUp
+from ksched.features.right_sizing.objections import LOST_REPLICAS, UNFINISHED_ROLLOUT
 from ksched.features.right_sizing.stored_advice import Advice, Row, changes, read_advice, todays_requests
 from ksched.features.right_sizing.withholding import (
     Trial,
@@ -122,11 +123,24 @@ def _review_in_rounds(advice: list[Advice], replays: _Replays) -> Review:
 
 def _screen(advice: Sequence[Advice], trials: Sequence[Trial]) -> bool:
     """Withhold what does harm with the first seed, and return whether there was any."""
-    if withhold_overloads(advice, *trials):
+    has_failed_rollouts = _hold_back_failed_rollouts(advice, trials[0].runs[0].run)
+    if withhold_overloads(advice, *trials) or has_failed_rollouts:
         return True
     # The early part is cut off, so only its risks can be compared, and not its work.
     _, *early = trials
     return any(_withhold_for(exceeded_limit(trial.work), advice, trial) for trial in early)
+
+
+def _hold_back_failed_rollouts(advice: Sequence[Advice], replay: Run) -> bool:
+    """Take over what a ``replay`` of exactly these patches has found in their rehearsal. Return whether it failed."""
+    by_service = {own.service: own for own in advice}
+    has_failed = False
+    for replayed in read_advice(replay) if replay.counts.get("requests") else ():
+        for objection in replayed.objections:
+            if objection.kind in (UNFINISHED_ROLLOUT, LOST_REPLICAS) and replayed.service in by_service:
+                by_service[replayed.service].objections.append(objection)
+                has_failed = True
+    return has_failed
 
 
 def _withhold_for(gap: Gap | None, advice: Sequence[Advice], trial: Trial) -> bool:

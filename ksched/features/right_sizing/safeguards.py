@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
-from ksched.cluster.quota import total_usage
 from ksched.features.right_sizing.evidence import Evidence
 from ksched.features.right_sizing.objections import GRAINS, Effect, Objection, rounded_up
+from ksched.features.right_sizing.quota_peaks import QuotaPeak
 from ksched.features.right_sizing.spec_rules import (
     against_init_containers,
     against_patch,
@@ -30,7 +29,6 @@ from ksched.objects.core.limits import LimitRange, ResourceQuota
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import amounts, container_requests, lasting_containers
 from ksched.traces.recorded.recorded_sizing import RecordedOwner
-from ksched.traces.replaying.service_identity import ServiceId
 from ksched.traces.trace import Trace
 
 
@@ -43,13 +41,6 @@ class Decision(NamedTuple):
     sizes: Sizes
     objections: list[Objection]
     wanted: Mapping[tuple[str, str], int] = MappingProxyType({})
-
-
-class _Charge(NamedTuple):
-    """What new requests add to a quota's usage: from then on, and for one pod during their rollout."""
-
-    growth: dict[str, int]
-    surge: dict[str, int]
 
 
 class Safeguards:
@@ -68,8 +59,7 @@ class Safeguards:
         self._evidence = Evidence(trace, series)
         self._is_for_patches = False
         self._admission = recorded_admission(trace)
-        self._charges: defaultdict[str, dict[ServiceId, _Charge]] = defaultdict(dict)
-        self._free: dict[str, dict[str, int]] = {}
+        self._quotas: dict[str, list[QuotaPeak]] = {}
 
     def for_patches(self, series: Mapping[str, Recorded]) -> Safeguards:
         """Return safeguards that also judge by all of some ``series``, and under which no quota has been charged."""
@@ -176,7 +166,7 @@ class Safeguards:
         return least
 
     def _admit(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> Decision:
-        """Allow all changes, or else those of one resource, and reserve what their rollout needs of the quotas."""
+        """Allow all changes, or else those of one resource, and reserve what they add to the quotas."""
         if not sizes:
             return Decision({}, [])
         objections = []
@@ -189,8 +179,8 @@ class Safeguards:
             (kept,) = set(RESOURCES) - {admissible[0]}
             objections.append(Objection("refused", Effect.KEEP, f"{kept} {text}", resource=kept))
         if template := self.templates.get(owner.identity):
-            for quota in self._admission.every(ResourceQuota.PLURAL, owner.namespace):
-                self._charges[quota.key][owner.identity] = _charge(quota, template, sizes)
+            for peak in self._quota_peaks(owner.namespace):
+                peak.charge(template, sizes)
         return Decision(sizes, objections)
 
     def _refusal(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> str:
@@ -200,36 +190,18 @@ class Safeguards:
         if reason:
             return f"Kubernetes would refuse its pods: {reason}"
         template = self.templates.get(owner.identity)
-        return "" if template is None else self._exceeded_quota(template, sizes)
-
-    def _exceeded_quota(self, template: Template, sizes: Sizes) -> str:
-        """Name the quota that lacks what a rollout needs.
-
-        What other patches free does not count, since they may be applied later or never.
-        """
-        service = template.owner.identity
-        for quota in self._admission.every(ResourceQuota.PLURAL, service.namespace):
-            new = _usage_of(quota, with_requests(template.spec, sizes))
-            charges = self._charges[quota.key] | {service: _charge(quota, template, sizes)}
-            for name, free in self._free_of(quota).items():
-                needed = sum(charge.growth[name] for charge in charges.values())
-                needed += max(charge.surge.get(name, 0) for charge in charges.values())
-                if new[name] and needed > free:
-                    return f"its rollout would exceed {name} of the quota {quota.name}"
+        if template is None:
+            return ""
+        for peak in self._quota_peaks(owner.namespace):
+            if limit := peak.exceeded_limit(template, sizes):
+                return f"its namespace's recorded peak would exceed {limit} of the quota {peak.quota.name}"
         return ""
 
-    def _free_of(self, quota: ResourceQuota) -> dict[str, int]:
-        """Return what is left of a quota, by its status or else by the current templates."""
-        if quota.key not in self._free:
-            pods = []
-            for service, template in self.templates.items():
-                if service.namespace == quota.namespace and template.spec.restart_policy == "Always":
-                    pods += [pod_with(template.spec, service.namespace)] * (
-                        0 if template.is_gone else template.replicas
-                    )
-            used = total_usage(quota, pods) | quota.status.used
-            self._free[quota.key] = {name: most.nano - used[name].nano for name, most in quota.spec.hard.items()}
-        return self._free[quota.key]
+    def _quota_peaks(self, namespace: str) -> list[QuotaPeak]:
+        if namespace not in self._quotas:
+            quotas = self._admission.every(ResourceQuota.PLURAL, namespace)
+            self._quotas[namespace] = [QuotaPeak(self._trace, quota, self.templates) for quota in quotas]
+        return self._quotas[namespace]
 
 
 def _unopposed(sizes: Sizes, objections: list[Objection]) -> Sizes:
@@ -238,17 +210,3 @@ def _unopposed(sizes: Sizes, objections: list[Objection]) -> Sizes:
 
 def _of_resource(sizes: Sizes, resource: str) -> Sizes:
     return {key: amount for key, amount in sizes.items() if key[1] == resource}
-
-
-def _charge(quota: ResourceQuota, template: Template, sizes: Sizes) -> _Charge:
-    old = _usage_of(quota, template.spec)
-    new = _usage_of(quota, with_requests(template.spec, sizes))
-    growth = {name: template.replicas * max(new[name] - old[name], 0) for name in new}
-    # Between its runs, a CronJob has no pods that the quota would count.
-    needs_room = template.strategy.needs_surge or template.owner.kind == "CronJob"
-    return _Charge(growth, {name: min(new[name], old[name]) for name in new if needs_room})
-
-
-def _usage_of(quota: ResourceQuota, spec: PodSpec) -> dict[str, int]:
-    used = total_usage(quota, [pod_with(spec, quota.namespace)])
-    return {name: amount.nano for name, amount in used.items()}

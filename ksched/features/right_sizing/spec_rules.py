@@ -6,18 +6,20 @@ from collections.abc import Iterator
 
 from ksched.cluster.apiserver.pod_resources import qos_class
 from ksched.features.right_sizing.objections import Effect, Objection, rounded_up
-from ksched.features.right_sizing.surges import has_unknown_claims, surge_obstacle
 from ksched.features.right_sizing.templates import Template
 from ksched.framework.extensions.requests import RESOURCES, Sizes, with_requests
-from ksched.objects import MEMORY
+from ksched.objects import MEMORY, PersistentVolumeClaim
 from ksched.objects.machinery.meta import ObjectMeta
 from ksched.objects.resources import container_requests, pod_requests
 from ksched.objects.validation.names import dns_subdomain
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.traces.kubernetes.allowed_fields import ARGO_CD_TRACKING, HELM_RELEASE
-from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.trace import Trace
+from ksched.traces.kubernetes.controllers import claim_names, recorded_controllers
+from ksched.traces.kubernetes.recorded import is_cluster, recorded_objects
+from ksched.traces.trace import Trace, per_trace
 
 PATCHED_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
+_SHARED_MODES = frozenset({"ReadWriteMany", "ReadOnlyMany"})
 
 
 def against_programs(template: Template, sizes: Sizes) -> Iterator[Objection]:
@@ -87,14 +89,34 @@ def _against_rollout(trace: Trace, template: Template) -> Objection | None:
     is_alone = strategy.replicas == 1 and kind != "DaemonSet"
     if is_alone and strategy.unavailable:
         return Objection("downtime", Effect.CHECK, "its only replica restarts, with downtime")
-    if obstacle := surge_obstacle(trace, template):
-        return Objection("stuck-surge", Effect.CHECK, f"its rollout may never end, since {obstacle}")
+    # The cluster model does not attach volumes, so a rehearsal cannot show this.
+    for claim, modes in _claims(trace, template).items():
+        if modes and _SHARED_MODES.isdisjoint(modes):
+            text = f"its rollout may never end, since an old pod holds the {modes[0]} volume {claim}"
+            return Objection("stuck-surge", Effect.CHECK, text)
     if is_alone:
         return Objection("only-replica", Effect.NOTE, "its only replica restarts")
     if 2 * strategy.unavailable > strategy.replicas > 1:
         text = f"its {strategy.name} stops {strategy.unavailable} of {strategy.replicas} pods at once"
         return Objection("most-replicas", Effect.NOTE, text)
     return None
+
+
+def _claims(trace: Trace, template: Template) -> dict[str, tuple[str, ...] | None]:
+    """Return the access modes of each claim that a Deployment's pods share; None if the trace lacks the claim."""
+    if template.written is None or template.owner.kind != "Deployment":
+        return {}
+    return {name: _access_modes(trace).get((template.owner.namespace, name)) for name in claim_names(template.written)}
+
+
+@per_trace
+def _access_modes(trace: Trace) -> dict[tuple[str, str], tuple[str, ...]]:
+    modes = {}
+    # Traces of earlier releases have claims only among the objects of their replay.
+    for obj in (*recorded_objects(trace), *recorded_controllers(trace)):
+        if isinstance(obj, PersistentVolumeClaim):
+            modes[obj.namespace or DEFAULT_NAMESPACE, obj.name] = obj.spec.access_modes
+    return modes
 
 
 def _reversions(metadata: ObjectMeta) -> Iterator[Objection]:
@@ -118,8 +140,10 @@ def unchecked_fields(trace: Trace, template: Template) -> Iterator[str]:
     if not template.strategy.is_known:
         yield "rollout strategies"
     if not is_cluster(trace):
-        yield "init containers"
-    if template.workload is None or has_unknown_claims(trace, template):
+        yield from ("init containers", "room for rollouts")
+    if template.workload is None:
+        yield "readiness and affinity in rollouts"
+    if template.workload is None or None in _claims(trace, template).values():
         yield "volumes"
     if template.uses is None:
         # The snapshots that lack this summary also lack Argo CD's annotation.

@@ -13,7 +13,6 @@ class Strategy(NamedTuple):
 
     Attributes:
         replicas: The pods to replace.
-        surge: The pods that may exist beyond them.
         unavailable: The pods that may stop at once.
         obstacle: Why some pods would keep their requests, if any would.
         is_known: False if these are only the defaults of its kind.
@@ -21,16 +20,10 @@ class Strategy(NamedTuple):
     """
 
     replicas: int
-    surge: int = 0
     unavailable: int = 1
     obstacle: str = ""
     is_known: bool = True
     name: str = "maxUnavailable"
-
-    @property
-    def needs_surge(self) -> bool:
-        """Whether a new pod must be ready before an old one stops."""
-        return self.surge > 0 and not self.unavailable
 
 
 def rollout_strategy(owner: RecordedOwner, workload: Any, pods: int) -> Strategy:
@@ -49,7 +42,7 @@ def rollout_strategy(owner: RecordedOwner, workload: Any, pods: int) -> Strategy
         return _of_stateful_set(workload, pods)
     from ksched.cluster.controllers.apps.daemon_pods import limits  # most runs load no controller
 
-    return Strategy(pods, *limits(workload, pods))
+    return Strategy(pods, unavailable=limits(workload, pods)[1])
 
 
 def _of_deployment(deployment: Deployment, pods: int) -> Strategy:
@@ -57,15 +50,15 @@ def _of_deployment(deployment: Deployment, pods: int) -> Strategy:
 
     # One that is scaled to zero may run again by the time of the patch.
     replicas = deployment.spec.replicas or pods
-    surge, unavailable = surge_and_unavailable(deployment.replaced(spec=deployment.spec.replaced(replicas=replicas)))
+    _, unavailable = surge_and_unavailable(deployment.replaced(spec=deployment.spec.replaced(replicas=replicas)))
     obstacle = ""
     if deployment.spec.paused:
         obstacle = "it is paused"
     elif any(condition.reason == "ProgressDeadlineExceeded" for condition in deployment.status.conditions):
         obstacle = "its last rollout is stuck"
     if not rolls(deployment):
-        return Strategy(replicas, 0, replicas, obstacle, name="strategy Recreate")
-    return Strategy(replicas, surge, unavailable, obstacle, is_known=deployment.spec.strategy is not None)
+        return Strategy(replicas, replicas, obstacle, name="strategy Recreate")
+    return Strategy(replicas, unavailable, obstacle, is_known=deployment.spec.strategy is not None)
 
 
 def _of_stateful_set(stateful_set: Any, pods: int) -> Strategy:

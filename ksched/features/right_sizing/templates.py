@@ -15,20 +15,21 @@ from ksched.cluster.apiserver.admission.recorded import RecordedAdmission
 from ksched.features.right_sizing.strategies import Strategy, rollout_strategy
 from ksched.features.usage.recorded import Recorded, Span
 from ksched.framework.extensions.requests import Sizes
-from ksched.objects import Pod, PodSpec
+from ksched.objects import DaemonSet, Deployment, Node, Pod, PodSpec, StatefulSet
 from ksched.objects.resources import amounts, container_requests, lasting_containers
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.traces.kubernetes.controllers import recorded_controllers
 from ksched.traces.kubernetes.recorded import is_cluster, origins_of, pods_per_row
 from ksched.traces.kubernetes.request_uses import RequestUses, request_uses
 from ksched.traces.recorded.recorded_sizing import RecordedOwner, recorded_owners
-from ksched.traces.replaying.nodes import cluster_nodes
+from ksched.traces.replaying.nodes import cluster_nodes, node_changes
 from ksched.traces.replaying.service_identity import ServiceId
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import observed_end, services
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 from ksched.units import US_PER_HOUR
 
+ROLLING_KINDS: Mapping[str, Any] = {kind.KIND: kind for kind in (Deployment, StatefulSet, DaemonSet)}
 _ENDLESS = np.iinfo(np.int64).max
 _START_US = 600_000_000
 """The time in which a container counts as starting."""
@@ -45,7 +46,7 @@ class Template(NamedTuple):
         written: The template itself; None without a snapshot that has it.
         release: The rows of ``pods`` that have its containers.
         replicas: Its pods at the end.
-        operator: The kind of the object that controls it, if any.
+        operator: The kind of the object that owns it, if any.
         injected: The containers that it lacks, and that its pods have.
         is_gone: Whether it was deleted.
         is_unseen: Whether its resources are those of none of its last pods.
@@ -89,6 +90,20 @@ def resources_by_container(spec: PodSpec) -> dict[str, Hashable]:
 def pod_with(spec: PodSpec, namespace: str) -> Pod:
     """Build a pod for admission."""
     return Pod.model_validate({"metadata": {"name": "new", "namespace": namespace}, "spec": spec})
+
+
+@per_trace
+def last_nodes(trace: Trace) -> list[Node]:
+    """List the nodes at the end of a trace."""
+    nodes = {node.name: node for node in cluster_nodes(trace)}
+    for change in node_changes(trace):
+        node = change.objects[0]
+        assert isinstance(node, Node)
+        if change.action == "leave":
+            nodes.pop(node.name, None)
+        else:
+            nodes[node.name] = node
+    return list(nodes.values())
 
 
 @per_trace
@@ -157,7 +172,8 @@ class _Today:
             injected = frozenset(container_requests(self._spec(newest)).keys() - wanted.keys())
             spec = _with_resources(self._spec(newest), admitted)
 
-        controller = None if workload is None else workload.metadata.controller
+        # An operator restores what it owns, with or without the flag ``controller``.
+        owners = () if workload is None else workload.metadata.owner_references
         current = _release_of(self._spec(newest))
         replicas = int(self._pods[last].sum())
         return Template(
@@ -166,7 +182,7 @@ class _Today:
             written,
             release=tuple(row for row in owner.pod_rows if _release_of(self._spec(row)) == current),
             replicas=replicas,
-            operator="" if controller is None else controller.kind or "",
+            operator=(workload.metadata.controller or owners[0]).kind if owners else "",
             injected=injected,
             is_gone=self._is_gone(owner, rows),
             is_unseen=is_unseen,

@@ -7,13 +7,10 @@ when a pod is replaced, and the scheduler runs with its queue and preemption.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.errors import Then
-from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.controllers.apps.replicaset import ReplicaSetController
 from ksched.cluster.controllers.apps.statefulset import StatefulSetController
 from ksched.cluster.controllers.jobs.job import JobController
@@ -23,7 +20,7 @@ from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimContro
 from ksched.framework import SchedulerConfiguration, TieBreak
 from ksched.objects import Job, Node, Pod
 from ksched.objects.machinery.meta import condition_of
-from ksched.runs.restored import RestoredCluster
+from ksched.runs.restored import CompletingClient, RestoredCluster
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.sizing.pools.model_objects import REPLICA, model_objects
@@ -48,19 +45,6 @@ class Setback(NamedTuple):
     node: str
     cause: str
     lacks_capacity: bool
-
-
-class _CompletingClient(Client):
-    """The controllers' client, which passes each new pod through ``complete`` as a mutating webhook would."""
-
-    def __init__(self, complete: Callable[[Pod], Pod], api: ApiServer, user: str) -> None:
-        super().__init__(api, user)
-        self._complete = complete
-
-    def create(self, obj: Any, then: Then | None = None) -> None:
-        if isinstance(obj, Pod):
-            obj = self._complete(obj)
-        super().create(obj, then)
 
 
 class Rehearsal:
@@ -91,7 +75,7 @@ class Rehearsal:
         self._draining = self._leaving[0]
         self._last_change = 0
 
-        new_client = partial(_CompletingClient, self._complete)
+        new_client = partial(CompletingClient, self._complete)
         restored = RestoredCluster(configuration, seed, tie_break=tie_break, new_client=new_client)
         self._model = restored.cluster
         self._context = restored.context

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from ksched.errors import InputError
 from ksched.objects import Deployment, KubeObject, Pod, PodSpec, ReplicaSet
 from ksched.objects.core.limits import LIMIT_RANGE, RESOURCE_QUOTA, RUNTIME_CLASS
 from ksched.objects.kinds import DECLARED, KINDS, default_as
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, TEMPLATE_HASH_LABEL
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, TEMPLATE_HASH_LABEL
 from ksched.traces.kubernetes.allowed_fields import REQUEST_USES, allowed
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked
@@ -21,6 +23,7 @@ _WORKLOADS = (*SERVICE_OWNERS, "Deployment", "Job")
 _ONLY_OF_HISTORIES = ("DaemonSet", "CronJob", "PersistentVolumeClaim")
 _KINDS = {name: DECLARED[KINDS[name]] for name in (*_WORKLOADS, *_ONLY_OF_HISTORIES, "PriorityClass")}
 _KINDS |= {"LimitRange": LIMIT_RANGE, "ResourceQuota": RESOURCE_QUOTA, "RuntimeClass": RUNTIME_CLASS}
+_UNREADY_PODS = "ksched.dev/unready-pods"
 _METADATA = ("name", "namespace", "uid", "labels", "annotations", "ownerReferences", "deletionTimestamp")
 
 
@@ -56,12 +59,38 @@ def template_manifests(objects: Sequence[KubeObject]) -> Iterator[Json]:
     for obj in objects:
         if isinstance(obj, Deployment):
             claims |= {(obj.namespace, name) for name in claim_names(obj.spec.template.spec)}
+    unready = _unready_by_workload(objects)
     for obj in _sorted(objects):
         if obj.KIND == "PersistentVolumeClaim" and (obj.namespace, obj.name) not in claims:
             continue
         is_former_release = isinstance(obj, ReplicaSet) and obj.spec.replicas == 0
         if not is_former_release and obj.KIND not in ("Job", "PriorityClass", "RuntimeClass"):
-            yield _manifest(obj)
+            manifest = _manifest(obj)
+            if names := unready.get((obj.KIND, obj.namespace, obj.name)):
+                manifest["metadata"].setdefault("annotations", {})[_UNREADY_PODS] = ",".join(sorted(names))
+            yield manifest
+
+
+def _unready_by_workload(objects: Sequence[KubeObject]) -> dict[tuple[str | None, ...], list[str]]:
+    """Name each workload's running pods that are not ready. That of a DaemonSet goes by the name of its node."""
+    unready = defaultdict(list)
+    for pod in objects:
+        if not isinstance(pod, Pod) or not pod.spec.node_name or (owner := pod.metadata.controller) is None:
+            continue
+        condition = condition_of(pod.status.conditions, "Ready")
+        if condition is None or condition.status == "True" or pod.status.phase in FINISHED:
+            continue
+        name = pod.spec.node_name if owner.kind == "DaemonSet" else pod.name
+        deployment = deployment_name(pod)
+        kind = owner.kind if deployment is None else Deployment.KIND
+        unready[kind, pod.namespace, deployment or owner.name].append(name)
+    return dict(unready)
+
+
+def unready_pods(workload: KubeObject) -> list[str]:
+    """Return the pods that were not ready in the snapshot of a history, as :func:`template_manifests` names them."""
+    text = workload.metadata.annotations.get(_UNREADY_PODS)
+    return text.split(",") if text else []
 
 
 def claim_names(spec: PodSpec) -> Iterator[str]:

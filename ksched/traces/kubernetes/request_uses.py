@@ -24,6 +24,7 @@ _KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 _JVM_HEAP = re.compile(r"(?:-Xm[sx]|-XX:MaxHeapSize=)(\d{1,15})([kKmMgGtT]?)\b")
 _JVM_PERCENT = re.compile(r"-XX:MaxRAMPercentage=(\d{1,3}(?:\.\d+)?)")
 _NODE_HEAP = re.compile(r"--max[-_]old[-_]space[-_]size[= ](\d{1,9})\b")
+_REDIS_MEMORY = re.compile(r"--maxmemory[= ](\d{1,15})([kKmMgG]?)[bB]?\b")
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
 
 
@@ -112,10 +113,11 @@ def _references(spec: Any, containers: list[Json]) -> Iterator[tuple[Any, Any]]:
 
 
 def _heap_size(container: Json) -> int:
-    """Return the largest heap that the options of a JVM or of Node.js name, or 0."""
+    """Return the largest heap that the options of a JVM, Node.js or Redis name, or 0."""
     values = [at(variable, "value") for variable in _items(container, "env")]
     text = " ".join(map(str, [*values, *_items(container, "command"), *_items(container, "args")]))
-    sizes = [int(number) * _UNITS[unit.lower()] for number, unit in _JVM_HEAP.findall(text)]
+    with_units = [*_JVM_HEAP.findall(text), *_REDIS_MEMORY.findall(text)]
+    sizes = [int(number) * _UNITS[unit.lower()] for number, unit in with_units]
     sizes += [int(number) * _UNITS["m"] for number in _NODE_HEAP.findall(text)]
     for percent in _JVM_PERCENT.findall(text):
         with suppress(InputError, ValueError):  # validation reports a malformed limit, with its place

@@ -237,12 +237,16 @@ class StatefulSetController(Controller):
     def _replace_outdated(self, sync: _Sync) -> Any:
         """Delete pods of another template, from the last on, as far as maxUnavailable lets them be missing.
 
-        A parallel set first deletes pods that are already unavailable.
+        Only the feature gate MaxUnavailableStatefulSet sets that field. With it, a parallel set first deletes the
+        pods that are already unavailable.
         """
         owner, wanted = sync.set, sync.update.name
         rolling = owner.spec.update_strategy.rolling_update if owner.spec.update_strategy is not None else None
         partition = (rolling.partition or 0) if rolling is not None else 0
         most = rolling.max_unavailable if rolling is not None else None
+        if most is None:
+            yield from self._replace_last(sync, sync.replicas[partition:])
+            return
         budget = max(resolve(most, len(sync.replicas), up=False, default=1), 1)
         missing = [pod for pod in sync.replicas if self._is_missing(owner, pod)]
         budget -= len(missing)
@@ -255,6 +259,16 @@ class StatefulSetController(Controller):
         for pod in gone + [pod for pod in outdated if pod not in gone][: max(budget, 0)]:
             yield from self._delete(owner, pod)
             sync.replaced += 1
+
+    def _replace_last(self, sync: _Sync, pods: Sequence[Pod]) -> Any:
+        """Delete the last outdated pod once those after it are available, whatever the state of those before it."""
+        for pod in reversed(pods):
+            if revision(pod) != sync.update.name and pod.metadata.deletion_timestamp is None:
+                yield from self._delete(sync.set, pod)
+                sync.replaced += 1
+                return
+            if self._is_missing(sync.set, pod):
+                return
 
     def _delete(self, owner: StatefulSet, pod: Pod) -> Any:
         _, error = yield call(self._client.delete, Pod, pod.namespace, pod.name)

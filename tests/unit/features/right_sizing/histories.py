@@ -83,5 +83,8 @@ class History:
 
     def trace(self):
         status = {"allocatable": {"cpu": "8", "memory": "32Gi", "pods": "110"}}
-        nodes = [(Node.model_validate({"metadata": {"name": name}, "status": status}), {}) for name in "abc"]
+        nodes = []
+        for name in "abc":
+            metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
+            nodes.append((Node.model_validate({"metadata": metadata, "status": status}), {}))
         return self.record.trace(nodes, name="shop", manifest={"importer": __name__}, end=_ZERO + 3600 * self.hours)

@@ -129,28 +129,47 @@ def test_the_replay_of_a_policy_does_not_foresee_a_peak():
     assert safeguards.decide(template.owner, template.spec, CUT).sizes == CUT
 
 
-@pytest.mark.parametrize(("quota", "resources"), [(2999, ["cpu"]), (3000, ["cpu", "memory"])])
-def test_a_memory_cut_alone_needs_quota_for_an_extra_pod_with_the_current_cpu(quota, resources):
-    safeguards = safeguards_of(web().quota(quota).trace())
-    (template,) = safeguards.templates.values()
-    assert safeguards.admissible_alone(template.owner, template.spec, CUT) == resources
-    sizes, _ = decider(web(cpu=300).quota(quota))()
-    assert (MEMORY in sizes) == ("memory" in resources)
+def scaled_by_day():
+    return web().replicas(begin=1, end=2).replicas(begin=1, end=2)
 
 
 @pytest.mark.parametrize(
-    ("owner", "wanted", "used", "needed"),
+    ("history", "used", "needed"),
     [
-        ("StatefulSet/web", 1500, None, 2 * 1500),
-        ("StatefulSet/web", 1500, 5000, 5000 + 2 * 500),
-        (WEB, 1500, None, 2 * 1500 + 1000),  # the last old pod stops after its successor has started
-        (WEB, 200, None, 2 * 1000 + 200),
+        (web, None, 2 * 1500),
+        (web, 5000, 5000 + 2 * 500),
+        (scaled_by_day, 2000, 6 * 1500),
+        (lambda: web().pod("Job/report", container(cpu=700), begin=1, end=2), 2000, 2 * 1500 + 700),
+        (lambda: web().pod("CronJob/report", begin=1, end=2).pod("CronJob/report", begin=2, end=3), None, 4000),
     ],
 )
-def test_a_quota_must_hold_the_growth_and_the_surge(owner, wanted, used, needed):
-    enough, too_small = (decider(History().replicas(owner).quota(cpu, used=used)) for cpu in (needed, needed - 1))
-    assert enough({CPU: wanted}) == ({CPU: wanted}, {})
-    assert too_small({CPU: wanted}) == ({}, {"refused": "keep"})
+def test_a_quota_must_hold_the_recorded_peak(history, used, needed):
+    enough, too_small = (decider(history().quota(cpu, used=used)) for cpu in (needed, needed - 1))
+    assert enough({CPU: 1500}) == ({CPU: 1500}, {})
+    assert too_small({CPU: 1500}) == ({}, {"refused": "keep"})
+    assert too_small({CPU: 1500, MEMORY: 200 * MIB})[0] == {MEMORY: 200 * MIB}
+
+
+@pytest.mark.parametrize(
+    ("memory", "wanted", "effect"),
+    [
+        (range(100, 196, 2), 200, "withhold"),
+        (range(100, 196, 2), 400, "note"),
+        ([100] * 24 + list(range(100, 196, 4)), 200, "withhold"),
+        ([100, 130, 160, 190] * 12, 200, None),
+        (list(range(100, 196, 4)) + [196] * 24, 200, None),
+        ([199, *range(100, 194, 2)], 200, None),
+    ],
+)
+def test_memory_that_still_rises_has_no_known_peak(memory, wanted, effect):
+    _, objections = decider(web(memory=list(memory)))({MEMORY: wanted * MIB})
+    assert objections.get("rising") == effect
+
+
+def test_an_owner_needs_no_controller_flag():
+    history = web().template(operator="Database")
+    history.record.controllers[0]["metadata"]["ownerReferences"][0]["controller"] = False
+    assert decider(history)() == ({}, {"operator": "keep"})
 
 
 def test_patches_share_a_quota_and_none_relies_on_the_cut_of_another():

@@ -17,16 +17,10 @@ from tests.unit.features.right_sizing.test_safeguards import CPU, CUT, MEMORY, W
 OUTAGE = {"outage": "check"}
 NO_ROLLOUT = {"no-rollout": "check"}
 STUCK = {"stuck-surge": "check"}
-PORT = {"containers": [container() | {"ports": [{"containerPort": 80, "hostPort": 80}]}]}
 
 
 def rolling(field="strategy", **bounds):
     return {field: {"type": "RollingUpdate", "rollingUpdate": bounds}}
-
-
-def apart(app="web", **fields):
-    term = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": "kubernetes.io/hostname", **fields}
-    return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
 @pytest.mark.parametrize(
@@ -38,20 +32,11 @@ def apart(app="web", **fields):
         ("Deployment", rolling(maxUnavailable="99%"), {"most-replicas": "note"}),  # rounded down
         ("Deployment", rolling(maxSurge=0) | {"replicas": 1}, {"downtime": "check"}),
         ("Deployment", {"paused": True}, NO_ROLLOUT),
-        ("Deployment", {"pod_spec": PORT}, STUCK),
-        ("Deployment", {"pod_spec": PORT, "replicas": 2}, {}),
-        ("Deployment", {"pod_spec": PORT} | rolling(maxUnavailable=1), {}),
-        ("Deployment", {"pod_spec": apart()}, STUCK),
-        ("Deployment", {"pod_spec": apart("db")}, {}),
-        ("Deployment", {"pod_spec": apart(matchLabelKeys=["pod-template-hash"])}, {}),
-        ("StatefulSet", {"pod_spec": PORT, "podManagementPolicy": "Parallel"}, {}),
         ("StatefulSet", {"updateStrategy": {"type": "OnDelete"}}, NO_ROLLOUT),
         ("StatefulSet", rolling("updateStrategy", partition=1), NO_ROLLOUT),
         ("StatefulSet", rolling("updateStrategy", maxUnavailable="100%"), OUTAGE),
-        ("DaemonSet", {"pod_spec": PORT}, {}),
         ("DaemonSet", {"updateStrategy": {"type": "OnDelete"}}, NO_ROLLOUT),
         ("DaemonSet", rolling("updateStrategy", maxUnavailable="67%"), OUTAGE),  # rounded up
-        ("DaemonSet", {"pod_spec": PORT} | rolling("updateStrategy", maxSurge=1, maxUnavailable=0), STUCK),
     ],
 )
 def test_a_rollout_must_end_without_an_outage(kind, fields, objections):
@@ -109,6 +94,7 @@ def variable(resource, **fields):
         (variable("requests.memory", containerName="other"), CUT),
         ({"env": [{"name": "JAVA_OPTS", "value": "-Xms64m -Xmx1G"}]}, [CPU]),
         ({"command": ["sh", "-c", "java -Xmx128m"]}, CUT),
+        ({"args": ["--maxmemory", "3gb"]}, [CPU]),
         ({"args": ["--max-old-space-size=512"]}, [CPU]),
     ],
 )

@@ -1,0 +1,224 @@
+"""The objects with which the cluster model continues from the end of a history, for a rehearsal of patches.
+
+A patched workload's pods are of an outdated revision from the start, and its controller is missing. Restoring the
+controller, which has the new template, is therefore the same as applying the patch.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ksched.cluster.controllers.apps import stateful_pods
+from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
+from ksched.cluster.controllers.common.pods import controller_reference
+from ksched.cluster.quota import total_usage
+from ksched.features.right_sizing.strategies import rollout_strategy
+from ksched.features.right_sizing.templates import ROLLING_KINDS, Template, current_templates, last_nodes
+from ksched.framework.extensions.requests import Sizes, with_requests
+from ksched.objects import (
+    DaemonSet,
+    Deployment,
+    KubeObject,
+    ObjectMeta,
+    Pod,
+    PodSpec,
+    PriorityClass,
+    StatefulSet,
+    default,
+)
+from ksched.objects.apis.apps import ReplicaSet
+from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.core.pod import PodTemplateSpec
+from ksched.objects.machinery.meta import LabelSelector
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, RUNNING, TEMPLATE_HASH_LABEL
+from ksched.runs.restored import as_running
+from ksched.traces.kubernetes.controllers import recorded_controllers, unready_pods
+from ksched.traces.kubernetes.recorded import Daemon, daemon_pods, daemons, origins_of, recorded_nodes, recorded_objects
+from ksched.traces.replaying.service_identity import ServiceId
+from ksched.traces.replaying.specs import shapes_of
+from ksched.traces.times import daemon_rows
+from ksched.traces.trace import Trace, valid
+
+ROLLOUT_LABEL = "ksched.dev/rollout"
+"""Its value is the position of a pod's :class:`PatchedWorkload`."""
+_REBUILT_KINDS = (*ROLLING_KINDS, ReplicaSet.KIND, PriorityClass.KIND)
+_OUTDATED = "outdated"
+
+
+class PatchedWorkload(NamedTuple):
+    """The ``pods`` that a patch has to replace, and the ``controllers`` that do so.
+
+    ``unavailable`` is how many of them its strategy lets be missing at once.
+    """
+
+    service: ServiceId
+    controllers: list[KubeObject]
+    pods: list[Pod]
+    unavailable: int
+
+
+def last_daemons(trace: Trace) -> list[Daemon]:
+    """List the DaemonSets at the end of a trace."""
+    return [daemon for daemon in daemons(trace) if daemon.end_ns is None]
+
+
+def model_objects(trace: Trace, patches: Mapping[ServiceId, Sizes]) -> tuple[list[KubeObject], list[PatchedWorkload]]:
+    """Return the objects of the cluster before any patch, and the workloads of the ``patches`` in their order."""
+    templates = current_templates(trace)
+    service_of = {row: service for service in patches for row in templates[service].owner.pod_rows}
+    pods: list[Pod] = []
+    # A DaemonSet whose pods differ between nodes has a row for each variant.
+    members: dict[ServiceId, defaultdict[int, list[Pod]]] = {service: defaultdict(list) for service in patches}
+    for row, pod in _last_pods(trace):
+        if row in service_of:
+            variant = row if service_of[row].kind == DaemonSet.KIND else 0
+            members[service_of[row]][variant].append(pod)
+        else:
+            pods.append(pod)
+
+    workloads: list[PatchedWorkload] = []
+    for service, variants in members.items():
+        for own in variants.values():
+            workloads.append(_patched_workload(templates[service], patches[service], own, len(workloads)))
+            pods += workloads[-1].pods
+    controllers = [controller for workload in workloads for controller in workload.controllers]
+    quotas = [_quota(obj, [*pods, *controllers]) for obj in recorded_controllers(trace) if type(obj) is ResourceQuota]
+    others = [obj for obj in recorded_objects(trace) if obj.KIND not in _REBUILT_KINDS]
+    objects = [*others, *_priority_classes(pods), *last_nodes(trace), *quotas]
+    return [*map(_with_uid, objects), *pods], workloads
+
+
+def _with_uid(obj: Any) -> Any:
+    uid = obj.metadata.uid or f"{obj.KIND}/{obj.key}"
+    return obj.replaced(metadata=obj.metadata.replaced(uid=uid))
+
+
+def _last_pods(trace: Trace) -> Iterator[tuple[int, Pod]]:
+    """Yield the pods that have a node at the end of a trace, each with its row."""
+    nodes = {node.name: node for node in last_nodes(trace)}
+    shapes = shapes_of(trace)
+    node_of = recorded_nodes(trace)
+    for row in np.flatnonzero(~valid(trace.pods, "t_end") & ~daemon_rows(trace)).tolist():
+        origin = origins_of(trace).of(row)
+        if origin is not None and node_of[row] in nodes:
+            name = trace.pods["name"][row].as_py() or f"pod-{row}"
+            metadata = ObjectMeta(name=name, namespace=origin.namespace, uid=f"pod/{row}", labels=origin.labels)
+            spec = shapes.spec(shapes.code.item(row)).replaced(node_name=node_of[row])
+            yield row, as_running(default(Pod(metadata=metadata, spec=spec)))
+    for daemon, _, pod in daemon_pods(last_daemons(trace), list(nodes.values())):
+        if pod is not None:
+            yield daemon.row, as_running(_with_uid(default(pod)))
+
+
+def _priority_classes(pods: Sequence[Pod]) -> Iterator[PriorityClass]:
+    """Yield the classes that the pods name, with the values that they had."""
+    by_name = {pod.spec.priority_class_name: pod.spec for pod in pods if pod.spec.priority_class_name}
+    for name, spec in by_name.items():
+        metadata = ObjectMeta(name=name)
+        yield PriorityClass(metadata=metadata, value=spec.priority or 0, preemption_policy=spec.preemption_policy)
+
+
+def _quota(quota: ResourceQuota, objects: Sequence[KubeObject]) -> ResourceQuota:
+    """Lower a quota by the usage that its status shows, and that the model's ``objects`` lack."""
+    modelled = total_usage(quota, objects)
+    hard = {}
+    for name, limit in quota.spec.hard.items():
+        unseen = quota.status.used.get(name, modelled[name]).nano - modelled[name].nano
+        hard[name] = limit if unseen <= 0 else Quantity.parse(f"{max(limit.nano - unseen, 0) // 10**6}m")
+    return quota.replaced(spec=quota.spec.replaced(hard=hard), status=quota.status.replaced(hard={}, used={}))
+
+
+def _patched_workload(template: Template, sizes: Sizes, pods: list[Pod], number: int) -> PatchedWorkload:
+    service = template.owner.identity
+    selected = {ROLLOUT_LABEL: str(number)}
+    spec = _new_spec(template, pods[-1])
+    labels = _shared_labels(pods) | selected
+    fields: dict[str, Any] = {
+        "selector": LabelSelector(match_labels=selected),
+        "template": PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=with_requests(spec, sizes)),
+        "min_ready_seconds": 0,
+    }
+    if service.kind != DaemonSet.KIND:
+        fields["replicas"] = len(pods)
+    if service.kind == StatefulSet.KIND:  # its pods bring their claims
+        fields |= {"volume_claim_templates": (), "ordinals": None}
+
+    kind = ROLLING_KINDS[service.kind]
+    recorded = template.workload or kind.model_validate({"spec": template.owner.deployment_spec or {}})
+    name = f"{service.name}-{number}" if service.kind == DaemonSet.KIND else service.name
+    metadata = ObjectMeta(name=name, namespace=service.namespace or DEFAULT_NAMESPACE, generation=1)
+    controller = _with_uid(default(kind(metadata=metadata, spec=recorded.spec.replaced(**fields))))
+    controllers = [controller]
+    if service.kind == Deployment.KIND:
+        controllers.insert(0, _outdated_replica_set(controller, spec))
+
+    pods = _with_readiness(template, sorted(pods, key=lambda pod: (len(pod.name), pod.name)))
+    marks = selected | {TEMPLATE_HASH_LABEL if service.kind == Deployment.KIND else REVISION_LABEL: _OUTDATED}
+    owned = [_owned(pod, controllers[0], marks, position, spec) for position, pod in enumerate(pods)]
+    unavailable = rollout_strategy(template.owner, controller, len(pods)).unavailable
+    return PatchedWorkload(service, controllers, owned, unavailable)
+
+
+def _new_spec(template: Template, example: Pod) -> PodSpec:
+    """Return the spec of a new pod before the patch."""
+    spec = template.spec
+    if template.owner.kind == DaemonSet.KIND:  # the example shows which nodes its variant selects
+        spec = spec.replaced(affinity=example.spec.affinity, node_selector=example.spec.node_selector)
+    elif template.written is not None:  # the api-server has merged the present revision into a pod's selectors
+        rules = {name: getattr(template.written, name) for name in ("affinity", "topology_spread_constraints")}
+        spec = spec.replaced(**rules)
+    return spec.replaced(restart_policy="Always")
+
+
+def _shared_labels(pods: Sequence[Pod]) -> dict[str, str]:
+    """Return the labels that a template gives its pods, without those that name a revision."""
+    shared = set.intersection(*(set(pod.metadata.labels.items()) for pod in pods))
+    return {key: value for key, value in sorted(shared) if key not in (TEMPLATE_HASH_LABEL, REVISION_LABEL)}
+
+
+def _outdated_replica_set(deployment: Deployment, spec: PodSpec) -> ReplicaSet:
+    labels = deployment.spec.template.metadata.labels | {TEMPLATE_HASH_LABEL: _OUTDATED}
+    metadata = deployment.metadata.replaced(
+        name=f"{deployment.name}-{_OUTDATED}",
+        uid=None,
+        labels=labels,
+        owner_references=(controller_reference(deployment),),
+    )
+    body = {
+        "replicas": deployment.spec.replicas,
+        "selector": LabelSelector(match_labels=labels),
+        "template": PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=spec),
+    }
+    replica_set: ReplicaSet = _with_uid(default(ReplicaSet.model_validate({"metadata": metadata, "spec": body})))
+    return replica_set
+
+
+def _with_readiness(template: Template, pods: list[Pod]) -> list[Pod]:
+    """Mark the pods that were not ready. If the snapshot gives only their number, they are the first."""
+    if template.workload is None:
+        return pods
+    names = unready_pods(template.workload)
+    if names:
+        is_unready = [pod.name in names or pod.spec.node_name in names for pod in pods]
+    else:
+        status = template.workload.status
+        count = (getattr(status, "replicas", None) or 0) - (getattr(status, "ready_replicas", None) or 0)
+        is_unready = [position < count for position in range(len(pods))]
+    unready = Pod().status.replaced(phase=RUNNING)
+    return [pod.replaced(status=unready) if marked else pod for pod, marked in zip(pods, is_unready, strict=True)]
+
+
+def _owned(pod: Pod, owner: Any, labels: Mapping[str, str], position: int, spec: PodSpec) -> Pod:
+    """Give a pod to its controller. A quota may select it by the name of its priority class."""
+    metadata = pod.metadata.replaced(
+        labels=pod.metadata.labels | labels, owner_references=(controller_reference(owner),)
+    )
+    pod = pod.replaced(metadata=metadata, spec=pod.spec.replaced(priority_class_name=spec.priority_class_name))
+    if not isinstance(owner, StatefulSet):
+        return pod
+    return stateful_pods.corrected(owner, pod.replaced(metadata=metadata.replaced(name=f"{owner.name}-{position}")))
