@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
@@ -12,6 +13,7 @@ from ksched.features.right_sizing.templates import Template, pod_with
 from ksched.framework.extensions.requests import Sizes, with_requests
 from ksched.objects import PodSpec
 from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.resources import container_requests
 from ksched.tables.arrays import Int64Array
 from ksched.traces.kubernetes.recorded import origins_of, pods_per_row
 from ksched.traces.replaying.nodes import cluster_nodes
@@ -80,6 +82,20 @@ class QuotaPeak:
         free = self._free + self._growth.get(template.owner.identity, 0)
         exceeded = ((growth > free) & (growth > 0)).any(axis=1)
         return self._names[exceeded.argmax()] if exceeded.any() else None
+
+    def capped(self, template: Template, sizes: Sizes, grain: int) -> Sizes:
+        """Lower the increases among some requests in proportion until they fit. If none does, leave all as they are."""
+        if self.exceeded_limit(template, sizes) is None:
+            return sizes
+        given = {key: container_requests(template.spec)[key[0]].get(key[1], 0) for key in sizes}
+        grains = {key: (amount - given[key]) // grain for key, amount in sizes.items() if amount > given[key]}
+        steps = max(grains.values(), default=0)
+
+        def at(step: int) -> Sizes:
+            return {**sizes, **{key: given[key] + count * step // steps * grain for key, count in grains.items()}}
+
+        fitting = bisect_left(range(1, steps), True, key=lambda step: bool(self.exceeded_limit(template, at(step))))
+        return at(fitting) if fitting else sizes
 
     def charge(self, template: Template, sizes: Sizes) -> None:
         """Reserve what a workload's new requests add, in place of any earlier ones."""

@@ -45,7 +45,7 @@ _UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
 _NAMED_KINDS = (
     "outdated",
     *("downtime", "most-replicas", "oom-killed", "capped", "reverted"),
-    *("rising", "young", "slow-start", "above-limit", "init-container", "only-replica"),
+    *("rising", "young", "slow-start", "above-limit", "above-quota", "init-container", "only-replica"),
 )
 """The objections that the answer names although the patch is offered, the most important first."""
 _UNCHECKED_EARLIER = '["rollout strategies", "init containers", "environment variables", "gaps in usage"]'

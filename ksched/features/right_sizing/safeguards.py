@@ -169,7 +169,7 @@ class Safeguards:
         """Allow all changes, or else those of one resource, and reserve what they add to the quotas."""
         if not sizes:
             return Decision({}, [])
-        objections = []
+        sizes, objections, _ = self._within_quotas(owner, sizes)
         if refusal := self._refusal(owner, spec, sizes):
             text = f"left alone, since {refusal}"
             admissible = self.admissible_alone(owner, spec, sizes)
@@ -181,6 +181,23 @@ class Safeguards:
         if template := self.templates.get(owner.identity):
             for peak in self._quota_peaks(owner.namespace):
                 peak.charge(template, sizes)
+        return Decision(sizes, objections)
+
+    def _within_quotas(self, owner: RecordedOwner, sizes: Sizes) -> Decision:
+        """Cap each increase at what the quotas hold at their recorded peaks, if they hold any of it."""
+        template = self.templates.get(owner.identity)
+        if template is None:
+            return Decision(sizes, [])
+        objections = []
+        for peak in self._quota_peaks(owner.namespace):
+            for resource in RESOURCES:
+                wanted = _of_resource(sizes, resource)
+                capped = peak.capped(template, wanted, GRAINS[resource])
+                for key in (key for key in wanted if capped[key] < wanted[key]):
+                    amount = rounded_up(resource, wanted[key])
+                    text = f"the quota {peak.quota.name} caps {resource}, which would be {amount}"
+                    objections.append(Objection("above-quota", Effect.NOTE, text, *key))
+                sizes = {**sizes, **capped}
         return Decision(sizes, objections)
 
     def _refusal(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> str:

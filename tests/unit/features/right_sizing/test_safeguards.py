@@ -146,8 +146,13 @@ def scaled_by_day():
 def test_a_quota_must_hold_the_recorded_peak(history, used, needed):
     enough, too_small = (decider(history().quota(cpu, used=used)) for cpu in (needed, needed - 1))
     assert enough({CPU: 1500}) == ({CPU: 1500}, {})
-    assert too_small({CPU: 1500}) == ({}, {"refused": "keep"})
-    assert too_small({CPU: 1500, MEMORY: 200 * MIB})[0] == {MEMORY: 200 * MIB}
+    assert too_small({CPU: 1500}) == ({CPU: 1499}, {"above-quota": "note"})
+
+
+def test_a_quota_that_is_full_at_its_peak_admits_only_cuts():
+    decide = decider(scaled_by_day().quota(6000))
+    assert decide({CPU: 1500, MEMORY: 200 * MIB}) == ({MEMORY: 200 * MIB}, {"refused": "keep"})
+    assert decide() == (CUT, {})
 
 
 @pytest.mark.parametrize(
