@@ -144,7 +144,7 @@ class _Rehearsal:
 
     def _decided(self, decision: Decision) -> None:
         if decision.node is None:
-            self._rejections[decision.pod.key] = decision.message().partition(" preemption:")[0].rstrip(".")
+            self._rejections[decision.pod.key] = decision.message().partition(". ")[0].removesuffix(".")
         # A pod of negative priority only holds spare capacity, or accepts that it is preempted.
         victims = [key for key in decision.victims if key not in self._expendable]
         if victims and ROLLOUT_LABEL in decision.pod.plain_labels:

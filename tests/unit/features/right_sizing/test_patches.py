@@ -189,21 +189,24 @@ def test_the_saving_is_counted_from_todays_requests(earlier, today, nodes):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("kind", "memory", "when"),
-    [("StatefulSet", 30_000, "on unseen"), ("Deployment", [20_000] * 40 + [30_000] * 8, "under the")],
+    ("kind", "memory", "when", "listed"),
+    [
+        ("StatefulSet", 30_000, "on unseen", "31000Mi"),
+        ("Deployment", [20_000] * 40 + [30_000] * 8, "in a rehearsal", "34500Mi"),
+    ],
 )
-def test_a_request_that_fits_no_node_costs_only_its_own_patch(kind, memory, when):
+def test_a_request_that_fits_no_node_costs_only_its_own_patch(kind, memory, when, listed):
     history = History().replicas().pod(f"{kind}/db", container(cpu=100, memory=31_000), node="b", memory=memory)
     _, patches, files = compare_on(history, AbovePeak)
     assert "shop/db" in patches.held_back
     assert when in files["requests.csv"]
-    assert "patches/001-web.yaml" in files
-    assert "db,app,1,100m,100m,31000Mi,31000Mi," in files["requests.csv"]
+    assert [name for name in files if name.startswith("patches/0")] == ["patches/001-web.yaml"]
+    assert f"db,app,1,100m,100m,31000Mi,{listed}," in files["requests.csv"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["DaemonSet", "CronJob"])
-def test_a_workload_without_an_outage_is_held_back_if_its_new_pods_stay_pending(kind):
+@pytest.mark.parametrize(("kind", "reason"), [("DaemonSet", "stopped at 0 of 3 pods"), ("CronJob", "find no node")])
+def test_a_workload_without_an_outage_is_held_back_if_its_new_pods_stay_pending(kind, reason):
     history = History().replicas()
     lives = [{"node": node} for node in "abc"]
     if kind == "CronJob":
@@ -214,7 +217,7 @@ def test_a_workload_without_an_outage_is_held_back_if_its_new_pods_stay_pending(
     worst = ksched.compare(results).answer.findings[0].harms[0]
     assert (worst.service, worst.metric, worst.value, worst.baseline) == ("shop/large", "stuck_pods_worst", 1, 0)
     assert worst.exceeds_limit
-    assert patches.held_back["shop/large"].endswith("find no node")
+    assert reason in patches.held_back["shop/large"]
     assert patches.offered == 1
 
 
