@@ -13,6 +13,10 @@ from ksched.cluster.priorities import SCHEDULE
 from ksched.common.times import format_timestamp
 from ksched.sim.kernel import SECOND, Kernel, Timer
 
+_LONGEST_RUSH = SECOND // 20
+_SHARE_OF_OTHERS = 0.1
+_LONGEST_PAUSE_S = 0.5
+
 
 class RealKernel(Kernel):
     """A kernel in which scheduling cycles take the time that they really take.
@@ -44,19 +48,26 @@ class RealKernel(Kernel):
     async def run_forever(self) -> None:
         """Let time pass.
 
-        The kernel may stop itself after an event that took long: other tasks, such as the renewal of a lease, have
-        their turn then.
+        The kernel may stop itself after an event that took long. A request needs many turns of the event loop, so
+        under a backlog the other tasks get a share of the time, and not only a turn.
         """
+        busy_ns = 0
         while True:
             self._news.clear()
-            self.drain(until=self.real_time())
+            began = self.real_time()
+            self.drain(until=began)
+            busy_ns += self.real_time() - began
             wait_s = self._catch_up()
-            if wait_s == 0:
+            if wait_s == 0 and busy_ns < _LONGEST_RUSH:
                 await asyncio.sleep(0)
                 continue
-            with suppress(TimeoutError):
-                async with asyncio.timeout(wait_s):
-                    await self._news.wait()
+            if wait_s == 0:
+                await asyncio.sleep(min(_SHARE_OF_OTHERS * busy_ns / SECOND, _LONGEST_PAUSE_S))
+            else:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(wait_s):
+                        await self._news.wait()
+            busy_ns = 0
 
     def _catch_up(self) -> float | None:
         """Set the kernel's time to now, or to that of an event still to come by now; seconds until the next event."""

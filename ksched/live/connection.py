@@ -60,6 +60,8 @@ class Connection:
 
     @renamed_argument("tell", "log")
     def __init__(self, kubeconfig: Path | None, log: Callable[[str], object]) -> None:
+        self.may_write: Callable[[], bool] = lambda: True
+        """Asked just before each request that changes something."""
         self._kubeconfig = kubeconfig
         self._log = log
         self._configuration = Configuration()
@@ -141,6 +143,8 @@ class Connection:
                 body=body,
                 auth_settings=["BearerToken"],
             )
+            if method != "GET" and not self.may_write():
+                raise ApiError(403, "Forbidden", "this instance has lost its lease")
             answer = await self._client.call_api(*call, _request_timeout=timeout)
             response: aiohttp.ClientResponse = answer.response
             return response

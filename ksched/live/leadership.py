@@ -6,18 +6,22 @@ No instance trusts another's clock. One that sees the Lease unchanged for as lon
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 import socket
+import threading
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any
+from typing import Any, Self, TypeVar
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import KschedError
 from ksched.live.clock import micro_time
 from ksched.live.connection import Connection, Unreachable
+
+T = TypeVar("T")
 
 LEASE_S, RENEW_DEADLINE_S, RETRY_S = 15.0, 10.0, 2.0
 """kube-scheduler's defaults."""
@@ -35,6 +39,7 @@ class Leadership:
         self._leases = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
         self._name = name
         self._is_leader = False
+        self._renewed = -math.inf
         self._holder: str | None = None
         """The holder of the Lease; None if the last attempt to take it was refused or got no response."""
         self._seen: Any = None
@@ -42,8 +47,8 @@ class Leadership:
         """When the Lease last changed, by this process's clock."""
 
     def is_leader(self) -> bool:
-        """Return whether this process has acquired the Lease. It exits when it loses it."""
-        return self._is_leader
+        """Return whether this process holds the Lease, and has renewed it in time. Any thread may ask."""
+        return self._is_leader and time.monotonic() - self._renewed < RENEW_DEADLINE_S
 
     def readiness(self) -> str | None:
         """Report an instance that could not take over. One that only waits for the leader is ready."""
@@ -58,19 +63,19 @@ class Leadership:
         self._is_leader = True
 
     async def keep(self) -> None:
-        """Renew the Lease, for ever. KschedError once that has failed for too long: another may have taken it."""
-        renewed = time.monotonic()
-        while True:
+        """Renew the Lease, for ever. Raise KschedError once that has failed for too long, or another holds it."""
+        while self.is_leader():
             await asyncio.sleep(RETRY_S)
             with suppress(TimeoutError):
-                async with asyncio.timeout(max(renewed + RENEW_DEADLINE_S - time.monotonic(), 0)):
-                    if await self._try():
-                        renewed = time.monotonic()
-            if time.monotonic() - renewed >= RENEW_DEADLINE_S:
-                raise KschedError(f"lost the lease {self.key}: another instance may be the leader now")
+                async with asyncio.timeout(max(self._renewed + RENEW_DEADLINE_S - time.monotonic(), 0)):
+                    await self._try()
+        raise KschedError(f"lost the lease {self.key}: another instance may be the leader now")
 
     async def release(self) -> None:
         """Let the next one take over at once. An api-server that does not answer must not delay the exit."""
+        if not self._is_leader:
+            return
+        self._is_leader = False
         with suppress(ApiError, TimeoutError):
             async with asyncio.timeout(RETRY_S):
                 await self._give_up()
@@ -84,6 +89,7 @@ class Leadership:
 
     async def _try(self) -> bool:
         """Take or renew the Lease; False if another holds it, or the api-server does not let us."""
+        began = time.monotonic()
         try:
             holder = await self._take()
         except ApiError as error:
@@ -93,6 +99,7 @@ class Leadership:
                 self._log_change(f"cannot take the lease {self.key}: {error.message}")
             return False
         self._holder = holder
+        self._renewed = began if holder == self.identity else -math.inf
         who = f"this instance, {holder}," if holder == self.identity else holder
         self._log_change(f"{who} holds the lease {self.key}")
         return holder == self.identity
@@ -136,3 +143,24 @@ class Leadership:
     async def _put(self, lease: dict[str, Any], spec: dict[str, Any]) -> None:
         """Replace the spec, unless the Lease has changed since it was read."""
         await self._connection.request("PUT", f"{self._leases}/{self._name}", body={**lease, "spec": spec})
+
+
+class SideLoop:
+    """An event loop in a thread of its own, which goes on while a plugin blocks the main one."""
+
+    def __init__(self, name: str) -> None:
+        self._loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self._loop.run_forever, name=name, daemon=True)
+
+    def __enter__(self) -> Self:
+        self._thread.start()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+        self._loop.close()
+
+    async def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Await a coroutine that runs there. Cancelling this call cancels it too."""
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, self._loop))

@@ -32,7 +32,7 @@ from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
 from ksched.live.expected_pods import expected_pods
 from ksched.live.inputs import Attach
-from ksched.live.leadership import Leadership
+from ksched.live.leadership import Leadership, SideLoop
 from ksched.live.observer import Observer
 from ksched.live.parsing import Parser
 from ksched.live.permissions import check_move_permissions
@@ -135,7 +135,8 @@ async def schedule(
                 stack.callback(comparison.log_summary)
             else:
                 allows_moves = await check_move_permissions(connection, configuration, warn)
-                await stack.enter_async_context(_leading(kubeconfig, lease, watchdog, process))
+                leadership = await stack.enter_async_context(_leading(kubeconfig, lease, watchdog, process))
+                connection.may_write = leadership.is_leader
                 events = Events(connection)
                 recorders.append(events)
                 tasks = await stack.enter_async_context(asyncio.TaskGroup())
@@ -154,26 +155,31 @@ async def schedule(
 
 
 @asynccontextmanager
-async def _leading(kubeconfig: Path | None, lease: Lease, watchdog: Watchdog, process: Process) -> AsyncIterator[None]:
+async def _leading(
+    kubeconfig: Path | None, lease: Lease, watchdog: Watchdog, process: Process
+) -> AsyncIterator[Leadership]:
     """Acquire and hold the lease; raise KschedError when it is lost.
 
-    The connection is the lease's own: renewals must not wait behind bindings.
+    The lease has its own connection and thread: renewals must wait neither behind bindings nor for plugins.
     """
-    async with Connection(kubeconfig, process.warn) as connection:
-        leadership = Leadership(connection, process.warn, *lease)
-        process.health.readiness = leadership.readiness
-        if process.registry is not None:
-            from ksched.live.metrics import export_leadership
+    connection = Connection(kubeconfig, process.warn)
+    leadership = Leadership(connection, process.warn, *lease)
+    process.health.readiness = leadership.readiness
+    if process.registry is not None:
+        from ksched.live.metrics import export_leadership
 
-            export_leadership(process.registry, lease.name, leadership.is_leader)
-        await leadership.acquire()
+        export_leadership(process.registry, lease.name, leadership.is_leader)
+    with SideLoop("lease") as side:
+        await side.run(connection.__aenter__())
         try:
+            await side.run(leadership.acquire())
             async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(leadership.keep())
-                with watchdog.exiting(f"the lease {leadership.key} cannot be renewed"):
-                    yield
+                tasks.create_task(side.run(leadership.keep()))
+                with watchdog.exiting(f"a standby has to take over the lease {leadership.key}"):
+                    yield leadership
         finally:
-            await leadership.release()
+            await side.run(leadership.release())
+            await side.run(connection.__aexit__())
 
 
 class LiveScheduler:

@@ -1,6 +1,6 @@
 """A thread that ends the process when a plugin blocks the event loop.
 
-Hooks run on the loop that also renews the lease and handles signals, and Python cannot interrupt a call safely.
+Hooks run on the loop that also handles signals, and Python cannot interrupt a call safely.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from ksched.live.leadership import RENEW_DEADLINE_S
 from ksched.tables import PodView
 
 BLOCKED_S = RENEW_DEADLINE_S
-"""A loop that is blocked for this long has missed the deadline of its lease."""
+"""How long one call may block the loop. A leader that schedules nothing must not keep its lease."""
 STOP_S = 3.0
 """How long a signal waits for a hook to return."""
 _BACKSTOP_S = 2.0
@@ -110,6 +110,7 @@ class Watchdog:
         signals.settimeout(_TICK_S)
         signalled_at = None
         reported_beat = None
+        last_hook = None
         while True:
             with suppress(TimeoutError):
                 numbers = signals.recv(64)
@@ -117,6 +118,12 @@ class Watchdog:
                     return
                 if signalled_at is None and (signal.SIGTERM in numbers or signal.SIGINT in numbers):
                     signalled_at = time.monotonic()
+            # One decision calls several hooks, and each has the whole time.
+            hook = _running_hook() if time.monotonic() - self._beat_at > 2 * _TICK_S else last_hook
+            if signalled_at is None and last_hook is not None and hook is not last_hook:
+                self._beat_at = time.monotonic()
+                self._set_backstop()
+            last_hook = hook
             beat_at = self._beat_at
             now = time.monotonic()
             if signalled_at is not None and now - max(beat_at, signalled_at) >= STOP_S:
@@ -140,6 +147,13 @@ class Watchdog:
             self._report(outcome)
         finally:
             os._exit(1)  # an ordinary exit would wait for the main thread
+
+
+def _running_hook() -> FrameType | None:
+    """Return the outermost call of a hook in the main thread; None if it is in none."""
+    innermost = sys._current_frames()[threading.main_thread().ident or 0]
+    calls = [frame for frame, _ in traceback.walk_stack(innermost) if frame.f_code.co_name in hooks()]
+    return calls[-1] if calls else None
 
 
 def blocking_call(innermost: FrameType) -> tuple[str, str]:
