@@ -21,7 +21,11 @@ def init(
 
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InputError("is not an empty directory", where=str(directory), hint="choose a new directory")
-    staging = directory.with_name(f".{directory.name}.part")
+    # An existing directory is filled and not replaced, since it may be the working directory of the user's shell.
+    is_new = not directory.exists()
+    staging = directory / ".ksched.part"
+    if is_new:
+        staging = directory.parent / f".{directory.name}.part"
     try:
         shutil.copytree(shipped("experiments/quickstart"), staging, ignore=_GENERATED)
         shutil.copytree(shipped("traces/quickstart"), staging / "trace")
@@ -31,9 +35,12 @@ def init(
         _point_at_copies(staging)
         for name, content in FILES.items():
             (staging / name).write_text(content, encoding="utf-8")
-        if directory.exists():
-            directory.rmdir()
-        staging.rename(directory)
+        if is_new:
+            staging.rename(directory)
+        else:
+            for entry in list(staging.iterdir()):
+                entry.rename(directory / entry.name)
+            staging.rmdir()
     except OSError as error:
         shutil.rmtree(staging, ignore_errors=True)
         raise InputError(f"cannot write: {error.strerror}", where=str(directory)) from None

@@ -170,6 +170,14 @@ def test_what_init_writes_names_only_files_that_are_there(cli: Cli, tmp_path: Pa
         assert "traces/quickstart" not in text
 
 
+def test_init_fills_the_working_directory(cli: Cli, tmp_path: Path) -> None:
+    inode = tmp_path.stat().st_ino
+    assert cli("init", ".").code == 0
+    assert tmp_path.stat().st_ino == inode
+    assert (tmp_path / "my_policy.py").is_file()
+    assert not list(tmp_path.glob(".*"))
+
+
 @pytest.mark.slow
 def test_init_never_overwrites(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "full").mkdir()
