@@ -30,9 +30,15 @@ _SCHEDULER_PLUGINS = {
     "Peaks": "remove it, or pack nodes by their load with TargetLoadPacking",
     **dict.fromkeys(("CrossNodePreemption", "PreemptionToleration"), "remove it, and keep DefaultPreemption"),
     "QOSSort": "remove it, and keep PrioritySort",
-    **dict.fromkeys(("NodeMetadata", "NodeResourcesAllocatable", "NodeResourceTopologyMatch"), _OWN_PLUGIN),
-    **dict.fromkeys(("PodState", "SySched"), _OWN_PLUGIN),
+    **dict.fromkeys(("NodeMetadata", "NodeResourceTopologyMatch", "PodState", "SySched"), _OWN_PLUGIN),
 }
+# The Helm chart of scheduler-plugins enables these three at multiPoint, with Coscheduling.
+CHART_PLUGINS = {
+    "NodeResourcesAllocatable": "ksched_plugins.packing.node_resources_allocatable:NodeResourcesAllocatable",
+}
+"""The references of the plugins that ksched has only for that chart's profile."""
+IDLE_WITHOUT = {"CapacityScheduling": "ElasticQuotas", "NodeResourceTopologyMatch": "NodeResourceTopologies"}
+"""The plugins that act only on custom resources which ksched does not read."""
 _RETIRED = {
     "NodeResourcesLeastAllocated": "use NodeResourcesFit, whose default scoringStrategy is LeastAllocated",
     "NodeResourcesMostAllocated": "use NodeResourcesFit with scoringStrategy: {type: MostAllocated}",

@@ -27,7 +27,7 @@ from ksched.framework.configure.configuration import (
 )
 from ksched.framework.configure.former_points import as_job_policy, as_requests_plugin, move_job_policies
 from ksched.framework.configure.input_files import check_files, file_hashes, located
-from ksched.framework.configure.other_tools import foreign_plugin
+from ksched.framework.configure.other_tools import IDLE_WITHOUT, foreign_plugin
 from ksched.framework.configure.plugin_sources import read_source
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extensions.extender_transport import extender_hashes
@@ -316,6 +316,7 @@ def _profile(
         return found[name]
 
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
+    sets["multiPoint"] = _without_idle(sets["multiPoint"], where)
     found |= {entry.name: as_job_policy(find(entry.name)) for entry in sets["jobs"].enabled}
     found |= {entry.name: as_requests_plugin(find(entry.name)) for entry in sets[REQUESTS].enabled}
     switched_off = move_job_policies(sets, find)
@@ -323,6 +324,8 @@ def _profile(
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}
     if listed["jobs"] and not listed["queueSort"]:  # the job policy was meant to replace the default
         listed["queueSort"] = (Enabled(find("PrioritySort")),)
+    if not listed["queueSort"]:
+        listed["queueSort"] = _delegates("queueSort", multi, sets["queueSort"], find)
     points = {
         point: tuple(entry for entry in entries if entry.plugin.record.implements(point))
         for point, entries in listed.items()
@@ -346,9 +349,10 @@ def _profile(
         listed,
     )
     _check_names(profile, where)
-    for point in ("queueSort", "bind"):
+    for point, usual in (("queueSort", "PrioritySort"), ("bind", "DefaultBinder")):
         if not profile.points[point]:
-            raise InputError(f"profile {spec.scheduler_name!r} has no {point} plugin", where=where)
+            hint = f"enable one, such as {usual}"
+            raise InputError(f"profile {spec.scheduler_name!r} has no {point} plugin", where=where, hint=hint)
     for point in ("queueSort", "place"):
         if len(profile.points[point]) > 1:
             names = ", ".join(entry.plugin.name for entry in profile.points[point])
@@ -445,6 +449,30 @@ def _expand(
     first = [enabled for name, enabled in explicit.items() if name in overriding]
     last = [enabled for name, enabled in explicit.items() if name not in overriding]
     return (*first, *expanded.values(), *last)
+
+
+def _delegates(point: str, multi: PluginSet, own: PluginSet, find: Any) -> tuple[Enabled, ...]:
+    """Return the plugins that act at a point for those of multiPoint. They count only if the point has no other."""
+    disabled = {entry.name for entry in own.disabled}
+    delegates = []
+    for entry in multi.enabled:
+        plugin = find(entry.name)
+        reference = dict(plugin.record.delegates).get(point)
+        if reference is not None and disabled.isdisjoint((EVERYTHING, entry.name, plugin.name)):
+            delegates.append(Enabled(find(reference)))
+    return tuple(delegates)
+
+
+def _without_idle(plugins: PluginSet, where: str | None) -> PluginSet:
+    """Drop, with a warning, the plugins of scheduler-plugins that have no effect without their custom resources."""
+    enabled = []
+    for entry in plugins.enabled:
+        if entry.name in IDLE_WITHOUT and entry.name not in registry.registered():
+            text = f"multiPoint.enabled names {entry.name}, whose {IDLE_WITHOUT[entry.name]} ksched does not read"
+            _warn_of_ignored(text, where)
+        else:
+            enabled.append(entry)
+    return plugins.model_copy(update={"enabled": tuple(enabled)})
 
 
 def _without_removed(plugins: PluginSet, point: str, version: Version, where: str | None) -> PluginSet:

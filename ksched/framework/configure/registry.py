@@ -16,7 +16,7 @@ from ksched.common.documents import Document, validated
 from ksched.common.entry_points import entry_points, is_shipped_module
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, KschedError, PluginError
-from ksched.framework.configure.other_tools import foreign_plugin
+from ksched.framework.configure.other_tools import CHART_PLUGINS, foreign_plugin
 from ksched.framework.configure.plugin_modules import import_module, load_file, plugin_module
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.configure.private_copy import active_copy, originals
@@ -203,6 +203,8 @@ def find(
                 hint=f"write plugins: [{reference}] in a policy; `ksched profile export {reference}` prints it as a "
                 "KubeSchedulerConfiguration",
             )
+        if point is None and family is PLUGINS and reference in CHART_PLUGINS:
+            return find(CHART_PLUGINS[reference], where=where)
         if point is None and family is PLUGINS and (foreign := foreign_plugin(reference, registered())):
             raise InputError(f"{reference} is {foreign.what}", where=where, hint=foreign.advice)
         if point is None:

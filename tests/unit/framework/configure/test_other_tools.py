@@ -5,8 +5,9 @@ import json
 import pytest
 import yaml
 
-from ksched import load_configuration
+from ksched import explain, load_configuration
 from ksched.errors import InputError
+from ksched.testing import make_node, make_pod
 from tests.policies import configuration_of
 
 VOLCANO = {"actions": "enqueue, allocate", "tiers": [{"plugins": [{"name": "gang"}]}]}
@@ -84,3 +85,32 @@ def test_an_empty_list_of_profiles_means_the_default(tmp_path):
 def test_arguments_of_an_in_tree_plugin_without_any_are_ignored():
     with pytest.warns(UserWarning, match="ImageLocality, which takes none"):
         assert effective("ImageLocality", weight=2) == effective("ImageLocality")
+
+
+def chart_profile(*enabled, **more):
+    multi = {"enabled": [{"name": name} for name in enabled], "disabled": [{"name": "PrioritySort"}]}
+    return {"plugins": {"multiPoint": multi, **more}}
+
+
+@pytest.mark.parametrize(("mode", "scores"), [("Least", [100, 66, 0]), ("Most", [0, 33, 100])])
+def test_the_profile_of_the_scheduler_plugins_chart_loads(mode, scores):
+    plugins = ("Coscheduling", "CapacityScheduling", "NodeResourceTopologyMatch", "NodeResourcesAllocatable")
+    arguments = [
+        {"name": "Coscheduling", "args": {"permitWaitingTimeSeconds": 10}},
+        {"name": "NodeResourcesAllocatable", "args": {"mode": mode}},
+    ]
+    with pytest.warns(UserWarning, match="ksched does not read: ignored") as caught:
+        loaded = load_configuration({"profiles": [chart_profile(*plugins) | {"pluginConfig": arguments}]})
+    assert len(caught) == 2
+    assert [entry.plugin.name for entry in loaded.profiles[0].points["queueSort"]] == ["CoschedulingSort"]
+    assert load_configuration(loaded.effective()).effective() == loaded.effective()
+    nodes = [make_node(f"n{cpu}", cpu=cpu) for cpu in (2, 4, 8)]
+    table = explain([*nodes, make_pod("web", cpu=1)], "web", loaded).score_table()
+    own = table[table["plugin"] == "NodeResourcesAllocatable"].sort_values("node")
+    assert own["normalized"].tolist() == scores
+
+
+def test_coscheduling_does_not_sort_where_it_is_disabled():
+    profile = chart_profile("Coscheduling", queueSort={"disabled": [{"name": "Coscheduling"}]})
+    with pytest.raises(InputError, match="has no queueSort plugin"):
+        load_configuration({"profiles": [profile]})
