@@ -15,6 +15,8 @@ MAX_PODS_PER_SYNC = 500
 MAX_UNCOUNTED = 500
 TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 POD_COLLECTION_PERIOD = 20 * SECOND
+NODE_QUARANTINE = 40 * SECOND
+"""The time a node must be missing before its pods are collected."""
 
 
 class ClientLimit(Options):
@@ -33,7 +35,8 @@ class ControllersConfig(Options):
 
     ``enabled``: whether it runs at all; without it only bare pods make sense. ``workers``: syncs of one controller
     under way at once. ``garbage_collector_workers``: concurrent syncs of the garbage collector. ``base_delay``: initial
-    per-item retry back-off. ``max_delay``: maximum per-item retry back-off. ``qps``: a controller's retries per second;
+    per-item retry back-off. ``max_delay``: maximum per-item retry back-off; a Job's is always from 1 s to 1 min.
+    ``qps``: a controller's retries per second;
     ``client`` limits its requests. ``burst``: retries that a controller may make at once. ``job_sync_batch``: how long
     the Job controller waits after a pod event for more of them. ``job_backoff``: a Job's initial back-off after failed
     pods. ``job_max_backoff``: a Job's maximum back-off. ``burst_replicas``: creations or deletions one ReplicaSet sync

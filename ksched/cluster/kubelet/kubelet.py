@@ -18,6 +18,7 @@ from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.pressure import disruption_target
 from ksched.cluster.kubelet.node.status import NodeStatusManager
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
+from ksched.cluster.kubelet.pods.volumes import VolumeManager
 from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
 from ksched.cluster.kubelet.runtime.cri import EXITED, ContainerRuntime, PodSandbox, RuntimeContainer
 from ksched.cluster.kubelet.runtime.runc import KILLED
@@ -77,6 +78,7 @@ class Kubelet:
         self.statuses: StatusManager = StatusManager(self, client, addresses)
         self.node_status: NodeStatusManager = NodeStatusManager(self, PersistentClient(client))
         self.images: ImageManager = ImageManager(self, have_sizes=images_have_sizes)
+        self.volumes = VolumeManager(client)
         self.eviction = EvictionManager(self)
         self.static_pods = StaticPods(self, PersistentClient(client))
         runtime.on_exit = self._container_exited
@@ -137,6 +139,7 @@ class Kubelet:
         """Shut down and kill all containers."""
         self.is_stopped = True
         self._informer.stop()
+        self.volumes.stop()
         self._client.api.outages.leave(self._client)
         for worker in self._workers.values():
             self._drop(worker)

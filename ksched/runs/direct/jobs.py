@@ -126,6 +126,9 @@ class TraceJob(Owner):
         elif pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
             self.controller.note_event(self)
 
+    def catch_up(self) -> None:
+        self.controller.catch_up()
+
     def pod_succeeded(self, uid: str) -> None:
         self.last_success = self.controller.note_event(self)
         self.succeeded.append(uid)

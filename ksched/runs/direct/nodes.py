@@ -7,10 +7,12 @@ from functools import partial
 from typing import Any
 
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
+from ksched.cluster.controllers.config import NODE_QUARANTINE, POD_COLLECTION_PERIOD
 from ksched.cluster.kubelet.execution.usage import Consumer
 from ksched.cluster.kubelet.node.admission import NodeAllocation, needs_of
+from ksched.cluster.kubelet.pods.volumes import unbound_claim
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
-from ksched.cluster.priorities import END, KUBELET
+from ksched.cluster.priorities import END, KUBELET, PERIODIC
 from ksched.objects import Node, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, tolerates
 from ksched.objects.ignored import ignored_fields
@@ -39,6 +41,7 @@ class Nodes:
         self._kernel = cluster.kernel
         self._processes = cluster.processes
         self._find_node: Callable[[str], Any] = partial(cluster.api.lookup.find, "nodes", None)
+        self._api = cluster.api
         self._store = store
         self._admits = admits
         self._capacities: dict[str, NodeAllocation] = {}
@@ -55,13 +58,20 @@ class Nodes:
             self.memory = NodeMemory(cluster, usage, store, self)
         self._failing: set[StoredPod] = set()
         """The pods that have been stopped, and whose status has yet to say so."""
+        self._failed: dict[str, list[StoredPod]] = {}
+        """By node, the pods that have failed. Their objects stay until their owner or their node is deleted."""
+        self._quarantined: set[str] = set()
+        """The deleted nodes whose failed pods have yet to be collected."""
         store.on_bound_pod = self._pod_changed
         if cluster.setup.is_timed:
             cluster.api.observe(Node, self._node_changed)
 
     def _node_changed(self, event: WatchEvent) -> None:
         node = event.object
+        if node.name in self._quarantined:
+            raise NeedsFullModel("a node returns before its failed pods are collected")
         if event.type == DELETED:
+            self._quarantine(node.name)
             self._capacities.pop(node.name, None)
             if self.memory is not None:
                 self.memory.node_left(node.name)
@@ -72,6 +82,21 @@ class Nodes:
             self._kernel.post(self._check_pods_on, node.name)  # whoever deletes a node deletes its pods first
         else:
             self.doubtful.discard(node.name)
+
+    def _quarantine(self, node: str) -> None:
+        """Delete the failed pods of a deleted node when the pod garbage collector would."""
+        failed = [stored for stored in self._failed.pop(node, ()) if stored.exists]
+        if failed:
+            self._quarantined.add(node)
+            delay = POD_COLLECTION_PERIOD // 2 + NODE_QUARANTINE
+            self._kernel.call_later(delay, self._collect, node, failed, priority=PERIODIC)
+
+    def _collect(self, node: str, failed: list[StoredPod]) -> None:
+        self._quarantined.remove(node)
+        for stored in sorted(failed, key=lambda stored: stored.name):
+            if stored.owner is not None:
+                stored.owner.catch_up()  # a Job that has finished took its pods with it
+            self._store.delete(stored, 0)
 
     def _check_pods_on(self, node: str) -> None:
         for placed in self._table.pods_on(node):
@@ -119,6 +144,8 @@ class Nodes:
     def _start(self, stored: StoredPod, node: str) -> None:
         pod = stored.pod
         self.check_stay(pod.spec, node)
+        if pod.spec.volumes and unbound_claim(self._api, pod):
+            raise NeedsFullModel("a pod waits for its claim")
         if self._admits:
             self._admit(pod.spec, node)
         if self._warns:
@@ -180,7 +207,11 @@ class Nodes:
     def _report_failed(self, stored: StoredPod, status: dict[str, Any]) -> None:
         if stored.pod.metadata.deletion_timestamp is not None:
             raise NeedsFullModel("a pod is deleted while it fails")
+        node = stored.pod.spec.node_name or ""
+        if self._find_node(node) is None:
+            raise NeedsFullModel("a pod is on a node that is gone")
         self._failing.remove(stored)
+        self._failed.setdefault(node, []).append(stored)
         self._store.set_status(stored, phase=FAILED, **status)
         self._processes.forget(stored.pod)
 

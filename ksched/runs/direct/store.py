@@ -47,6 +47,9 @@ class Owner:
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         """React to an update of one of its pods."""
 
+    def catch_up(self) -> None:
+        """Make the deferred writes that are due, which may delete its pods."""
+
     def pod_succeeded(self, uid: str) -> None:
         """Take note of a pod that has succeeded, to :meth:`PodStore.purge` it later."""
 

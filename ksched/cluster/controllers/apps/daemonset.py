@@ -25,6 +25,9 @@ from ksched.sim.kernel import MINUTE, SECOND
 
 _MAX_BACKOFF = 15 * MINUTE
 
+_MAX_WORKERS = 2
+"""Upstream's --concurrent-daemonset-syncs."""
+
 
 class DaemonSetController(Controller):
     """Keys are ``namespace/name`` of DaemonSets."""
@@ -32,7 +35,7 @@ class DaemonSetController(Controller):
     COMPONENT = "daemonset-controller"
 
     def __init__(self, context: Context) -> None:
-        super().__init__(context)
+        super().__init__(context, min(context.config.workers, _MAX_WORKERS))
         self._burst = context.config.burst_replicas
         self._sets = context.informer(DaemonSet)
         self._nodes = context.informer(Node)

@@ -11,7 +11,7 @@ from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
 from ksched.cluster.controllers.common.events import NORMAL, QueuedRecorder, Recorder
 from ksched.cluster.controllers.common.pods import Dependents
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, checked
+from ksched.cluster.controllers.common.workqueue import Backoff, Steps, WorkQueue, checked
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
@@ -84,12 +84,12 @@ class Controller:
 
     COMPONENT = ""
 
-    def __init__(self, context: Context, workers: int | None = None) -> None:
+    def __init__(self, context: Context, workers: int | None = None, backoff: Backoff | None = None) -> None:
         self._context = context
         self._kernel = context.kernel
         self._clock = context.clock
         self._client = context.client
-        self.queue = WorkQueue(context.kernel, self.sync, context.config, workers)
+        self.queue = WorkQueue(context.kernel, self.sync, context.config, workers, backoff)
 
     def sync(self, key: Any, /) -> Steps:
         """Bring the object of ``key`` to its desired state."""

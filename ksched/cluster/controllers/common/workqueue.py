@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.controllers.config import ControllersConfig
@@ -130,12 +130,32 @@ def _together(steps: Steps, calls: Sequence[Call], done: Callable[[ApiError | No
 Key = Any
 
 
+class Backoff(NamedTuple):
+    """Delays (ns) that double with each failure (upstream: ItemExponentialFailureRateLimiter)."""
+
+    first: int
+    longest: int
+
+    def delay(self, earlier_failures: int) -> int:
+        """Return the delay of the next retry."""
+        return min(self.first << min(earlier_failures, 40), self.longest)
+
+
 class WorkQueue:
-    """Runs ``sync(key)`` for keys that were added, at most ``workers`` at once."""
+    """Runs ``sync(key)`` for keys that were added, at most ``workers`` at once.
+
+    A ``backoff`` replaces the configured delays of retries, and their shared rate limit.
+    """
 
     def __init__(
-        self, kernel: Kernel, sync: Callable[[Key], Steps], config: ControllersConfig, workers: int | None = None
+        self,
+        kernel: Kernel,
+        sync: Callable[[Key], Steps],
+        config: ControllersConfig,
+        workers: int | None = None,
+        backoff: Backoff | None = None,
     ) -> None:
+        self._backoff = backoff
         self._kernel = kernel
         self._sync = sync
         self._free = workers or config.workers
@@ -176,7 +196,10 @@ class WorkQueue:
         config, now = self._config, self._kernel.now
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
-        own = min(config.base_delay << min(failures, 40), config.max_delay)
+        if self._backoff is not None:
+            self.add_after(key, self._backoff.delay(failures))
+            return
+        own = Backoff(config.base_delay, config.max_delay).delay(failures)
         token_every = SECOND // config.qps
         self._bucket_full_at = max(self._bucket_full_at, now) + token_every
         self.add_after(key, max(own, self._bucket_full_at - config.burst * token_every - now))

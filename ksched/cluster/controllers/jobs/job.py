@@ -23,7 +23,7 @@ from ksched.cluster.controllers.common.pods import (
     removal_order,
 )
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, noting_calls, unless_gone
+from ksched.cluster.controllers.common.workqueue import Backoff, Steps, WorkQueue, call, noting_calls, unless_gone
 from ksched.cluster.controllers.config import MAX_PODS_PER_SYNC, TRACKING_FINALIZER
 from ksched.cluster.controllers.jobs import indexes
 from ksched.cluster.controllers.jobs.failures import Failures, causes_backoff
@@ -53,6 +53,9 @@ _PENDING_STATE = attrgetter(
     "metadata.uid", "metadata.annotations", "metadata.finalizers", "metadata.deletion_timestamp", "status.phase"
 )
 
+_API_BACKOFF = Backoff(SECOND, 60 * SECOND)
+"""The delays after a failed sync (upstream: DefaultJobApiBackOff and MaxJobApiBackOff)."""
+
 
 class JobController(Controller):
     """Keys are ``namespace/name`` of Jobs."""
@@ -61,14 +64,14 @@ class JobController(Controller):
 
     def __init__(self, context: Context, moved_pods: Container[str] = ()) -> None:
         self._moved_pods = moved_pods
-        super().__init__(context)
+        super().__init__(context, backoff=_API_BACKOFF)
         self._config = context.config
         self._jobs = context.informer(Job)
         self._all_pods = context.informer(Pod)
         self._failures: dict[str, Failures] = {}
         self._at_rest: dict[str, tuple[Job, Sequence[Pod]]] = {}
         """The Jobs whose last sync did nothing, with the objects that it saw."""
-        self.orphans = WorkQueue(context.kernel, self.release, context.config)
+        self.orphans = WorkQueue(context.kernel, self.release, context.config, backoff=_API_BACKOFF)
         self._pods = Owned(context, Pod, Job, self._enqueue_batched)
         self._tracker = Tracker(context)
         self._jobs.add_handler(self._enqueue, self._job_updated, self._job_deleted)

@@ -11,18 +11,17 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import is_finished
 from ksched.cluster.controllers.common.workqueue import Steps, call
-from ksched.cluster.controllers.config import POD_COLLECTION_PERIOD
+from ksched.cluster.controllers.config import NODE_QUARANTINE, POD_COLLECTION_PERIOD
 from ksched.cluster.controllers.nodes.taints import OUT_OF_SERVICE, has_taint, ready_status
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import Condition, set_condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED
-from ksched.sim.kernel import SECOND, Timer
+from ksched.sim.kernel import Timer
 
 PERIOD = POD_COLLECTION_PERIOD
-QUARANTINE = 40 * SECOND
-"""The time a node must be missing before its pods are collected."""
+QUARANTINE = NODE_QUARANTINE
 _NODE_IS_GONE = Condition(
     type=DISRUPTION_TARGET, status="True", reason="DeletionByPodGC", message="PodGC: node no longer exists"
 )

@@ -16,6 +16,7 @@ from ksched.cluster.kubelet.node.image_manager import ImageManager, PullFailure
 from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, go_duration, next_actions
 from ksched.cluster.kubelet.pods.probes import Prober
 from ksched.cluster.kubelet.pods.termination import Stopping, hook_ns
+from ksched.cluster.kubelet.pods.volumes import VolumeManager
 from ksched.cluster.kubelet.runtime.cri import CREATED, START_ERROR, PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Pod
@@ -40,6 +41,7 @@ class _StatusManager(Protocol):
 
 class _Kubelet(KubeletContext, Protocol):
     images: ImageManager
+    volumes: VolumeManager
     on_start_up: list[Callable[[Pod, StartUp], object]]
 
     @property
@@ -127,6 +129,8 @@ class PodWorker:
         if self.busy:
             self.sync_again = True
             return
+        if self.pod.spec.volumes and self._lacks_volume():
+            return
         has_initialized = bool(self.init) and self.has_initialized
         policy = self.pod.spec.restart_policy
         actions = next_actions(self.init, self.main, policy, has_initialized=has_initialized)
@@ -139,6 +143,17 @@ class PodWorker:
             self.busy = True
             self.round = StartRound(self, actions.start)
             self.round.begin()
+
+    def _lacks_volume(self) -> bool:
+        """Return whether the pod cannot get its sandbox because a claim is unbound, and record an event if so."""
+        if self.sandbox is not None:
+            return False
+        claim = self.kubelet.volumes.wait_for_claims(self)
+        if claim is None:
+            return False
+        cause = f"error processing PVC {self.pod.namespace}/{claim}: PVC is not bound"
+        self.kubelet.record_event(self.pod, "Warning", "FailedMount", f"Unable to attach or mount volumes: {cause}")
+        return True
 
     def _kill(self, run: ContainerRun) -> None:
         """Stop a container whose image has changed or whose probe has failed. The next round restarts it."""

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from ksched.objects import Pod
+from ksched.objects import ObjectMeta, Pod
 from ksched.objects.apis.apps import ControllerRevision, StatefulSet
-from ksched.objects.core.storage import PersistentVolumeClaim
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from tests.unit.cluster.harness import SECOND, History, cluster
 from tests.unit.cluster.workloads import change_image, change_spec, listed, moves, names, workload
 
@@ -82,7 +82,12 @@ def test_claims_go_as_the_retention_policy_says(
     when_scaled: str, when_deleted: str, after_scaling: list[str], after_deletion: list[str]
 ) -> None:
     made = cluster()
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    made.client.create(StorageClass(metadata=ObjectMeta(name="disk"), provisioner="csi.example"))
+    claim = {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+        "storageClassName": "disk",
+    }
     policy = {"whenScaled": when_scaled, "whenDeleted": when_deleted}
     templates = [{"metadata": {"name": "data"}, "spec": claim}]
     made.client.create(stateful_set(2, volumeClaimTemplates=templates, persistentVolumeClaimRetentionPolicy=policy))
