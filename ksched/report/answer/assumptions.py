@@ -175,6 +175,7 @@ def _about_nodes(
         running_pods=max(run.facts.get("running_pods", 0) for run in runs),
         starts_as_recorded=all(map(_starts_as_recorded, runs)),
         counts_removable=column.metric in IN_USE and not any(has_node_groups(run.config) for run in runs),
+        can_autoscale=all(run.trace.get("mode") == "timestamp" and run.t_end_us > 0 for run in runs),
         counted_sizes=sizes if column.metric == NODES_IN_USE and is_unequal else 0,
     )
     metric = comparison.metrics[column.metric]

@@ -362,6 +362,7 @@ class Assumptions:
         running_pods: The pods that had a node when the trace began, if the question is the nodes.
         starts_as_recorded: Whether they began on these nodes. Otherwise the policy placed them too.
         counts_removable: Whether an empty node counts as saved, although nothing removes it.
+        can_autoscale: Whether time passes in the replays, so that an autoscaler could remove it.
         counted_sizes: The sizes of nodes that the metric counts alike, if there are several.
         late_share: The share of the run that falls after the last arrival, if the metric bills that too.
         cell_nodes: The mean number of nodes in a cell, if the replicates are cells. A gain depends on it.
@@ -401,6 +402,7 @@ class Assumptions:
     running_pods: int = 0
     starts_as_recorded: bool = False
     counts_removable: bool = False
+    can_autoscale: bool = True
     counted_sizes: int = 0
     late_share: float = 0.0
     cell_nodes: int = 0

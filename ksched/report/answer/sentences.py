@@ -795,7 +795,8 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.rollout:
         yield from _rollout(answer, assumptions.rollout)
     elif assumptions.counts_removable:
-        yield Advised("Empty nodes count as saved, since they could be removed", "`--autoscale` simulates that")
+        text = "Empty nodes count as saved, since they could be removed"
+        yield Advised(text, "`--autoscale` simulates that") if assumptions.can_autoscale else f"{text}."
     has_patches = any(finding.patches and finding.patches.offered for finding in answer.findings)
     if assumptions.unscaled_s and not has_patches:  # their replay may have removed nodes
         span = scale("s", assumptions.unscaled_s).value(assumptions.unscaled_s)

@@ -230,7 +230,7 @@ def finish_time_fairness(run: RunTables) -> Floats:
 
     That is its run time on its fastest node, multiplied by demand over capacity while the job was there, at least 1.
     """
-    if not run.run.pending_time_meaningful:
+    if not run.run.pending_time_meaningful or not capacity(run):
         return np.zeros(0)
     jobs = {name: _job_numbers(run)[name] for name in ("submitted", "ended")}
     jobs["nominal_s"] = fastest_seconds(run, "job_records")

@@ -106,15 +106,25 @@ def _no_difference(comparison: Comparison) -> Iterator[str]:
     if comparison.refusals.keys() == comparison.cells.keys():  # the answer says why no pod was placed
         return
     if cannot_separate(comparison):
-        option = "" if _has_signals(comparison) else " (`--load 2`)"
-        yield (
-            f"This workload cannot distinguish the policies: try a longer or busier one{option}. In an experiment, "
-            "`replay: {mode: inflate}` adds pods until the cluster is full."
-        )
+        yield f"This workload cannot distinguish the policies: {_busier_workload(comparison)}"
         return
     if tied := [workload for workload in comparison.workloads if cannot_separate(comparison, workload)]:
         yield f"No difference on {listed(tied)}: these workloads cannot distinguish the policies."
     yield from _same_outcome(comparison)
+
+
+def _busier_workload(comparison: Comparison) -> str:
+    """Advise only the ways to a busier workload that have an effect on this one."""
+    profiles = [profile for own in comparison.profiles.values() for profile in own]
+    if not profiles or not all(profile.span_s for profile in profiles):  # there are no arrivals to speed up
+        advice = "try one with more pods or fewer nodes."
+    elif _has_signals(comparison):
+        advice = "try a longer or busier one."
+    else:
+        advice = "try a longer or busier one (`--load 2`)."
+    if all(run.trace.get("mode") != "inflate" for run in comparison.results.finished):
+        advice += " In an experiment, `replay: {mode: inflate}` adds pods until the cluster is full."
+    return advice
 
 
 def disclosures(results: Results) -> list[str]:

@@ -22,6 +22,7 @@ from ksched.question import (
     metrics_of_features,
 )
 from ksched.runs.policies.names import DEFAULT
+from ksched.traces.analysis.traits import is_packing
 
 _OVERFULL = "some pods get no node"
 
@@ -159,7 +160,10 @@ def choose_primary(request: Request, asked: Asked) -> Iterator[Step]:
         name, _, part = metrics[0].partition(".")
         other = advice(request.given, f"--metric {MEAN_WAIT}", f"primary: [{MEAN_WAIT}]")
         choice = f"{asked.reason}, so the primary metric is {request.metrics.known[name].noun(part)}"
-        yield choice if asked.reason == _OVERFULL else f"{choice}; {other} compares waits"
+        if asked.reason == _OVERFULL or all(is_packing(given.trace) for given in request.traces):
+            yield choice  # no pod ends, so waits say nothing
+        else:
+            yield f"{choice}; {other} compares waits"
     if request.keys.get("primary") or not metrics:
         return
     if request.given.tune is not None:
