@@ -119,13 +119,16 @@ def _of_manifests(
     manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
     from ksched.experiments.inspection.chosen_policy import choose_policy
-    from ksched.experiments.inspection.manifests.explain import explain_objects
+    from ksched.experiments.inspection.manifests.explain import explain_manifests
     from ksched.experiments.inspection.manifests.objects import Manifests
     from ksched.framework.kubernetes.version import version_of_nodes
     from ksched.runs.policies import ClusterTraits, complete
 
     gc.disable()
-    by_file = {path: _read(path) for path in manifests}
+    by_file = {}
+    queues = {}
+    for path in manifests:
+        by_file[path], queues[path] = _read(path)
     objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
     gc.freeze()  # the objects live until exit, so the garbage collector need not scan them
     gc.enable()
@@ -135,7 +138,8 @@ def _of_manifests(
         typer.echo(route, err=True)
     configuration = completed.load_scheduler()
     try:
-        return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
+        of_kueue = [manifest for own in queues.values() for manifest in own]
+        return explain_manifests(objects, of_kueue, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:
         # Objects do not record their file, so find the file whose objects alone give the same error.
         for path, own in by_file.items() if error.where is None else ():
@@ -147,18 +151,20 @@ def _of_manifests(
         raise
 
 
-def _read(path: Path) -> list[KubeObject]:
+def _read(path: Path) -> tuple[list[KubeObject], list[Any]]:
+    """Read the objects of a file, and the manifests of Kueue's configuration."""
     from ksched.common.documents import decoded
-    from ksched.objects import read_manifests
     from ksched.objects.core.limits import OF_ADMISSION
+    from ksched.objects.manifests import read_brief
+    from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 
     if str(path) != "-":
         if path.suffix in (".yaml", ".yml") and path.is_file() and path.stat().st_size > _MUCH_YAML:
             typer.echo(f"{path} takes a while: JSON is read several times as fast (kubectl get -o json)", err=True)
-        return read_manifests(path, brief=True, also=OF_ADMISSION)
+        return read_brief(path, None, OF_ADMISSION, KUEUE_CONFIGURATION)
     where = "standard input"
     text = decoded(sys.stdin.buffer.read(), "manifest", where) + "\n"
-    return read_manifests(text, where=where, brief=True, also=OF_ADMISSION)
+    return read_brief(text, where, OF_ADMISSION, KUEUE_CONFIGURATION)
 
 
 def _message(explanation: Explanation) -> str | None:

@@ -14,7 +14,9 @@ if TYPE_CHECKING:
 
 
 def play(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="A scenario file: cluster settings and manifests.")],
+    files: Annotated[
+        list[Path], typer.Argument(metavar="FILE...", help="Manifests. One file may begin with cluster settings.")
+    ],
     picture: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Output figure (default: ./FILE.svg).")
     ] = None,
@@ -29,11 +31,11 @@ def play(
     from ksched.play.picture import draw
     from ksched.play.player import play as play_once
 
-    read = read_play(file)
+    read = read_play(*files)
     records = [play_once(read, cell) for cell in read.cells]
     for record in records:
         Console(highlight=False).print(_pods(record), *record.calls(), sep="\n")
-    target = picture or Path(f"{file.stem}.svg")
+    target = picture or Path(f"{read.path.stem}.svg")
     with written_whole(target) as svg:
         svg.write(draw(records, resource))
     typer.echo(f"picture: {target}")

@@ -98,6 +98,20 @@ def read_manifests(
         return objects_in(_documents(source, where, WITHOUT_EFFECT if brief else frozenset()), place, also, level=3)
 
 
+def read_brief(
+    source: str | os.PathLike[str],
+    where: str | None,
+    also: Iterable[type[KubeObject]],
+    raw_kinds: Collection[tuple[str, str]],
+) -> tuple[list[KubeObject], list[Any]]:
+    """Read like :func:`read_manifests` with ``brief``. Also return the unparsed objects of some groups and kinds."""
+    place = where or (None if _is_text(source) else os.fspath(source))
+    raw: list[Any] = []
+    with no_collections():
+        documents = _documents(source, where, WITHOUT_EFFECT)
+        return objects_in(documents, place, also, ignored=raw_kinds, on_ignored=raw.append), raw
+
+
 def objects_in(
     documents: Iterable[Document],
     place: str | None,
@@ -105,12 +119,13 @@ def objects_in(
     *,
     level: int = 2,
     ignored: Collection[tuple[str, str]] = (),
+    on_ignored: Callable[[Any], object] = lambda data: None,
 ) -> list[KubeObject]:
     """Read the documents from ``place`` like :func:`read_manifests`. ``level`` is the stack level of warnings.
 
-    ``ignored`` holds the API groups and kinds that the caller reads in another way.
+    ``ignored`` holds the API groups and kinds that the caller reads in another way. ``on_ignored`` gets each.
     """
-    reading = _Reading(KINDS | {model.KIND: model for model in also}, ignored)
+    reading = _Reading(KINDS | {model.KIND: model for model in also}, ignored, on_ignored)
     for document in documents:
         reading.add(document)
     reading.pending_warnings.warn(level + 1)
@@ -167,7 +182,13 @@ def no_collections() -> Iterator[None]:
 class _Reading:
     """Reader state: the ``objects`` so far, the counts of kinds ``left_out``, and ``pending_warnings``."""
 
-    def __init__(self, kinds: Mapping[str, type[KubeObject]], ignored: Collection[tuple[str, str]]) -> None:
+    def __init__(
+        self,
+        kinds: Mapping[str, type[KubeObject]],
+        ignored: Collection[tuple[str, str]],
+        on_ignored: Callable[[Any], object],
+    ) -> None:
+        self._on_ignored = on_ignored
         self._kinds = kinds
         self._ignored = ignored
         self._unmodelled: Counter[tuple[str, str]] = Counter()
@@ -186,7 +207,7 @@ class _Reading:
             live = _is_live(data)
             cls = _class_of(data, document, path, live=live, kinds=self._kinds)
             if cls is None:
-                self._leave_out(group_of(data.get("apiVersion")), data["kind"])
+                self._leave_out(data)
                 continue
             try:
                 obj = _parse(cls, data, document, path)
@@ -206,8 +227,11 @@ class _Reading:
                 self.objects.append(obj)
         document.data = None  # messages about later objects only need the places of these
 
-    def _leave_out(self, group: str, kind: str) -> None:
+    def _leave_out(self, data: Mapping[str, Any]) -> None:
+        group = group_of(data.get("apiVersion"))
+        kind = data["kind"]
         if (group, kind) in self._ignored:
+            self._on_ignored(data)
             return
         if advice_for(group, kind) is None:
             self.left_out[kind] += 1

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -25,9 +26,31 @@ KUEUE, TOPOLOGY_AWARE = "Kueue", "TopologyAware"
 READ_BY_KUEUE = frozenset((KUEUE_GROUP, kind) for kind in (*KUEUE_KINDS, "Topology"))
 
 
-def kueue_plugins(path: Path) -> tuple[str, ...]:
-    """List the plugins that read a scenario's Kueue objects. Raise InputError for objects applied after its start."""
-    found, is_late = set(), False
+def kueue_plugins(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
+    """Map the plugins that read a scenario's Kueue objects to the arguments that supply them.
+
+    Raises:
+        InputError: An object is applied after the start, or several files have a Topology.
+    """
+    found: dict[str, dict[Path, list[Any]]] = {}
+    for path in paths:
+        for data in _kueue_objects(path):
+            plugin = TOPOLOGY_AWARE if data["kind"] == "Topology" else KUEUE
+            found.setdefault(plugin, {}).setdefault(path, []).append(data)
+    arguments: dict[str, dict[str, Any]] = {}
+    for plugin, files in sorted(found.items()):
+        first, *others = files
+        if not others:  # errors then name the file's lines
+            arguments[plugin] = {"file": str(first.resolve())}
+        elif plugin == KUEUE:
+            arguments[plugin] = {"manifests": list(chain.from_iterable(files.values()))}
+        else:
+            raise InputError(f"{first} has a Topology too", where=str(others[0]), hint="keep them in one file")
+    return arguments
+
+
+def _kueue_objects(path: Path) -> Iterator[Any]:
+    is_late = False
     for document in read_documents(path, "scenario file"):
         if isinstance(document.data, Mapping) and "kind" not in document.data:
             is_late |= str(document.data.get("at", 0)).rstrip("smh") != "0"
@@ -38,18 +61,16 @@ def kueue_plugins(path: Path) -> tuple[str, ...]:
             if is_late:
                 problem = f"Kueue's objects cannot change during a scenario, and this {data['kind']} follows an 'at'"
                 raise InputError(problem, where=document.place(at), hint="move it before the first step")
-            found.add(TOPOLOGY_AWARE if data["kind"] == "Topology" else KUEUE)
-    return tuple(sorted(found))
+            yield data
 
 
-def with_reader(source: SchedulerSource, name: str, path: Path) -> SchedulerSource:
-    """Enable a plugin with the objects of a scenario file, in each profile that does not disable it."""
-    return replace(
-        source, data={**source.data, "profiles": [_reading(one, name, path) for one in source.data["profiles"]]}
-    )
+def with_reader(source: SchedulerSource, name: str, supplied: Mapping[str, Any]) -> SchedulerSource:
+    """Enable a plugin with the arguments that supply a scenario's objects, in each profile that does not disable it."""
+    profiles = [_reading(profile, name, supplied) for profile in source.data["profiles"]]
+    return replace(source, data={**source.data, "profiles": profiles})
 
 
-def _reading(profile: dict[str, Any], name: str, path: Path) -> dict[str, Any]:
+def _reading(profile: dict[str, Any], name: str, supplied: Mapping[str, Any]) -> dict[str, Any]:
     def is_named(entry: object) -> bool:
         return isinstance(entry, Mapping) and str(entry.get("name")).rpartition(":")[2] == name
 
@@ -64,10 +85,13 @@ def _reading(profile: dict[str, Any], name: str, path: Path) -> dict[str, Any]:
     args = own.get("args") or {}
     if args.get("file"):
         problem = f"Kueue's objects are both in the scenario and in {args['file']}"
-        raise InputError(problem, where=str(path), hint="keep them in one file")
+        raise InputError(problem, hint="keep them in one file")
+    if "manifests" in supplied:
+        supplied = {"manifests": [*(args.get("manifests") or ()), *supplied["manifests"]]}
+    args = {**args, **supplied}
     configured = [
         *(entry for entry in entries if entry is not own),
-        {**own, "args": {**args, "file": str(path.resolve())}},
+        {**own, "args": args},
     ]
     return {**profile, "plugins": plugins, "pluginConfig": configured}
 

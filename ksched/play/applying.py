@@ -8,18 +8,26 @@ Upstream: CreateThreeWayMergePatch in apimachinery's pkg/util/strategicpatch.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from functools import cache, partial
+from http import HTTPStatus
 from typing import Any
 
 from ksched.cluster.apiserver.client import PersistentClient
-from ksched.objects import KubeObject
-from ksched.objects.kinds import CUSTOM_KINDS
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.cluster import Cluster
+from ksched.experiments.inspection.manifests.first_pods import READ_BY_ADMISSION
+from ksched.experiments.inspection.manifests.target import WORKLOADS
+from ksched.objects import KubeObject, Pod, default
+from ksched.objects.kinds import CUSTOM_KINDS, violations
 from ksched.play.file import Step
-from ksched.runs.builder import AssembledCluster, ObjectKey, Patch
+from ksched.runs.builder import AssembledCluster, ObjectKey, Patch, raise_refusal
 from ksched.serve.patch import patches, strategic_merge
 from ksched.serve.patch.strategic_merge import DELETE_VALUES, PATCH, RETAIN_KEYS, SET_ORDER, Object
 from ksched.serve.schema import STRUCT, Field, Type, package_of, type_of
 
+_ADMISSION_CODES = (HTTPStatus.FORBIDDEN, HTTPStatus.UNPROCESSABLE_ENTITY)
+"""A default from a LimitRange can make a pod invalid."""
 _SERVERS_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
 """An exported manifest has those of another cluster."""
 
@@ -42,7 +50,25 @@ def apply_step(cluster: AssembledCluster, step: Step, last_applied: dict[ObjectK
         if may_exist and key not in deleted:
             changes[key] = partial(applied, obj, last_applied.get(key))
         last_applied[key] = obj
-    cluster.submit_all(step.apply, patches=changes)
+    cluster.submit_all(_rules_first(step.apply), patches=changes)
+
+
+def _rules_first(objects: Sequence[KubeObject]) -> list[KubeObject]:
+    """Move pods and workloads behind the objects that their admission reads, as Helm and kustomize do."""
+    end = max((number + 1 for number, obj in enumerate(objects) if isinstance(obj, READ_BY_ADMISSION)), default=0)
+    first = sorted(objects[:end], key=lambda obj: isinstance(obj, (Pod, *WORKLOADS)))
+    return [*first, *objects[end:]]
+
+
+def note_refusal(refusals: list[str], cluster: Cluster, obj: KubeObject, error: ApiError) -> None:
+    """Add a warning if admission has refused a new, valid Pod. Raise InputError for any other refusal."""
+    if not isinstance(obj, Pod) or error.code not in _ADMISSION_CODES:
+        raise_refusal(cluster, obj, error)
+    if cluster.api.lookup.find(Pod.PLURAL, default(obj).namespace, obj.name) is not None:  # an update
+        raise_refusal(cluster, obj, error)
+    if error.code != HTTPStatus.FORBIDDEN and violations(default(obj)).found:
+        raise_refusal(cluster, obj, error)
+    refusals.append(f"the api-server refused Pod {obj.key}: {error}")
 
 
 def applied(new: KubeObject, last: KubeObject | None, live: KubeObject) -> KubeObject:

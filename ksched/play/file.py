@@ -1,4 +1,4 @@
-"""A scenario for ``ksched play`` is one YAML file: a cluster, then manifests.
+"""A scenario for ``ksched play`` is one or more YAML files: a cluster, then manifests.
 
 ::
 
@@ -26,8 +26,9 @@ plain manifests is also a scenario.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from ksched.common.documents import Document, described, read_documents, validated
 from ksched.errors import InputError, nearest
@@ -88,8 +89,14 @@ class Play:
     descheduler: DeschedulerOptions | None = None
     """From a DeschedulerPolicy among the manifests."""
 
-    readers: tuple[str, ...] = ()
-    """The plugins that read the Kueue objects among the manifests."""
+    readers: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The plugins that read the Kueue objects among the manifests, with the arguments that supply them."""
+    files: tuple[Path, ...] = ()
+
+    @property
+    def where(self) -> str:
+        """The name of the scenario in messages."""
+        return ", ".join(map(str, self.files or (self.path,)))
 
     def title(self, cell: Cell) -> str:
         """Label a cell with its values of the axes that vary."""
@@ -97,11 +104,12 @@ class Play:
         return ", ".join(f"{axis} {name}" for axis, name in cell.axes.items() if axis in varied)
 
 
-def read_play(path: Path) -> Play:
-    """Read a scenario file.
+def read_play(path: Path, *others: Path) -> Play:
+    """Read a scenario.
 
     Args:
         path: The file.
+        *others: Further files, each with its own times. At most one file describes the cluster.
 
     Returns:
         Its steps, and in ``cells`` each combination of its axes.
@@ -116,31 +124,55 @@ def read_play(path: Path) -> Play:
         >>> len(read_play(Path("empty.yaml")).cells)
         1
     """
-    documents = read_documents(path, "scenario file")
-    first = Document({}, str(path))
-    if documents and not _is_manifest(documents[0]):
-        first = documents.pop(0)
+    paths = tuple(dict.fromkeys((path, *others)))
+    files = {file: read_documents(file, "scenario file") for file in paths}
+    path, first = _take_settings(files)
     check_place(first, PlayKeys)
     keys = validated(PlayKeys, first)
-    descheduler = _descheduler(documents)
-    steps = _steps([document for document in documents if not is_policy(document.data)])
-    late = next((step for step in steps if step.at_ns > keys.span), None)
-    if late is not None:
-        raise InputError("a step comes after the end", where=str(path), hint="write a longer 'for' at the top")
+    descheduler = None
+    timelines = []
+    for file, documents in files.items():
+        descheduler = _descheduler(documents, descheduler)
+        own = _steps([document for document in documents if not is_policy(document.data)])
+        if own[-1].at_ns > keys.span:
+            raise InputError("a step comes after the end", where=str(file), hint="write a longer 'for' at the top")
+        timelines.append(own)
+    steps = _merged(timelines)
     nodes = _nodes(keys.nodes or {})
     if keys.nodes is None and not any(isinstance(obj, Node) for step in steps for obj in step.apply):
         nodes = tuple(make_node(f"n{i}") for i in range(USUAL_NODES))
     cells = tuple(expand(_experiment(path, first, keys)))
-    return Play(path, keys.span, (Step(0, apply=nodes), *steps), cells, descheduler, kueue_plugins(path))
+    return Play(path, keys.span, (Step(0, apply=nodes), *steps), cells, descheduler, kueue_plugins(paths), paths)
+
+
+def _take_settings(files: dict[Path, list[Document]]) -> tuple[Path, Document]:
+    """Remove the document that describes the cluster, and return it with its file; by default the first file."""
+    found = None
+    for path, documents in files.items():
+        if not documents or _is_manifest(documents[0]) or "at" in documents[0].data:
+            continue
+        if found is not None:
+            problem = f"the cluster is described already in {found[0]}"
+            raise InputError(problem, where=documents[0].place(), hint="keep these keys in one file")
+        found = path, documents.pop(0)
+    first_path = next(iter(files))
+    return found or (first_path, Document({}, str(first_path)))
+
+
+def _merged(timelines: list[tuple[Step, ...]]) -> tuple[Step, ...]:
+    """Merge the steps of several files by time. The manifests before their first 'at' become one step."""
+    start = Step(0, apply=tuple(obj for steps in timelines for obj in steps[0].apply))
+    later = [step for steps in timelines for step in steps[1:]]
+    return (start, *sorted(later, key=lambda step: step.at_ns))
 
 
 def _is_manifest(document: Document) -> bool:
     return not isinstance(document.data, Mapping) or "kind" in document.data or "apiVersion" in document.data
 
 
-def _descheduler(documents: list[Document]) -> DeschedulerOptions | None:
-    """Read the DeschedulerPolicy, if there is one."""
-    found, is_late = None, False
+def _descheduler(documents: list[Document], found: DeschedulerOptions | None) -> DeschedulerOptions | None:
+    """Read the DeschedulerPolicy, if there is one. ``found`` is that of an earlier file."""
+    is_late = False
     for document in documents:
         if is_policy(document.data):
             if found is not None or is_late:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import replace
+from functools import partial
 from itertools import count
 from typing import cast
 
@@ -17,7 +18,7 @@ from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.diagnostics.plugin_watch import unknown_names_of
 from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node, Pod
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
-from ksched.play.applying import apply_step
+from ksched.play.applying import apply_step, note_refusal
 from ksched.play.file import Play, Step
 from ksched.play.record import HistoryRecorder, Record, Request
 from ksched.play.remarks import (
@@ -30,6 +31,7 @@ from ksched.play.remarks import (
     unavailable_metrics,
     unbound_pods,
     unknown_schedulers,
+    unmounted_claims,
     without_effect,
 )
 from ksched.runs.builder import AssembledCluster, ObjectKey, build_cluster
@@ -69,15 +71,15 @@ def play(file: Play, cell: Cell) -> Record:
     try:
         return _play(file, cell)
     except InputError as error:
-        error.where = error.where or str(file.path)
+        error.where = error.where or file.where
         raise
 
 
 def _scheduler(file: Play, policy: Policy, traits: ClusterTraits) -> SchedulerSource:
     """Complete the policy, and add the plugins that read the scenario's custom resources."""
     source = complete(policy, traits).source
-    for name in file.readers:
-        source = with_reader(source, name, file.path)
+    for name, supplied in file.readers.items():
+        source = with_reader(source, name, supplied)
     return source
 
 
@@ -110,6 +112,7 @@ def _play(file: Play, cell: Cell) -> Record:
     nodes = [obj for step in steps if not step.at_ns for obj in step.apply if isinstance(obj, Node)]
     others = [step if step.at_ns else _without_nodes(step) for step in steps[1:]]
     record = Record(file.title(cell), file.span_ns, {}, {})
+    refusals: list[str] = []
     cluster = build_cluster(
         options,
         source.load(),
@@ -118,6 +121,7 @@ def _play(file: Play, cell: Cell) -> Record:
         folder=folder,
         where=cell.cluster.where,
         on_request=lambda *request: record.requests.append(Request(*request)),
+        on_refusal=partial(note_refusal, refusals),
     )
     HistoryRecorder(cluster, record)
     created: list[Pod] = []
@@ -139,10 +143,12 @@ def _play(file: Play, cell: Cell) -> Record:
     records = unknown.warnings(lambda: KnownNames(cluster.scheduler.cache.table, created))
     records += [warning for feature in cluster.features for warning in feature.scenario_warnings()]
     for warning in (
+        *refusals,
         *without_effect(options, record),
         *(warning.message for warning in records),
         *dict.fromkeys([*cluster.kubelets.warnings, *unbound_pods(cluster)]),
         *unknown_schedulers(cluster),
+        *unmounted_claims(cluster),
         *missing_configuration(applied),
         *addon_warnings(cluster, applied),
         *never_ending(cluster),
@@ -152,7 +158,7 @@ def _play(file: Play, cell: Cell) -> Record:
         *dict.fromkeys(dropped_tolerances(cluster, applied)),
         *inactive_autoscalers(cluster),
     ):
-        warnings.warn(f"{file.path}: {warning}", ManifestWarning, stacklevel=3)
+        warnings.warn(f"{file.where}: {warning}", ManifestWarning, stacklevel=3)
     return record
 
 

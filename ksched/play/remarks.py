@@ -7,6 +7,7 @@ from typing import Any
 
 from ksched.cluster.controllers.apps.scaling import LOAD, load_limit
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
+from ksched.cluster.kubelet.pods.volumes import unbound_claim
 from ksched.framework.kubernetes.version import known_versions
 from ksched.objects import Deployment, KubeObject, Node, ReplicaSet, StatefulSet
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, without_tolerance
@@ -14,7 +15,7 @@ from ksched.objects.ignored import ignored_fields
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, allocatable_amounts, pod_requests
-from ksched.objects.wellknown import DEFAULT_SCHEDULER, RUNNING
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, PENDING, RUNNING
 from ksched.play.picture import clock
 from ksched.play.record import Record
 from ksched.runs.builder import AssembledCluster
@@ -69,6 +70,16 @@ def unbound_pods(cluster: AssembledCluster) -> Iterator[str]:
                     "pods with an ephemeral-storage request or limit stay Pending, as no node has that resource: give "
                     "a node 'resources: {ephemeral-storage: 100Gi}'"
                 )
+
+
+def unmounted_claims(cluster: AssembledCluster) -> Iterator[str]:
+    """Warn of pods that have a node, but wait for a claim."""
+    for key, pod in cluster.pods().items():
+        if pod.spec.node_name and pod.status.phase == PENDING and (claim := unbound_claim(cluster.api, pod)):
+            yield (
+                f"pod {key} does not start, as its claim {claim} is missing or unbound; a claim with "
+                "WaitForFirstConsumer needs the scheduler, so use a nodeSelector in place of nodeName"
+            )
 
 
 def unknown_schedulers(cluster: AssembledCluster) -> Iterator[str]:

@@ -61,6 +61,11 @@ def build_cluster(
     return cluster
 
 
+def raise_refusal(cluster: Cluster, obj: KubeObject, error: ApiError) -> None:
+    """Raise InputError for a submitted object that the api-server has refused."""
+    raise InputError(f"the api-server refused {obj.KIND} {obj.key}: {error}")
+
+
 class _QuotaWaiter:
     """Waits for the controller to write a quota's status, without which admission ignores the quota."""
 
@@ -219,7 +224,7 @@ class AssembledCluster(Cluster):
                 return
             done(obj)
             if error is not None:
-                raise InputError(f"the api-server refused {obj.KIND} {obj.key}: {error}")
+                (self.setup.on_refusal or raise_refusal)(self, obj, error)
 
         def patched(result: object, error: ApiError | None) -> None:
             if error is not None and error.is_not_found:

@@ -17,9 +17,10 @@ from ksched.framework.configure.private_copy import PrivateCopy
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ksched.cluster.apiserver.errors import ApiError
     from ksched.cluster.cluster import Cluster
     from ksched.framework import SchedulerConfiguration
-    from ksched.objects import Node
+    from ksched.objects import KubeObject, Node
     from ksched.question import TraceTraits
     from ksched.runs.cluster_options import ClusterOptions
     from ksched.runs.recording.recorder import Recorder
@@ -59,6 +60,7 @@ class Setup:
         trace: Loads that trace. Planning avoids this where it can.
         on_request: Set in a scenario (``ksched play``). Receives each request to a Service: its time in ns, its
             label, and the pod that answered or None.
+        on_refusal: Receives each submitted object that the api-server refuses, in place of an InputError.
         copy: The copy of the user's code that ``scheduler`` was loaded from.
         input_records: Collects the notes and warnings of :meth:`Feature.check` on how its inputs were read. A plan
             shows them with those of the trace's import.
@@ -76,6 +78,7 @@ class Setup:
     replay: Mapping[str, Any] | None = None
     trace: Callable[[], Trace] = _no_trace
     on_request: Callable[[int, str, str | None], object] | None = None
+    on_refusal: Callable[[Cluster, KubeObject, ApiError], None] | None = None
     copy: PrivateCopy = field(default_factory=PrivateCopy)
     input_records: list[WarningRecord] = field(default_factory=list)
     traits: TraceTraits | None = None

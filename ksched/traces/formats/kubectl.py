@@ -42,7 +42,7 @@ from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
 from ksched.traces.kubernetes.node_rows import usable_node
-from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, KUEUE_CONFIGURATION, GroupKind
 from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, namespace_of, selected_labels
 from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
@@ -112,12 +112,14 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object."""
     dump = DumpFiles(paths)
     record, drops = ClusterRecord(), Counter[str]()
-    # In the api-server's order, so that no answer depends on that of the files.
-    objects = sorted(read_dump(dump, record), key=lambda obj: obj.key)
+    objects = read_dump(dump, record)
     origin = SURVIVORS
-    if not _has_run(objects, dump) and (applied := _apply(objects, record, dump.where)) is not None:
-        objects = applied
-        origin = _APPLIED
+    if not (dump.bound_pods or has_run(objects)):
+        objects = _apply(objects, record, dump)
+        if has_run(objects):  # controllers have created pods
+            origin = _APPLIED
+    # In the api-server's order, so that the order of the files decides only who gets a scarce quota.
+    objects.sort(key=lambda obj: obj.key)
     pods = [found for found in objects if isinstance(found, Pod)]
     nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
@@ -190,32 +192,56 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     return record.trace([(node, {}) for node in nodes], name=name or dump_name(paths), manifest=facts)
 
 
-def _has_run(objects: Sequence[KubeObject], dump: DumpFiles) -> bool:
+def has_run(objects: Sequence[KubeObject]) -> bool:
     """Return whether a cluster has created or placed any of the pods."""
-    if dump.bound_pods:
-        return True
-    return any(isinstance(obj, Pod) and (obj.metadata.uid or obj.metadata.controller) for obj in objects)
+    pods = (obj for obj in objects if isinstance(obj, Pod))
+    return any(pod.metadata.uid or pod.metadata.controller or pod.spec.node_name for pod in pods)
 
 
-def _apply(objects: Sequence[KubeObject], record: ClusterRecord, where: str) -> list[KubeObject] | None:
-    """Add the pods of workloads, and warn of those that are not created; None if no workload lacks pods."""
+def _apply(objects: Sequence[KubeObject], record: ClusterRecord, dump: DumpFiles) -> list[KubeObject]:
+    """Add the pods of workloads, and leave out with a warning those that admission or Kueue does not let in."""
     from ksched.experiments.inspection.manifests.first_pods import with_first_pods
 
+    where = dump.where
+    queues = [manifest for manifest in dump.configuration if GroupKind.of(manifest) in KUEUE_CONFIGURATION]
     try:
-        applied = with_first_pods(_with_min_replicas(objects), where)
+        applied = with_first_pods(_with_min_replicas(objects), where, queues)
     except InputError as error:
         if any(isinstance(obj, Pod) for obj in objects):  # these can be compared without the workloads
-            record.warn("refused-pods", f"no workload gets pods, since {error.message}")
-            return None
+            record.warn("refused-pods", f"no workload gets pods and no Pod is checked, since {error.message}")
+            return list(objects)
         raise InputError(error.message, where=error.where or where, hint=error.hint) from None
     if applied is None:
-        return None
-    has_pods = any(isinstance(obj, Pod) for obj in applied.objects)
-    for workload, reason in applied.refusals.items():
-        if not has_pods:
-            raise InputError(f"holds no Pods, and {workload} gets none: {reason}", where=where)
-        record.warn("refused-pods", f"{workload} lacks pods: {reason}", names=[workload])
-    return sorted(applied.objects, key=lambda obj: obj.key)
+        return list(objects)
+    if not any(isinstance(obj, Pod) for obj in applied.objects):
+        for submission in applied.submissions:
+            _raise_without_pods(submission.source, submission.refusal or submission.hold, where)
+    for text in applied.warnings:
+        record.warn("unmodelled-queueing", text)
+    refused = [one for one in applied.submissions if one.refusal and isinstance(one.source, Pod)]
+    if refused:
+        text = f"the api-server refuses Pods ({len(refused):,}), such as {refused[0].source.key}: {refused[0].refusal}"
+        record.warn("refused-pods", text, count=len(refused), names=[one.title for one in refused])
+    for submission in applied.submissions:
+        if submission.refusal and not isinstance(submission.source, Pod):
+            text = f"{submission.title} lacks pods: {submission.refusal}"
+            record.warn("refused-pods", text, names=[submission.title])
+    if held := [one for one in applied.submissions if one.hold]:
+        text = f"workloads wait in Kueue ({len(held):,}), so their pods are left out, such as {held[0].title}: "
+        record.warn("refused-pods", f"{text}{held[0].hold}", count=len(held), names=[one.title for one in held])
+    return applied.objects
+
+
+def _raise_without_pods(source: KubeObject, reason: str | None, where: str) -> None:
+    """Raise InputError if there is a reason why a Pod or workload adds no pod."""
+    title = f"{source.KIND} {source.key}"
+    if reason and isinstance(source, Pod):
+        raise InputError(f"holds no Pods that are admitted, such as {source.key}: {reason}", where=where)
+    if reason:
+        raise InputError(f"holds no Pods, and {title} gets none: {reason}", where=where)
+    if isinstance(source, Job) and source.spec.suspend:
+        hint = "remove spec.suspend, or add the ClusterQueue and LocalQueue of Kueue that its label names"
+        raise InputError(f"holds no Pods, and {title} is suspended", where=where, hint=hint)
 
 
 def _with_min_replicas(objects: Sequence[KubeObject]) -> list[KubeObject]:

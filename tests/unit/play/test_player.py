@@ -180,8 +180,8 @@ def test_a_quota_applies_to_the_next_manifest(before, tmp_path):
         return play(file, file.cells[0])
 
     assert [pod.bound_ns for pod in run(2).pods.values()] == [MINUTE // 6 if before else 0]
-    with pytest.raises(InputError, match="exceeded quota"):
-        run(1)
+    with pytest.warns(UserWarning, match="exceeded quota"):
+        assert not run(1).pods
 
 
 @pytest.mark.parametrize("as_manifest", [False, True])

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.experiments.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
+from ksched.experiments.inspection.manifests.first_pods import with_first_pods
 from ksched.experiments.inspection.manifests.missing import find_missing
 from ksched.experiments.inspection.manifests.objects import Manifests
+from ksched.experiments.inspection.manifests.queues import Queues, Submission, names_queue
 from ksched.experiments.inspection.manifests.replicas import describe_replicas
 from ksched.experiments.inspection.manifests.target import PodToExplain, add_gang, find, next_pod
 from ksched.experiments.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
@@ -19,13 +22,18 @@ from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import Obstacle
 from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.framework.status import Status
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
+from ksched.objects.apis.batch import CronJob, Job
+from ksched.objects.core.limits import ResourceQuota
 from ksched.objects.core.storage import CSINode
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL
+from ksched.runs.policies.recorded_queues import KUEUE
 from ksched.tables import PodView
 from ksched.tables.known_names import KnownNames
+from ksched.traces.formats.kubectl import has_run
 
 _OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """Domains of node-state taints, which a new node does not inherit."""
@@ -100,20 +108,41 @@ def explain_objects(
         >>> ksched.explain(objects, "web").decision.node
         'large'
     """
+    return explain_manifests(objects, (), pod_name, configuration, seed=seed, fit_on=fit_on, kubernetes=kubernetes)
+
+
+def explain_manifests(
+    objects: Iterable[KubeObject],
+    queues: Queues,
+    pod_name: str,
+    configuration: SchedulerConfiguration | None,
+    *,
+    seed: int,
+    fit_on: Iterable[str],
+    kubernetes: str | None,
+) -> Explanation:
+    """Do what :func:`explain_objects` does, with Kueue's objects beside the others."""
+    objects = list(objects)
     given = Manifests(objects)
     settle(given)
     kubernetes = kubernetes or version_of_nodes(given.every(Node))
     configuration = configuration or default_configuration(kubernetes)
     features = configuration.kubernetes.features
     subject = find(given, pod_name)
+    submission, added = _apply_others(given, objects, subject, queues)
+    subject = find(given, pod_name)  # Kueue may have resumed it
     existing = list(given)  # without what is added below for the one pod
     target = next_pod(given, subject)
-    added: tuple[str, ...] = ()
     refused = None
     if not target.pod.metadata.uid:
         new, refused = admit(given, target.pod)
         settle_ephemeral(given, new)
-        target, added = replace(target, pod=new), tuple(find_additions(target.pod, new))
+        added += tuple(find_additions(target.pod, new))
+        if submission is not None and submission.pods:  # with the labels of its flavor
+            new = new.replaced(spec=new.spec.replaced(node_selector=submission.pods[0].spec.node_selector))
+        elif submission is not None and not isinstance(submission.source, CronJob):
+            refused = refused or submission.refusal
+        target = replace(target, pod=new)
     given.put(target.beside)
     pod = PodView(given.admitted(target.pod, features))
     framework = given.framework(_profile_of(pod, configuration), target.instead_of, seed)
@@ -131,6 +160,9 @@ def explain_objects(
             return replace(explanation, remarks=())
     else:
         explanation = replace(explanation, refused=refused)
+    if submission is not None and submission.hold and not submission.pods:
+        hold = Status.unschedulable(f"{KUEUE}: {submission.hold}").by(KUEUE)
+        return replace(explanation, gated=hold, remarks=added)
     coming: Iterable[str] = ()
     # A rollout may free quota. Any other refusal applies to all replicas.
     if not isinstance(subject, Pod) and (refused is None or refused.startswith("exceeded quota")):
@@ -139,6 +171,54 @@ def explain_objects(
     return replace(
         explanation, remarks=(*added, *coming, *explanation.remarks, *find_warnings(given, framework, explanation))
     )
+
+
+def _apply_others(
+    given: Manifests, objects: list[KubeObject], subject: KubeObject, queues: Queues
+) -> tuple[Submission | None, tuple[str, ...]]:
+    """Admit manifests that compete for quota as ``ksched compare`` does, and keep only the bare Pods that get in.
+
+    Returns:
+        The outcome for ``subject`` if there was one, and remarks.
+    """
+    if has_run(objects):
+        if names_queue(subject, queues) and not subject.metadata.uid:
+            return None, ("Kueue's quotas are not checked in a running cluster: it may hold the pod",)
+        return None, ()
+    if not queues and not given.every(ResourceQuota):
+        return None, ()
+    try:
+        applied = with_first_pods(objects, "the manifests", queues)
+    except InputError as error:  # one pod can be explained among any number of replicas
+        return None, (f"the quota that other manifests take is not counted: {error.message}",)
+    assert applied is not None
+    own = None
+    remarks = list(applied.warnings)
+    for submission in applied.submissions:
+        source = submission.source
+        if (source.KIND, source.key) == (subject.KIND, subject.key):
+            own = submission
+        elif isinstance(source, Pod) and submission.refusal:
+            given.remove(source)
+        elif isinstance(source, Pod):
+            given.put([source])
+    if isinstance(subject, Job) and names_queue(subject, queues):
+        given.put([subject.replaced(spec=subject.spec.replaced(suspend=False))])
+    if own is not None and own.pods and own.hold:
+        remarks.append(f"Kueue admits only {count(len(own.pods), 'pod')}: {own.hold}")
+    if own is not None and own.refusal and _has_competitor(own, applied.submissions):
+        remarks.append(f"after the workloads before it, it gets {count(len(own.pods), 'pod')}: {own.refusal}")
+    return own, tuple(remarks)
+
+
+def _has_competitor(own: Submission, submissions: list[Submission]) -> bool:
+    """Return whether an earlier workload has pods in the namespace. The count of replicas leaves those out."""
+    for other in submissions:
+        if other is own:
+            break
+        if other.pods and not isinstance(other.source, Pod) and other.source.namespace == own.source.namespace:
+            return True
+    return False
 
 
 def _as_stored(given: Manifests, objects: list[KubeObject], framework: Framework) -> Iterator[KubeObject]:

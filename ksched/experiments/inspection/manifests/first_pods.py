@@ -1,4 +1,4 @@
-"""Create the pods that the workloads in manifests would have on an empty cluster, all pending."""
+"""Admit the bare Pods in manifests, and those that their workloads would have on an empty cluster, all pending."""
 
 from __future__ import annotations
 
@@ -12,64 +12,109 @@ from ksched.cluster.controllers.apps import daemon_pods, stateful_pods
 from ksched.cluster.controllers.apps.revisions import template_hash
 from ksched.cluster.quota import total_usage
 from ksched.common import limits
+from ksched.errors import InputError
 from ksched.experiments.inspection.manifests.admission import admit, settle, settle_ephemeral
 from ksched.experiments.inspection.manifests.objects import Manifests
+from ksched.experiments.inspection.manifests.queues import Queues, Submission, apply_queues, names_queue
 from ksched.experiments.inspection.manifests.target import WORKLOADS, PodToExplain, next_pod, stateful_pod, wanted_pods
-from ksched.objects import KubeObject, LabelSelectorMatcher, Node, Pod, PriorityClass, default
+from ksched.objects import KubeObject, LabelSelectorMatcher, Namespace, Node, Pod, PriorityClass, default
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
 from ksched.objects.apis.batch import CronJob, Job
 from ksched.objects.apis.scheduling import with_priority
-from ksched.objects.core.limits import ResourceQuota
+from ksched.objects.core.limits import OF_ADMISSION, ResourceQuota
 from ksched.objects.daemons import DaemonNodes
+from ksched.objects.wellknown import FINISHED
+
+READ_BY_ADMISSION: tuple[type[KubeObject], ...] = (*OF_ADMISSION, PriorityClass, Namespace)
 
 
 class Applied(NamedTuple):
-    """The objects with those that their controllers create, and by workload the reason for which it lacks pods."""
+    """The objects with the pods that are admitted, the outcome for each workload and bare Pod, and Kueue's warnings."""
 
     objects: list[KubeObject]
-    refusals: dict[str, str]
+    submissions: list[Submission]
+    warnings: list[str]
 
 
-def with_first_pods(objects: Sequence[KubeObject], where: str) -> Applied | None:
-    """Apply manifests to an empty cluster; None if each workload selects some of the given pods already.
+def with_first_pods(objects: Sequence[KubeObject], where: str, queues: Queues = ()) -> Applied | None:
+    """Apply manifests to an empty cluster; None if there is neither a pod to create nor a rule to check.
+
+    Bare Pods get quota first, since they wait for no controller. Within both groups, the order of ``objects`` decides.
 
     Raises:
         InputError: An object is invalid, or there are too many replicas.
     """
     pods = [obj for obj in objects if isinstance(obj, Pod)]
     workloads = list(_without_pods(objects, pods))
-    if not workloads:
+    if not (workloads or queues or any(isinstance(obj, READ_BY_ADMISSION) for obj in objects)):
         return None
     limits.PODS.check(sum(wanted_pods(workload) or 0 for workload in workloads), where)
     # Pods stay outside the index, since each admission would go through all of them.
-    given = Manifests(obj for obj in objects if not isinstance(obj, Pod))
+    given = Manifests(sorted((obj for obj in objects if not isinstance(obj, Pod)), key=lambda obj: obj.key))
     for quota in given.every(ResourceQuota):
         unused = quota.replaced(status=quota.status.replaced(used={}))  # an exported one counts the former pods
-        given.put([with_status(unused, map(default, pods))])
+        given.put([with_status(unused, ())])
     settle(given)
 
-    refusals = {}
+    submissions = [_submit_pod(given, pod) for pod in pods if pod.status.phase not in FINISHED]
     taken = {default(pod).key for pod in pods}
-    # A StatefulSet's pods have fixed names, and the others make way for them.
-    for written in sorted(workloads, key=lambda workload: not isinstance(workload, StatefulSet)):
+    reserved = _stateful_keys(workloads)
+    for written in workloads:
         workload = given.get(type(written), default(written).key)
         assert workload is not None
-        title = f"{workload.KIND} {workload.key}"
-        if isinstance(workload, CronJob):
-            refusals[title] = "it starts them later; `ksched play` runs its schedule"
-            continue
-        limits.REPLICAS.check(wanted_pods(workload) or 0, f"{where}: {title}")
-        for target in _replicas(given, workload):
-            pod, refusal = admit(given, _with_free_name(target.pod, taken))
-            if refusal is not None:
-                refusals[title] = refusal
-                break
-            given.put(target.beside)
-            settle_ephemeral(given, pod)
-            _charge_quotas(given, pod)
-            taken.add(pod.key)
-            pods.append(with_priority(pod, given.every(PriorityClass)))
-    return Applied([*given, *pods], refusals)
+        limits.REPLICAS.check(wanted_pods(workload) or 0, f"{where}: {workload.KIND} {workload.key}")
+        submissions.append(_submit_workload(given, workload, taken, reserved, queues))
+    try:
+        warnings = apply_queues(submissions, queues, given.every(Namespace))
+    except InputError as error:
+        warnings = [f"Kueue's quotas are left out: {error.message}"]
+    admitted = [pod for submission in submissions for pod in submission.pods]
+    finished = [pod for pod in pods if pod.status.phase in FINISHED]
+    return Applied([*given, *admitted, *finished], submissions, warnings)
+
+
+def _submit_pod(given: Manifests, written: Pod) -> Submission:
+    pod, refusal = admit(given, default(written))
+    if refusal is not None:
+        return Submission(pod, refusal=refusal)
+    _charge_quotas(given, pod)
+    return Submission(pod, [pod])
+
+
+def _submit_workload(
+    given: Manifests, workload: KubeObject, taken: set[str], reserved: set[str], queues: Queues
+) -> Submission:
+    """Create a workload's pods until the api-server refuses one. Their keys join ``taken``."""
+    submission = Submission(workload)
+    if isinstance(workload, CronJob):
+        submission.refusal = "it starts them later; `ksched play` runs its schedule"
+        return submission
+    if isinstance(workload, Job) and workload.spec.suspend:
+        if not names_queue(workload, queues):
+            return submission
+        given.put([workload.replaced(spec=workload.spec.replaced(suspend=False))])  # Kueue decides instead
+    for target in _replicas(given, workload):
+        pod = target.pod
+        while pod.key in taken or (pod.key in reserved and not isinstance(workload, StatefulSet)):
+            pod = _named(pod, f"{pod.name}x")
+        pod, submission.refusal = admit(given, pod)
+        if submission.refusal is not None:
+            break
+        given.put(target.beside)
+        settle_ephemeral(given, pod)
+        _charge_quotas(given, pod)
+        taken.add(pod.key)
+        submission.pods.append(with_priority(pod, given.every(PriorityClass)))
+    return submission
+
+
+def _stateful_keys(workloads: Sequence[KubeObject]) -> set[str]:
+    """Return the keys of the StatefulSets' pods. These are fixed, so other pods make way for them."""
+    keys = set()
+    for workload in map(default, workloads):
+        if isinstance(workload, StatefulSet):
+            keys |= {f"{workload.key}-{number}" for number in stateful_pods.ordinals(workload)}
+    return keys
 
 
 def _without_pods(objects: Sequence[Any], pods: Sequence[Pod]) -> Iterator[KubeObject]:
@@ -90,8 +135,6 @@ def _without_pods(objects: Sequence[Any], pods: Sequence[Pod]) -> Iterator[KubeO
 
 
 def _replicas(given: Manifests, workload: KubeObject) -> Iterator[PodToExplain]:
-    if isinstance(workload, Job) and workload.spec.suspend:
-        return
     if isinstance(workload, StatefulSet):
         for number in stateful_pods.ordinals(workload):
             yield stateful_pod(given, workload, number)
@@ -110,12 +153,6 @@ def _replicas(given: Manifests, workload: KubeObject) -> Iterator[PodToExplain]:
 
 def _named(pod: Pod, name: str) -> Pod:
     return pod.replaced(metadata=pod.metadata.replaced(name=name))
-
-
-def _with_free_name(pod: Pod, taken: set[str]) -> Pod:
-    while pod.key in taken:
-        pod = _named(pod, f"{pod.name}x")
-    return pod
 
 
 def _charge_quotas(given: Manifests, pod: Pod) -> None:

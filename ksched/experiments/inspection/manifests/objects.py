@@ -99,6 +99,10 @@ class Manifests:
         for obj in created:
             self._objects.setdefault(type(obj), {})[obj.key] = obj
 
+    def remove(self, obj: KubeObject) -> None:
+        """Remove an object that the api-server would refuse."""
+        del self._objects[type(obj)][obj.key]
+
     def listers(self) -> Listers:
         """Return plugin listers for everything except nodes, pods and namespaces."""
         kinds = self._objects.keys() - {Node, Pod, Namespace, *OF_ADMISSION}
