@@ -18,6 +18,7 @@ from kubernetes.aio.config import ConfigException, load_incluster_config, load_k
 
 from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.common.tls import verify_like_go
 from ksched.errors import InputError
 from ksched.live.diagnostics import without_credentials
 
@@ -75,6 +76,7 @@ class Connection:
             self._client = ApiClient(self._configuration)
         except OSError as error:
             raise self._useless(error) from None
+        verify_like_go(self._client.rest_client.ssl_context)
         return self
 
     async def __aexit__(self, *exception: object) -> None:

@@ -20,7 +20,9 @@ from typing import Any, TypeVar
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import requests
+from requests.adapters import HTTPAdapter
 
+from ksched.common.tls import verify_like_go
 from ksched.errors import InputError
 
 RETRY_DELAYS_S = (0.5, 2, 5, 10, 20, 30, 60, 60, 60, 60)
@@ -64,14 +66,14 @@ class Access:
     key: Path | None = None
 
 
-class _TemporaryFailure(InputError):
+class TemporaryFailure(InputError):
     """A request may succeed later, and not before ``delay_s``. It is worth ``retries`` more attempts."""
 
     delay_s = 0.0
     retries = len(RETRY_DELAYS_S)
 
 
-class QueryFailed(_TemporaryFailure):
+class QueryFailed(TemporaryFailure):
     """The server is down, or the query exceeds one of its limits. Stores use the same statuses and words for both."""
 
 
@@ -161,7 +163,7 @@ class Client:
         for retries, delay_s in enumerate(RETRY_DELAYS_S):
             try:
                 return self._request(endpoint, parameters)
-            except _TemporaryFailure as failure:
+            except TemporaryFailure as failure:
                 if retries >= failure.retries or (is_divisible and isinstance(failure, QueryFailed)):
                     raise
                 pause_s = max(delay_s, failure.delay_s)
@@ -217,11 +219,11 @@ class Client:
             timeout.retries = _FEW_RETRIES
             raise timeout from None
         except (requests.exceptions.ChunkedEncodingError, requests.exceptions.ContentDecodingError):
-            raise self._error(_TemporaryFailure, "sent a partial response: it was cut off") from None
+            raise self._error(TemporaryFailure, "sent a partial response: it was cut off") from None
         except requests.RequestException as error:
-            failure = self._error(_TemporaryFailure, f"cannot be reached: {_cause(error)}", _LATER)
+            failure = self._error(TemporaryFailure, f"cannot be reached: {_cause(error)}", _LATER)
             if not self._answered:  # a wrong address is more likely than an outage
-                failure = self._error(_TemporaryFailure, failure.message, _ADDRESS)
+                failure = self._error(TemporaryFailure, failure.message, _ADDRESS)
                 failure.retries = _FEW_RETRIES
             raise failure from None
 
@@ -242,7 +244,7 @@ class Client:
             return self._error(InputError, text, _ADDRESS)
         asked = response.headers.get("Retry-After", "")
         if status == 429 or asked:
-            busy = self._error(_TemporaryFailure, text, _LATER)
+            busy = self._error(TemporaryFailure, text, _LATER)
             if asked.isdecimal():
                 busy.delay_s = min(int(asked), _LONGEST_DELAY_S)
             return busy
@@ -260,7 +262,7 @@ class Client:
             hint = f"if it is a login page, {_CREDENTIALS}; otherwise {_ADDRESS}"
             raise self._error(InputError, "sent a web page, such as a login page, instead of data", hint)
         if not body and response.text.lstrip().startswith("{"):
-            raise self._error(_TemporaryFailure, "sent a partial response: its JSON is incomplete")
+            raise self._error(TemporaryFailure, "sent a partial response: its JSON is incomplete")
         data = body.get("data")
         if not isinstance(data, dict) or "result" not in data:
             raise self._error(InputError, "does not answer as Prometheus does", _ADDRESS)
@@ -268,7 +270,7 @@ class Client:
         losses = [str(text) for text in body.get("warnings") or () if not str(text).startswith("PromQL")]
         if losses or body.get("isPartial"):
             text = f"sent a partial response: {'; '.join(losses) or 'a part of the store did not answer'}"
-            raise self._error(_TemporaryFailure, text, "try again when the whole store is available")
+            raise self._error(TemporaryFailure, text, "try again when the whole store is available")
         return data["result"] or []
 
     def _error(self, kind: type[_Error], text: str, hint: str | None = None) -> _Error:
@@ -299,6 +301,20 @@ def _secret_in(path: Path) -> str:
         raise InputError("expected text", where=str(path)) from None
 
 
+class _Adapter(HTTPAdapter):
+    """Opens its connections with a given TLS context, to which requests adds the session's files."""
+
+    def __init__(self, context: ssl.SSLContext) -> None:
+        self._context = context
+        super().__init__()
+
+    def init_poolmanager(self, *arguments: Any, **options: Any) -> None:
+        super().init_poolmanager(*arguments, ssl_context=self._context, **options)
+
+    def proxy_manager_for(self, proxy: str, **options: Any) -> Any:
+        return super().proxy_manager_for(proxy, ssl_context=self._context, **options)
+
+
 def _set_certificates(session: requests.Session, access: Access) -> None:
     """Load the files once now, so that an error names the file and not the server."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -309,6 +325,8 @@ def _set_certificates(session: requests.Session, access: Access) -> None:
         except OSError as error:
             raise InputError(f"expected certificates in PEM format: {_cause(error)}", where=str(authority)) from None
         session.verify = str(authority)
+        verify_like_go(context)
+        session.mount("https://", _Adapter(context))
     if access.certificate is not None:
         key = access.key or access.certificate
         try:
