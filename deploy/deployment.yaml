@@ -11,6 +11,7 @@ spec:
       labels: {app.kubernetes.io/name: ksched}
     spec:
       serviceAccountName: ksched
+      priorityClassName: ksched
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
@@ -22,8 +23,11 @@ spec:
         - --policy=/policy/policy.py
         - --scheduler-name=ksched
         - --bind
-        - --lease=ksched/ksched
+        - --lease=$(POD_NAMESPACE)/ksched
         - --metrics-address=0.0.0.0:10251  # in an IPv6 cluster, [::]:10251
+        env:
+        - name: POD_NAMESPACE
+          valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
         ports:
         - {name: metrics, containerPort: 10251}
         startupProbe:

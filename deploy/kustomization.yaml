@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: ksched
-resources: [namespace.yaml, rbac.yaml, deployment.yaml]
+resources: [namespace.yaml, rbac.yaml, priority.yaml, deployment.yaml]
 
 images:
 - name: ksched

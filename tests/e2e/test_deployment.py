@@ -103,9 +103,15 @@ def test_the_deployment_schedules_under_its_account(control_plane, slow_promethe
     readiness = container["readinessProbe"]["httpGet"]["path"]
     mount = mount_config_map(plane, template["volumes"][0]["configMap"]["name"])
 
+    (variable,) = container["env"]
+    assert variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace"
+    priority = plane.request("GET", f"/apis/scheduling.k8s.io/v1/priorityclasses/{template['priorityClassName']}")
+    assert priority["value"] == 10**9
+
     # Only the addresses and the mount point differ from a pod's.
     command = "\n".join(container["args"])
     for pattern, replacement in {
+        re.escape(f"$({variable['name']})"): "ksched",  # as the kubelet expands it
         f"={container['volumeMounts'][0]['mountPath']}/": f"={mount}/",
         f"=0.0.0.0:{container['ports'][0]['containerPort']}": "=0",
         "--prometheus=.*": f"--prometheus=http://me:hunter2@127.0.0.1:{slow_prometheus.server_port}",
