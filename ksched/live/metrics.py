@@ -8,10 +8,14 @@ from typing import cast
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
 
+from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Outcome
 from ksched.live.clock import RealKernel
 from ksched.live.observer import Observer
+from ksched.live.recovery import RecoveringFramework
+from ksched.objects import Pod
+from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.units import SECOND
 
 _QUEUES = ("active", "backoff", "unschedulable", "gated")
@@ -41,8 +45,8 @@ class SchedulerMetrics(Observer):
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._scheduler: Scheduler
-        self._first_attempt_ns: dict[str, int] = {}
-        """By uid, for the pods that have failed and still wait."""
+        self._queued_ns: dict[str, int] = {}
+        """By uid, when each waiting pod first entered the queue."""
         counter = partial(Counter, registry=registry)
         gauge = partial(Gauge, registry=registry)
         histogram = partial(Histogram, registry=registry)
@@ -60,7 +64,7 @@ class SchedulerMetrics(Observer):
         )
         self._pod_duration = histogram(
             "scheduler_pod_scheduling_sli_duration_seconds",
-            "Time from a pod's first attempt to its binding.",
+            "Time from a pod's entry into the queue to its binding.",
             ["attempts"],
             buckets=_doubling(0.01, 20),
         )
@@ -75,8 +79,12 @@ class SchedulerMetrics(Observer):
 
     def attach(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
-        self._first_attempt_ns.clear()  # each scheduler has its own clock
+        self._queued_ns.clear()  # each scheduler has its own clock
         scheduler.on_decision.append(self._decided)
+        for framework in scheduler.frameworks.values():
+            cast(RecoveringFramework, framework).on_enqueue.append(lambda pod: self._start_clock(pod.uid))
+        if scheduler.jobs is not None:
+            cast("Informer[Pod]", scheduler.pods).add_handler(self._observe, lambda old, new: self._observe(new))
         for queue in _QUEUES:
             self._pending.labels(queue).set_function(partial(self._queue_length, queue))
         # rate() would miss the first increase of a series that does not start at zero.
@@ -90,15 +98,26 @@ class SchedulerMetrics(Observer):
         attempts = str(decision.attempt)
         if decision.attempt >= _MAX_ATTEMPTS_LABEL:
             attempts = f"{_MAX_ATTEMPTS_LABEL}+"
-        began = self._first_attempt_ns.pop(decision.pod.uid, decision.time_ns)
+        began = self._queued_ns.pop(decision.pod.uid, decision.time_ns)
         self._pod_duration.labels(attempts).observe(self._seconds_since(began))
 
     def failed(self, decision: Decision, message: str) -> None:
-        self._first_attempt_ns.setdefault(decision.pod.uid, decision.time_ns)
         self._count_attempt("error" if self._is_error(decision) else "unschedulable", decision)
 
     def forget(self, uid: str) -> None:
-        self._first_attempt_ns.pop(uid, None)
+        self._queued_ns.pop(uid, None)
+
+    def _start_clock(self, uid: str) -> None:
+        """Note a pod's first entry into the active queue. Like upstream, this leaves out the time behind a gate."""
+        kernel = cast(RealKernel, self._scheduler.state.kernel)
+        self._queued_ns.setdefault(uid, kernel.real_time())
+
+    def _observe(self, pod: Pod) -> None:
+        """Start the clock of a pod under a job policy, which has a queue of its own before the scheduler's."""
+        if pod.spec.node_name or pod.spec.scheduling_gates:
+            return
+        if (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in self._scheduler.frameworks:
+            self._start_clock(pod.metadata.uid or "")
 
     def _decided(self, decision: Decision) -> None:
         self._algorithm_duration.observe(self._seconds_since(decision.time_ns))

@@ -47,6 +47,10 @@ class RecoveringFramework(Framework):
     def __init__(self, *args: Any, warn: Callable[[str], object], **options: Any) -> None:
         super().__init__(*args, **options)
         self._warn = warn
+        self.on_enqueue: list[Callable[[PodView], object]] = []
+        """Called with each pod that passes PreEnqueue."""
+        self.review: Callable[[Cycle, PodView, PostFilterResult], PostFilterResult] = lambda cycle, pod, result: result
+        """May replace the result of PostFilter."""
         self._deferred: dict[str, Status] = {}
         """By uid: an error from a call that cannot fail the pod. Its next scheduling or binding cycle does."""
         self.queue_sort_key = partial(self._sort_key, self.queue_sort_key)
@@ -87,10 +91,14 @@ class RecoveringFramework(Framework):
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
         try:
-            return super().pre_enqueue(pod)
+            status = super().pre_enqueue(pod)
         except Exception as error:
             self._deferred[pod.uid] = self.recover(error)
-            return None
+            status = None
+        if status is None:
+            for listener in self.on_enqueue:
+                listener(pod)
+        return status
 
     def _sort_key(self, key_of: Callable[[PodView, int], Any], pod: PodView, queued_at: int) -> _SortKey:
         try:
@@ -137,9 +145,15 @@ class RecoveringFramework(Framework):
     def post_filter(self, cycle: Cycle, pod: PodView, decision: Decision) -> PostFilterResult:
         self._guard_api(cycle)
         try:
-            return super().post_filter(cycle, pod, decision)
+            result = super().post_filter(cycle, pod, decision)
         except Exception as error:
             return self._record_post_filter(decision, PostFilterResult(self.recover(error)))
+        reviewed = self.review(cycle, pod, result)
+        if reviewed is result:
+            return result
+        decision.nominated_node = None
+        decision.victims = ()
+        return self._record_post_filter(decision, reviewed)
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         try:

@@ -36,6 +36,7 @@ from ksched.live.leadership import Leadership, SideLoop
 from ksched.live.observer import Observer
 from ksched.live.parsing import Parser
 from ksched.live.permissions import check_move_permissions
+from ksched.live.preemption_guard import PreemptionGuard
 from ksched.live.process import Process
 from ksched.live.recovery import JobRecovery, RecoveringFramework
 from ksched.live.shadow import ShadowComparison
@@ -276,7 +277,10 @@ class LiveScheduler:
         )
         scheduler.cache.table.metrics = self._usage
         scheduler.on_decision.append(lambda decision: kernel.stop())  # other tasks have their turn
-        scheduler.recorders.extend(self._recorders)
+        guard = PreemptionGuard(scheduler, self._warn)
+        for framework in _frameworks(scheduler):
+            framework.review = guard.review
+        scheduler.recorders.extend([*self._recorders, guard])
         for recorder in self._recorders:
             recorder.attach(scheduler)
             if isinstance(api, Rehearsal):
@@ -284,13 +288,13 @@ class LiveScheduler:
         api.before_pods = partial(self._expect, scheduler)
         if scheduler.jobs is not None:
             scheduler.jobs.make_plan = JobRecovery(scheduler, scheduler.jobs, kernel, self._warn).plan
-            scheduler.jobs.protect_workloads(allows_moves=self._allows_moves)
+            scheduler.jobs.protect_workloads(allows_moves=self._allows_moves, is_real=True)
             scheduler.jobs.planner.log_warning = self._warn
             scheduler.jobs.evictions.on_stopped.extend(recorder.stopped for recorder in self._recorders)
 
         def forget(pod: Pod) -> None:
             uid = pod.metadata.uid or ""
-            for recorder in self._recorders:
+            for recorder in (*self._recorders, guard):
                 recorder.forget(uid)
             for framework in _frameworks(scheduler):
                 framework.forget(uid)

@@ -273,3 +273,29 @@ def test_moves_reach_their_destination_and_harm_no_workload(session: Session) ->
     refused = session.start("scheduler", "Consolidate", *arguments[2:], kubeconfig=account)
     session.until(lambda: refused.exit_code)
     assert "may not create pods/eviction, list jobs, watch jobs" in " ".join(refused.log.read_text().split())
+
+
+def test_preemption_pauses_when_kube_scheduler_keeps_taking_the_capacity(session: Session) -> None:
+    plane = session.plane
+    plane.add_node("n0", {"cpu": "4"})
+    plane.request("POST", "/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 9})
+    plane.start_scheduler()
+    scheduler = session.scheduler("default")
+
+    def start_web(number: int) -> None:
+        session.create(pod(f"web-{number}", {"cpu": "1"}, schedulerName="default-scheduler"))
+        session.until(lambda: plane.request("GET", f"{PODS}/web-{number}")["spec"].get("nodeName"))
+
+    start_web(0)
+    session.create(pod("urgent", {"cpu": "4"}, priorityClassName="high"))
+    for number in (0, 1):
+        session.until(lambda number=number: f"web-{number} is preempted" in scheduler.log.read_text())
+        start_web(number + 1)  # as a ReplicaSet does, while the victim stops
+        plane.request("DELETE", f"{PODS}/web-{number}?gracePeriodSeconds=0")
+    session.until(lambda: "preemption: paused" in scheduler.log.read_text())
+    assert "taken 2 times, last on n0 by default/web-2, which default-scheduler placed" in scheduler.log.read_text()
+    session.until(lambda: not plane.request("GET", f"{PODS}/urgent")["status"].get("nominatedNodeName"))
+    assert "deletionTimestamp" not in plane.request("GET", f"{PODS}/web-2")["metadata"]
+
+    plane.request("DELETE", f"{PODS}/web-2?gracePeriodSeconds=0")
+    assert session.placements(1) == {"urgent": "n0"}

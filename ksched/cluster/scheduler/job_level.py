@@ -73,11 +73,17 @@ class JobLevel:
                 self.workloads.append(workloads)
                 policy.call("connect_workloads", workloads)
 
-    def protect_workloads(self, *, allows_moves: bool = True, spares_bare_pods: bool = True) -> None:
+    def protect_workloads(
+        self, *, allows_moves: bool = True, spares_bare_pods: bool = True, is_real: bool = False
+    ) -> None:
         """Move only pods that their controllers will replace, through the Eviction API. A replay has its own rules."""
         objects = self._state.objects
         self.planner.owners = Owners(
-            objects, self.evictions.active_pods, allows_moves=allows_moves, spares_bare_pods=spares_bare_pods
+            objects,
+            self.evictions.active_pods,
+            allows_moves=allows_moves,
+            spares_bare_pods=spares_bare_pods,
+            is_real=is_real,
         )
         if not allows_moves:
             return

@@ -34,7 +34,7 @@ def move_jobs(plan: PlanState, rows: Sequence[int], among: BoolArray) -> Refusal
     for row, nodes in destinations.items():
         counts = np.bincount(nodes, minlength=len(among))
         if fit_job(plan, row, len(nodes), counts) is not None:
-            _undo(plan, list(destinations))
+            undo_moves(plan, list(destinations))
             return Refusal(Obstacle.NO_NODE, jobs[row].template)
     move = object()
     for row in rows:
@@ -89,7 +89,7 @@ def _carry_out_in_table(plan: PlanState) -> None:
             table.add_pod(unplaced(pod), table.node_names[node])
 
 
-def _undo(plan: PlanState, rows: Sequence[int]) -> None:
+def undo_moves(plan: PlanState, rows: Sequence[int]) -> None:
     """Return moved jobs to their present nodes, the last first."""
     for row in reversed(rows):
         if row in plan.changes:

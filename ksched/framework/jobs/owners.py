@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeAlias, cast
+from typing import NamedTuple, TypeAlias, cast
 
 from ksched.framework.listers import Listers
 from ksched.objects import Job, KubeObject, Pod, PodSpec, pod_requests
@@ -24,6 +25,13 @@ OWNER_KINDS: dict[str, type[KubeObject]] = {
 _JOB_CONTROLLER = "kubernetes.io/job-controller"
 
 
+class Allowance(NamedTuple):
+    """The uid of a workload, and how many of its pods may be evicted now."""
+
+    workload: str | None
+    evictions: int
+
+
 class Owners:
     """The controllers in ``objects``, and their pods.
 
@@ -32,13 +40,21 @@ class Owners:
         active_pods: Lists the pods that have not finished, and are not being deleted or evicted.
         allows_moves: Whether the account may evict pods and read what protects them. If not, Jobs are unknown.
         spares_bare_pods: Whether ``plan.start`` and ``plan.run`` check pods without a controller too.
+        is_real: Whether the cluster is real, and not simulated.
     """
 
     def __init__(
-        self, objects: Listers, active_pods: Callable[[], Iterable[Pod]], *, allows_moves: bool, spares_bare_pods: bool
+        self,
+        objects: Listers,
+        active_pods: Callable[[], Iterable[Pod]],
+        *,
+        allows_moves: bool,
+        spares_bare_pods: bool,
+        is_real: bool = False,
     ) -> None:
         self.allows_moves = allows_moves
         self.spares_bare_pods = spares_bare_pods
+        self.is_real = is_real
         self._objects = objects
         self._active_pods = active_pods
         self._by_owner: defaultdict[str | None, list[Pod]] | None = None
@@ -70,6 +86,27 @@ class Owners:
         if objection := self.objection(pod, 0):
             return f"may not return: it {objection}"
         return None
+
+    def allowance(self, pod: Pod) -> Allowance | None:
+        """Count the evictions that leave half of the replicas of a pod's workload ready; None if it has no others."""
+        owner = self._owner(pod)
+        if owner is None or isinstance(owner, Job):
+            return None
+        workload = owner.metadata.uid
+        revisions = [owner]
+        if isinstance(owner, ReplicaSet) and owner.metadata.controller is not None:  # a rollout has several
+            workload = owner.metadata.controller.uid
+            revisions = [
+                other
+                for other in self._objects.list(ReplicaSet)
+                if other.metadata.controller is not None and other.metadata.controller.uid == workload
+            ]
+        wanted = sum(revision.spec.replicas or 0 for revision in revisions)
+        if wanted < 2:
+            return None
+        pods = [replica for revision in revisions for replica in self._pods_of(revision)]
+        ready = sum(_has_condition(replica.status.conditions, "Ready") for replica in pods)
+        return Allowance(workload, ready - math.ceil(wanted / 2))
 
     def owes_replacement(self, pod: Pod) -> bool:
         """Return whether the controller of an evicted pod has yet to create pods."""

@@ -6,6 +6,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.jobs.staged_moves import StagedMoves
 from ksched.objects.protection import protecting_annotation
 from ksched.tables import NodeView
 from ksched_plugins.plugin_args import PluginArgs
@@ -23,6 +24,8 @@ class Consolidate:
 
     The profile's filters and scores choose the new nodes. Combine it with a score that packs, such as MostAllocated:
     one that spreads puts the next pod on the node that was just emptied.
+
+    In a real cluster, it keeps half of a workload's replicas ready, and offers only the nodes that it would empty last.
 
     Source: server consolidation by live migration, as in Hermenier et al. (Entropy), VEE 2009
     Claimed: a few moves free more nodes than any choice of score
@@ -44,6 +47,13 @@ class Consolidate:
             return
         self._submitted = max(self._submitted, jobs.count_submitted())
         allowed = self._args.budget * self._submitted / 100
+        owners = plan.planner.owners
+        if owners is not None and owners.is_real:
+            self._empty_in_stages(plan, jobs, nodes, StagedMoves(plan, owners), allowed)
+        else:
+            self._empty_at_once(plan, jobs, nodes, allowed)
+
+    def _empty_at_once(self, plan: JobPlan, jobs: JobTable, nodes: NodeView, allowed: float) -> None:
         counts = jobs.pods_per_node
         leaving, arriving = plan.planner.pods_in_transit()  # the moves of the last round may still be under way
         is_in_use = counts > leaving
@@ -62,6 +72,42 @@ class Consolidate:
                 is_in_use[node] = False
                 for row in rows.tolist():
                     has_received[plan.nodes(row)] = True
+
+    def _empty_in_stages(
+        self, plan: JobPlan, jobs: JobTable, nodes: NodeView, staged: StagedMoves, allowed: float
+    ) -> None:
+        """Empty nodes of a real cluster. The replicas that cannot be spared yet follow in later rounds."""
+        if self._moved + 1 > allowed:
+            return
+        leaving, arriving = plan.planner.pods_in_transit()
+        counts = jobs.pods_per_node - leaving
+        is_in_use = counts > 0
+        order = np.argsort(counts, kind="stable")[np.count_nonzero(~is_in_use) :]
+        staying = arriving > 0
+        for node in order[leaving[order] == 0].tolist():
+            if not self._may_be_freed(jobs, nodes, node) or not staged.may_move(jobs.on_node(node).tolist()):
+                staying[node] = True
+
+        for node in order.tolist():
+            if self._moved + counts[node] > allowed:
+                break
+            if staying[node]:
+                continue
+            is_in_use[node] = False
+            if leaving[node]:  # an earlier round is still emptying it
+                continue
+            rows = jobs.on_node(node)
+            moved = None
+            if self._moved + jobs.size[rows].sum() <= allowed:
+                ranked = np.lexsort((counts, staying))[::-1]
+                moved = staged.move(rows.tolist(), ranked[is_in_use[ranked]], staying)
+            if moved is None:
+                is_in_use[node] = True
+                staying[node] = True
+                continue
+            for row in moved:
+                self._moved += int(jobs.size[row])
+                staying[plan.nodes(row)] = True
 
     def _may_be_freed(self, jobs: JobTable, nodes: NodeView, node: int) -> bool:
         """Return whether moving its jobs would empty a node, and the node may go."""

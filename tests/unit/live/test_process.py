@@ -15,8 +15,10 @@ from ksched.live.endpoints import parse_address, serving_endpoints
 from ksched.live.health import Health
 from ksched.live.leadership import Leadership
 from ksched.live.metrics import SchedulerMetrics, process_registry
+from ksched.live.observer import Observer
 from ksched.live.process import Process, running_process
 from ksched.live.shadow import ShadowComparison
+from ksched.runs.policies import ANY_CLUSTER, complete, read_policy
 from ksched.testing import make_pod
 from tests.live_cluster import PODS, fetch
 
@@ -163,3 +165,34 @@ async def test_the_shadow_summary_counts_each_pod_once() -> None:
         headline, *rows = here.lines[-1].splitlines()
         assert "2 of 4 placements (50%)" in headline
         assert [int(row.split()[0]) for row in rows] == [1, 1, 1, 1, 1, 2, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", ["default", "Fifo"])
+@in_loop
+async def test_the_latency_counts_the_queue_but_no_gate(policy) -> None:
+    registry = process_registry()
+
+    def total():
+        samples = (sample for family in registry.collect() for sample in family.samples)
+        return sum(sample.value for sample in samples if sample.name.endswith("sli_duration_seconds_sum"))
+
+    class Slow(Observer):
+        def attach(self, scheduler):
+            scheduler.on_decision.append(lambda decision: time.sleep(0.05))
+
+    async with live() as here:
+        for number in range(6):
+            await here.create(make_pod(f"p{number}"))
+        configuration = complete(read_policy(policy), ANY_CLUSTER, None).load_scheduler()
+        await here.schedule(configuration=configuration, observers=[SchedulerMetrics(registry), Slow()])
+        await here.create(make_pod("gated", schedulingGates=[{"name": "gate"}]))
+        await until(lambda: sum("->" in line for line in here.lines) == 6, here.lines)
+        backlog = total()
+        assert backlog > 0.05 * (1 + 2 + 3 + 4 + 5 + 6)
+
+        released = time.monotonic()
+        patch = {"body": {"spec": {"schedulingGates": None}}, "content_type": "application/merge-patch+json"}
+        await here.connection.request("PATCH", f"{PODS}/gated", **patch)
+        await here.says("gated ->")
+        assert 0.05 < total() - backlog < time.monotonic() - released
