@@ -37,6 +37,24 @@ CallsOption = Annotated[Path | None, typer.Option(metavar="FILE", help="A table 
 RoundTripsOption = Annotated[
     Path | None, typer.Option(metavar="FILE", help="A table of the round trips between nodes, zones or regions.")
 ]
+ArgOption = Annotated[
+    list[str] | None,
+    typer.Option("--arg", metavar="NAME=VALUE", help="Set a plugin's argument or a score's weight. Repeatable."),
+]
+SignalsOption = Annotated[
+    list[Path] | None,
+    typer.Option(
+        metavar="FILE",
+        help="A table of carbon intensity, prices or other values over time, read again when it changes.",
+    ),
+]
+TimeFormatOption = Annotated[
+    str | None, typer.Option(metavar="FORMAT", help="The strptime format of dates in --signals.")
+]
+TimezoneOption = Annotated[
+    str | None, typer.Option(metavar="ZONE", help="The zone of times without an offset in --signals.")
+]
+DecimalOption = Annotated[str | None, typer.Option(metavar="MARK", help="The decimal mark in --signals.")]
 MetricsAddressOption = Annotated[
     str | None,
     typer.Option(
@@ -55,6 +73,7 @@ KubeconfigOption = Annotated[
 def scheduler(
     context: typer.Context,
     profile: PolicyOption = None,
+    arg: ArgOption = None,
     kubeconfig: KubeconfigOption = None,
     scheduler_name: Annotated[
         str | None,
@@ -75,6 +94,10 @@ def scheduler(
     timestamps: TimestampsOption = True,
     calls: CallsOption = None,
     round_trips: RoundTripsOption = None,
+    signals: SignalsOption = None,
+    time_format: TimeFormatOption = None,
+    timezone: TimezoneOption = None,
+    decimal: DecimalOption = None,
     prometheus: PrometheusOption = None,
     history_days: HistoryDaysOption = 7,
     select: prometheus_options.Select = None,
@@ -92,9 +115,10 @@ def scheduler(
     as kube-scheduler does. Without it (shadow mode), the log ends with a comparison with the real placements.
     """
     from ksched.experiments.inspection.chosen_policy import choose_policy
-    from ksched.live.inputs import Sources, providing
+    from ksched.live.inputs import SignalOptions, Sources, providing
     from ksched.live.missing_inputs import refuse_missing_inputs
     from ksched.runs.policies import ANY_CLUSTER, complete
+    from ksched.runs.policies.arguments import with_arguments
     from ksched.traces.prometheus.client import Access
 
     try:
@@ -103,9 +127,10 @@ def scheduler(
         raise not_installed(error, "ksched scheduler") from None
 
     access = Access(header or (), token_file, user, password_file, ca_cert, cert, key)
-    sources = Sources(prometheus, access, select or (), history_days, calls, round_trips)
+    signal_options = SignalOptions(signals or (), time_format, timezone, decimal)
+    sources = Sources(prometheus, access, select or (), history_days, calls, round_trips, signal_options)
     process = _start_process(context, metrics_address, timestamps=timestamps)
-    policy = choose_policy(profile)
+    policy = with_arguments(choose_policy(profile), profile or "default", arg or ())
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
         return complete(policy, ANY_CLUSTER, kubernetes).load_scheduler().named(scheduler_name)
@@ -155,6 +180,7 @@ def not_installed(error: ModuleNotFoundError, command: str, extra: str = "live")
 def extender(
     context: typer.Context,
     profile: PolicyOption = None,
+    arg: ArgOption = None,
     kubeconfig: Annotated[
         Path | None,
         typer.Option(
@@ -176,6 +202,10 @@ def extender(
     timestamps: TimestampsOption = True,
     calls: CallsOption = None,
     round_trips: RoundTripsOption = None,
+    signals: SignalsOption = None,
+    time_format: TimeFormatOption = None,
+    timezone: TimezoneOption = None,
+    decimal: DecimalOption = None,
     prometheus: PrometheusOption = None,
     history_days: HistoryDaysOption = 7,
     select: prometheus_options.Select = None,
@@ -195,9 +225,10 @@ def extender(
     import yaml
 
     from ksched.experiments.inspection.chosen_policy import choose_policy
-    from ksched.live.inputs import Sources, providing
+    from ksched.live.inputs import SignalOptions, Sources, providing
     from ksched.live.missing_inputs import refuse_missing_inputs
     from ksched.runs.policies import ClusterTraits, complete
+    from ksched.runs.policies.arguments import with_arguments
     from ksched.traces.prometheus.client import Access
 
     try:
@@ -206,9 +237,10 @@ def extender(
         raise not_installed(error, "ksched extender") from None
 
     access = Access(header or (), token_file, user, password_file, ca_cert, cert, key)
-    sources = Sources(prometheus, access, select or (), history_days, calls, round_trips)
+    signal_options = SignalOptions(signals or (), time_format, timezone, decimal)
+    sources = Sources(prometheus, access, select or (), history_days, calls, round_trips, signal_options)
     process = _start_process(context, metrics_address, timestamps=timestamps)
-    policy = choose_policy(profile)
+    policy = with_arguments(choose_policy(profile), profile or "default", arg or ())
     if kubeconfig is None and (options := sources.options - {"--round-trips"}):
         raise InputError("the extender needs to see the pods on the nodes", where=min(options), hint="add --kubeconfig")
     cluster = ClusterTraits(shares_gpus=True)  # gangs are left to the calling scheduler, which owns the queue

@@ -1,12 +1,12 @@
-"""Give the plugins of a real cluster what its API lacks: the usage history, calls and round trips."""
+"""Give the plugins of a real cluster what its API lacks: the usage history, calls, round trips and signals."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ksched.errors import InputError
 from ksched.live.missing_inputs import RefusingHistory, RefusingNetwork
@@ -19,9 +19,19 @@ if TYPE_CHECKING:
     from ksched.live.clock import RealKernel
     from ksched.live.history import LiveHistory
     from ksched.live.network import LiveNetwork
+    from ksched.live.signals import LiveSignals
 
 Attach = Callable[["Scheduler", "RealKernel"], None]
 """Connects the inputs to a scheduler that has just been built."""
+
+
+class SignalOptions(NamedTuple):
+    """The files of signals, and how their cells are written."""
+
+    files: Sequence[Path] = ()
+    time_format: str | None = None
+    timezone: str | None = None
+    decimal: str | None = None
 
 
 @dataclass(frozen=True)
@@ -34,17 +44,25 @@ class Sources:
     history_days: float = 7
     calls: Path | None = None
     round_trips: Path | None = None
+    signals: SignalOptions = field(default_factory=SignalOptions)
 
     def __post_init__(self) -> None:
         if self.prometheus is None and (self.selectors or self.access != Access()):
             raise InputError("--select and credentials are for Prometheus", hint="add --prometheus URL")
+        if not self.signals.files and any(self.signals):
+            raise InputError("--time-format, --timezone and --decimal are for signals", hint="add --signals FILE")
         if not 0 < self.history_days <= MOST_DAYS:
             raise InputError(f"expected more than 0 and at most {MOST_DAYS} days", where="--history-days")
 
     @property
     def options(self) -> set[str]:
         """The options that were given, of those that supply an input."""
-        given = {"--prometheus": self.prometheus, "--calls": self.calls, "--round-trips": self.round_trips}
+        given = {
+            "--prometheus": self.prometheus,
+            "--calls": self.calls,
+            "--round-trips": self.round_trips,
+            "--signals": self.signals.files or None,
+        }
         return {option for option, value in given.items() if value is not None}
 
 
@@ -57,6 +75,7 @@ def providing(sources: Sources, warn: Callable[[str], object]) -> Iterator[Attac
     """
     network = _read_network(sources, warn)
     with ExitStack() as stack:
+        signals = _follow_signals(sources.signals, stack, warn)
         history = _follow_history(sources, stack, warn)
         stack.enter_context(showing(RefusingHistory() if history is None else history))
         stack.enter_context(showing_network(network if sources.calls else RefusingNetwork(network)))
@@ -66,6 +85,8 @@ def providing(sources: Sources, warn: Callable[[str], object]) -> Iterator[Attac
                 history.origin = history.now() - kernel.real_time()
             if network is not None:
                 network.attach(scheduler)
+            if signals is not None:
+                signals.attach(scheduler, kernel)
 
         yield attach
 
@@ -82,6 +103,17 @@ def _read_network(sources: Sources, warn: Callable[[str], object]) -> LiveNetwor
     for record in options.input_records:
         warn(record.text)
     return LiveNetwork(options, warn)
+
+
+def _follow_signals(options: SignalOptions, stack: ExitStack, warn: Callable[[str], object]) -> LiveSignals | None:
+    if not options.files:
+        return None
+    from ksched.live.signals import LiveSignals, SignalFiles
+
+    files = SignalFiles(
+        options.files, warn, time_format=options.time_format, timezone=options.timezone, decimal=options.decimal
+    )
+    return stack.enter_context(closing(LiveSignals(files, warn)))
 
 
 def _follow_history(sources: Sources, stack: ExitStack, warn: Callable[[str], object]) -> LiveHistory | None:

@@ -1,4 +1,4 @@
-"""Refuse a policy that reads the usage history or the network in a real cluster, unless an option supplies it."""
+"""Refuse a policy that reads the usage history, the network or a signal, unless an option supplies it."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.factories import make_node, make_pod, make_table
 from ksched.tables.network import Network, showing_network, shown_network
+from ksched.tables.signals import Signals, showing_signals
 from ksched.tables.usage_history import showing
 
-_ACCESSORS = frozenset({"usage_history", "usage_by_pod", "peers", "latency", "call_graph"})
+_ACCESSORS = frozenset({"usage_history", "usage_by_pod", "peers", "latency", "call_graph", "signal", "forecast"})
 
 
 class _Refusing:
@@ -58,13 +59,21 @@ class RefusingNetwork(_Refusing, Network):
         return self._round_trips.latency(table, callers, called)
 
 
+class _RefusingSignals(_Refusing, Signals):
+    """The signals of a scheduler without a file of them."""
+
+    def refuse(self, name: str) -> NoReturn:
+        self._refuse(f'the signal "{name}"', "--signals FILE")
+
+
 def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str, options: Container[str] = ()) -> None:
     """Raise InputError if a private copy of a policy reads, for an ordinary pod, what none of the ``options`` gives."""
     history = None if "--prometheus" in options else RefusingHistory()
     network = None if "--calls" in options else RefusingNetwork(shown_network() if "--round-trips" in options else None)
-    if history is None and network is None:
+    signals = None if "--signals" in options else _RefusingSignals()
+    if history is None and network is None and signals is None:
         return
-    with own_copy(), showing(history), showing_network(network):
+    with own_copy(), showing(history), showing_network(network), showing_signals(signals or Signals()):
         for profile in load().profiles:
             if profile.extenders:  # they are real services
                 continue
@@ -78,7 +87,7 @@ def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str
                 framework = Framework(profile, table)
                 framework.queue_sort_key(pod, 0)
                 framework.schedule(pod, framework.new_cycle(pod))
-    for missing in (history, network):
+    for missing in (history, network, signals):
         if missing is not None and missing.refusal is not None:
             raise InputError(missing.refusal.message, where=where, hint=missing.refusal.hint)
 

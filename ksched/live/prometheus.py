@@ -16,7 +16,7 @@ from ksched.live.history import LiveHistory
 from ksched.live.services import service_of_controller
 from ksched.tables.arrays import AnyArray
 from ksched.traces.kubernetes.measurements import WINDOW_S
-from ksched.traces.prometheus.client import Access, Client
+from ksched.traces.prometheus.client import Access, Client, TemporaryFailure
 from ksched.traces.prometheus.exporters import require_one_cluster
 from ksched.traces.prometheus.pod_series import Owner, PodOwners
 from ksched.traces.prometheus.pod_usage import cpu_and_peak_memory
@@ -37,12 +37,15 @@ def following_prometheus(
     """Fill a history, and then refresh it in the background until the block ends.
 
     Raises:
-        InputError: The first reading has failed. Later failures are passed to ``warn``.
+        InputError: The server refuses the first reading. Outages and later failures are passed to ``warn``.
     """
     outages = _OutageLog(warn)
     with closing(Client(url, access, outages.failed, option="--prometheus")) as client:
         reader = _Reader(Queries(client, selectors, Spelling(), keeps_answers=False), history, warn)
-        reader.start()
+        try:
+            reader.start()
+        except TemporaryFailure as failure:
+            outages.failed_at_start(f"{client.address} {failure.message}")
         outages.is_scheduling = True
         stop = threading.Event()
         # A query cannot be interrupted, so the process does not wait for this thread.
@@ -68,6 +71,10 @@ class _OutageLog:
             self._is_failing = True
             self._warn(f"Prometheus: {problem}; scheduling goes on, and new samples are unknown")
 
+    def failed_at_start(self, problem: str) -> None:
+        self._is_failing = True
+        self._warn(f"Prometheus: {problem}; scheduling starts, and usage is unknown until it answers")
+
     def succeeded(self) -> None:
         if self._is_failing:
             self._warn("Prometheus: the usage history is current again")
@@ -80,6 +87,7 @@ class _Reader:
         self._history = history
         self._warn = warn
         self._has_owners = False
+        self._has_started = False
 
     def start(self) -> None:
         """Read all steps that the history keeps, and say what was found."""
@@ -87,6 +95,7 @@ class _Reader:
         now = queries.now()
         queries.set_step(WINDOW_S)
         require_one_cluster(queries, Span(now - 2 * WINDOW_S, now))
+        self._has_started = True
         self._warn(f"reading the usage history from {queries.address}")
         self.refresh()
         if not self._history.services:
@@ -102,7 +111,10 @@ class _Reader:
         """Refresh until ``stop`` is set."""
         while not stop.wait(POLL_S):
             try:
-                self.refresh()
+                if self._has_started:
+                    self.refresh()
+                else:
+                    self.start()
             except Exception as error:
                 # Only the client's own messages are certain to hold no credentials.
                 outages.failed(error.message if isinstance(error, InputError) else type(error).__name__)

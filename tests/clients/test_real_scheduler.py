@@ -170,3 +170,31 @@ def _written(profile: Path, text: str) -> Path:
     path = profile.with_name("kube-scheduler.yaml")
     path.write_text(text)
     return path
+
+
+def test_a_scheduler_follows_its_file_of_signals(serve, start, tmp_path: Path) -> None:
+    server = serve("--nodes", "0")
+    for name, zone in (("a", "north"), ("b", "south")):
+        labelled = node(name) | {"metadata": {"name": name, "labels": {"topology.kubernetes.io/zone": zone}}}
+        server.kubectl("create", "-f", "-", stdin=json.dumps(labelled))
+    grid = tmp_path / "grid.csv"
+    rows = "time,zone,price (EUR/kWh)\n2020-01-01 00:00,north,0.3\n2020-01-01 00:00,south,{}\n"
+    grid.write_text(rows.format(0.1))
+
+    def create(name: str) -> None:
+        server.kubectl("create", "-f", "-", stdin=json.dumps(pod(name, scheduler="green")))
+
+    create("first")
+    options = ["--policy", "CleanestNode", "--arg", "signal=price", "--signals", str(grid), "--bind"]
+    scheduler = start(server, "scheduler", "--kubeconfig", str(server.kubeconfig), "--scheduler-name=green", *options)
+    scheduler.says("first -> b")
+    grid.write_text(rows.format(0.45)[:-2])
+    scheduler.says("keeping the last good signals: .*grid.csv: ends in the middle of a line")
+    create("second")
+    scheduler.says("second -> b")
+    grid.write_text(rows.format(0.45))
+    scheduler.says("(?s)keeping the last.*read the signals")
+    create("third")
+    scheduler.says("third -> a")
+    assert "waits" not in scheduler.said
+    assert scheduler.end() == 0

@@ -65,3 +65,19 @@ def test_an_unreachable_api_server_is_named_without_its_password(cli: Cli, tmp_p
 def test_an_invalid_metrics_address_is_refused(cli: Cli, command: str) -> None:
     result = cli(command, "--kubeconfig", "kubeconfig", "--metrics-address", "all")
     assert result.complains("--metrics-address", "HOST:PORT")
+
+
+@pytest.mark.parametrize("command", ["scheduler", "extender"])
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (["--arg", "signal=a,b"], "signal has several values"),
+        (["--arg", "sigmal=a"], "has no argument 'sigmal'"),
+        (["--arg", "decision_time=1s"], "applies only to a simulation"),
+        (["--arg", "signal=solar"], 'the signal "solar"'),
+        ([], "add --signals FILE"),
+        (["--timezone", "UTC"], "are for signals"),
+    ],
+)
+def test_arguments_and_signals_are_checked_first(cli: Cli, command: str, options: list[str], message: str) -> None:
+    assert cli(command, "--kubeconfig", "kubeconfig", "--policy", "CleanestNode", *options).complains(message)

@@ -13,11 +13,11 @@ from ksched.common.documents import Document, KeyPath
 from ksched.common.result_directory.layout import RUN_COLUMNS
 from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
-from ksched.experiments.study.arguments import parse_arguments, parse_values, targets_of
 from ksched.experiments.study.overrides import Overridden, Override
 from ksched.experiments.table_replicates import shared_name
 from ksched.framework.configure import registry
 from ksched.runs.policies import names_of
+from ksched.runs.policies.arguments import parse_arguments, parse_values, targets_of
 from ksched.runs.policies.names import WITH_PREFERENCES, absolute_reference, fragment_of_names, implied_estimates
 from ksched.runs.policies.recorded_queues import KUEUE, quota_policy
 from ksched.traces import Trace, load_trace
@@ -277,9 +277,7 @@ def _set_arguments(keys: _Options, texts: Sequence[str], fragments: dict[str, di
             keys.set("--arg", ("axes", axis), list(argument.values))
             value = f"${{{axis}}}"
         for target in targets:
-            if target.weights is not None:
-                fragments[target.policy].setdefault("score", dict(target.weights))
-            _set_key(fragments[target.policy], target.path, value)
+            target.set(fragments[target.policy], value)
 
 
 def _add_policy(keys: _Options, label: str, fragment: dict[str, Any], option: str) -> str:

@@ -99,6 +99,11 @@ def import_signals(
 ) -> ReadSignals:
     """Read tables of signals on their own clock. The series of places that have no node are left out."""
     tables = [read_samples(table, clock, decimal, nodes or ()) for table in _listed(given)]
+    return match_signals(tables, nodes)
+
+
+def match_signals(tables: Sequence[Samples], nodes: NodeValues | None) -> ReadSignals:
+    """Find the series in tables that have been read, and match them to nodes."""
     for table in tables:
         if table.is_dated != tables[0].is_dated:
             problem = f"only one of this table and {tables[0].rows.where} has dates"

@@ -11,6 +11,7 @@ from ksched.live.missing_inputs import refuse_missing_inputs
 from ksched.live.scheduler import Lines, LiveScheduler
 from ksched.objects import parse
 from ksched.runs.policies import ANY_CLUSTER, complete
+from ksched.runs.policies.arguments import with_arguments
 from ksched.runs.policies.reading import read_policy
 from ksched.tables import NodeView, PodView
 from ksched.tables.network import shown_network
@@ -156,3 +157,32 @@ def test_a_web_page_fails_at_the_start():
         providing(Sources(address), print),
     ):
         pass
+
+
+@pytest.mark.slow
+@in_loop
+async def test_a_replica_starts_with_unknown_usage_while_prometheus_is_down(monkeypatch):
+    monkeypatch.setattr(prometheus, "POLL_S", 0.01)
+    monkeypatch.setattr(client, "RETRY_DELAYS_S", (0, 0))
+    response = 503, "down"
+    lines = []
+    with http_server(lambda request: response) as address:
+        with providing(Sources(address, history_days=0.01), lines.append):
+            assert "usage is unknown until it answers" in lines[-1]
+            table = make_table([make_node("a")])
+            table.add_pod(PodView(make_pod(cpu="250m")), "a")
+            assert set(NodeView(table).usage_history("cpu", days=0.01, unknown="request")[0]) == {250}
+            response = EMPTY
+            await until(lambda: "current again" in lines[-1], lines)
+            assert sum("reading the usage history" in line for line in lines) == 1
+        response = 401, "who are you"
+        with pytest.raises(InputError, match="401"), providing(Sources(address), lines.append):
+            pass
+
+
+def test_arguments_reach_a_plugin_and_a_weight():
+    policy = with_arguments(read_policy("default+CleanestNode"), "mine", ["signal=price", "CleanestNode.weight=7"])
+    assert policy.fragment.args == {"CleanestNode": {"signal": "price"}}
+    (profile,) = complete(policy, ANY_CLUSTER, None).load_scheduler().profiles
+    weights = {entry.plugin.name: entry.weight for entry in profile.listed["score"]}
+    assert (weights["CleanestNode"], weights["NodeResourcesFit"]) == (7, 1)

@@ -13,13 +13,13 @@ from ksched.common.documents import Document, load_documents, validated
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.errors import InputError
-from ksched.experiments.study.score_weights import scores_of
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
-from ksched.runs.policies import read_policy
 from ksched.runs.policies.completion import as_written
 from ksched.runs.policies.fragment import PolicyFragment
+from ksched.runs.policies.reading import Policy, read_policy
 from ksched.runs.policies.recorded_queues import names_under
+from ksched.runs.policies.score_weights import scores_of
 from ksched.runs.scaler_options.karpenter import NodePool
 from ksched.runs.scaler_options.settings import MODELS
 
@@ -60,6 +60,14 @@ class Target(NamedTuple):
     path: tuple[str, ...]
     weights: Mapping[str, int] | None = None
 
+    def set(self, keys: dict[str, Any], value: Any) -> None:
+        """Put a value into the keys of the policy."""
+        if self.weights is not None:
+            keys.setdefault("score", dict(self.weights))
+        for step in self.path[:-1]:
+            keys = keys.setdefault(step, {})
+        keys[self.path[-1]] = value
+
 
 def parse_values(text: str, option: str, hint: str) -> tuple[str, list[Any]]:
     """Read ``NAME=VALUES``. The values are YAML, so ``0.3`` is a number and ``'0.3'`` a string."""
@@ -88,16 +96,17 @@ def parse_arguments(texts: Iterable[str]) -> list[Argument]:
 
 
 @own_copy(is_one_policy=False)
-def targets_of(argument: Argument, policies: Mapping[str, str]) -> list[Target]:
+def targets_of(argument: Argument, policies: Mapping[str, str | Policy]) -> list[Target]:
     """Find the plugins that take an argument, or else the policies that do. Raise InputError if there are none.
 
-    ``policies`` maps each policy, as the user wrote it, to its key ``profile``.
+    ``policies`` maps each policy, as the user wrote it, to its key ``profile`` or to the policy that was read.
     """
     targets = []
     known: dict[str, None] = {}
-    for text in policies:
+    read = {text: _read(given if isinstance(given, Policy) else text) for text, given in policies.items()}
+    for text, policy in read.items():
         matches = []
-        for plugin in _own_plugins(text):
+        for plugin in _own_plugins(policy):
             keys = _argument_keys(plugin.cls)
             known |= dict.fromkeys(f"{plugin.name}.{key}" if argument.plugin else key for key in keys.values())
             if argument.name in keys and argument.plugin in ("", plugin.name):
@@ -107,7 +116,7 @@ def targets_of(argument: Argument, policies: Mapping[str, str]) -> list[Target]:
             choices = " or ".join(f"{target.plugin}.{argument.name}" for target in matches)
             raise InputError(f"several plugins of {text} take {argument.name}", where=OPTION, hint=f"write {choices}")
         targets += matches
-        for owner, path, model in _autoscaler_parts(text):
+        for owner, path, model in _autoscaler_parts(policy):
             known |= dict.fromkeys(key for key in model.model_fields if key not in _NO_SETTINGS)
             key = argument.key
             if key in model.model_fields and key not in _NO_SETTINGS and argument.plugin in ("", owner):
@@ -118,9 +127,9 @@ def targets_of(argument: Argument, policies: Mapping[str, str]) -> list[Target]:
         return targets
     for text, profile in policies.items():
         if argument.key == _DECISION_TIME:
-            targets += _decision_time_targets(argument, text)
+            targets += _decision_time_targets(argument, text, read[text])
         elif argument.key in _WEIGHTS:
-            targets += _weight_targets(argument, text, profile)
+            targets += _weight_targets(argument, text, _read(profile))
     if targets:
         return targets
     hint = f"the arguments are {', '.join(known)}" if known else "it takes none: give its class an __init__ with some"
@@ -130,9 +139,28 @@ def targets_of(argument: Argument, policies: Mapping[str, str]) -> list[Target]:
     raise InputError(f"{' or '.join(policies)} has no argument {argument.label!r}", where=OPTION, hint=hint)
 
 
-def _decision_time_targets(argument: Argument, text: str) -> list[Target]:
+def with_arguments(policy: Policy, name: str, texts: Iterable[str]) -> Policy:
+    """Apply each ``--arg`` to the policy of a real scheduler, which messages call ``name``."""
+    for argument in parse_arguments(texts):
+        if len(argument.values) > 1:
+            hint = "give one, or compare them with ksched compare"
+            raise InputError(f"{argument.label} has several values", where=OPTION, hint=hint)
+        keys = policy.fragment.model_dump(exclude_unset=True)
+        for target in targets_of(argument, {name: policy}):
+            if target.path[0] not in ("args", "score"):
+                raise InputError(f"{argument.label} applies only to a simulation", where=OPTION, hint="remove it")
+            target.set(keys, argument.values[0])
+        policy = policy._replace(fragment=validated(PolicyFragment, Document(keys, OPTION)))
+    return policy
+
+
+def _read(policy: str | Policy) -> Policy:
+    return policy if isinstance(policy, Policy) else read_policy(policy, where="--policy")
+
+
+def _decision_time_targets(argument: Argument, text: str, policy: Policy) -> list[Target]:
     """Target a policy's decision time. ``Plugin.decision_time`` selects the policies with that plugin."""
-    if argument.plugin not in ("", text, *(plugin.name for plugin in _own_plugins(text))):
+    if argument.plugin not in ("", text, *(plugin.name for plugin in _own_plugins(policy))):
         return []
     for value in argument.values:
         # As strings, numbers without a unit are refused instead of being read as nanoseconds.
@@ -140,9 +168,8 @@ def _decision_time_targets(argument: Argument, text: str) -> list[Target]:
     return [Target(text, argument.plugin, (_DECISION_TIME,))]
 
 
-def _weight_targets(argument: Argument, text: str, profile: str) -> list[Target]:
+def _weight_targets(argument: Argument, text: str, policy: Policy) -> list[Target]:
     """Target the weight of a score in a policy's profile."""
-    policy = read_policy(profile, where="--policy")
     if policy.is_explicit:
         hint = "name its plugins instead, as in --policy default+PLUGIN"
         raise InputError(f"cannot change a weight in the scheduler configuration {text}", where=OPTION, hint=hint)
@@ -181,18 +208,18 @@ def _check_values(cls: type, key: str, values: Iterable[Any]) -> None:
             validated(model, written, strict=True)
 
 
-def _autoscaler_parts(text: str) -> list[tuple[str, tuple[str, ...], type[Options]]]:
+def _autoscaler_parts(policy: Policy) -> list[tuple[str, tuple[str, ...], type[Options]]]:
     """List the autoscaler and the NodePools that a policy has settings for, each with its path and its keys."""
-    settings = read_policy(text, where="--policy").fragment.autoscaler
+    settings = policy.fragment.autoscaler
     if not isinstance(settings, dict):
         return []
     pools = [(name, ("autoscaler", "pools", name), NodePool) for name in settings.get("pools", ())]
     return [(settings["kind"], ("autoscaler",), MODELS[settings["kind"]]), *pools]
 
 
-def _own_plugins(text: str) -> list[registry.PluginClass]:
+def _own_plugins(policy: Policy) -> list[registry.PluginClass]:
     """List the plugins that a policy enables by name. They are not created, since they may need the argument."""
-    source = as_written(read_policy(text, where="--policy"))
+    source = as_written(policy)
     enabled = (name for one in source.data["profiles"] for name in names_under(one.get("plugins") or {}, "enabled"))
     return [registry.find(name, base=source.base, where="--policy") for name in dict.fromkeys(enabled)]
 
