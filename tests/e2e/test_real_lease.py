@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 
 import pytest
@@ -12,7 +13,8 @@ from tests.live_cluster import NAME, PODS, pod
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("kubectl")]
 WAIT_S = 180
-LEASE = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ksched-{NAME}"
+LEASE = f"ksched-{NAME}"
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 SLOW = """
 import time
 
@@ -54,10 +56,8 @@ def test_backlog_keeps_the_lease_and_a_lost_lease_stops_bindings(control_plane) 
         until(lambda: scheduler.exit_code is not None or bound(plane) >= 7)
         assert scheduler.exit_code is None, scheduler.tail()
 
-        lease = plane.request("GET", LEASE)
-        del lease["metadata"]["resourceVersion"]
-        lease["spec"] |= {"holderIdentity": "another", "leaseDurationSeconds": 600}
-        plane.request("PUT", LEASE, lease)
+        taken = {"spec": {"holderIdentity": "another", "leaseDurationSeconds": 600}}
+        live.kubectl(plane, "patch", "-n", "kube-system", "lease", LEASE, "--type=merge", "-p", json.dumps(taken))
         before = bound(plane)
         until(lambda: scheduler.exit_code is not None)
     finally:
@@ -65,4 +65,4 @@ def test_backlog_keeps_the_lease_and_a_lost_lease_stops_bindings(control_plane) 
     assert "lost the lease" in scheduler.tail()
     # The next renewal, within two seconds, shows the loss. One decision may be under way and one may end until then.
     assert bound(plane) <= before + 2
-    assert plane.request("GET", LEASE)["spec"]["holderIdentity"] == "another"
+    assert plane.request("GET", f"{LEASES}/{LEASE}")["spec"]["holderIdentity"] == "another"

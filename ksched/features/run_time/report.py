@@ -57,7 +57,8 @@ def run_time_factor(run: RunTables) -> float:
 
 def _slowdown(run: RunTables, statistic: str) -> float:
     rows = run.of_measured_jobs("run_times")
-    if rows is None or not run.run.config["cluster"].get("run_time"):  # under a trace's speeds, nothing interferes
+    # Without a model, the table comes from the trace's speeds, and nothing interferes.
+    if rows is None or run.run.config["cluster"].get("run_time") is None:
         return math.nan
     ran = rows[rows["alone_s"] > 0]
     return REDUCED[statistic][1]((ran["run_s"] / ran["alone_s"]).to_numpy()) if len(ran) else math.nan

@@ -24,6 +24,8 @@ def slowed(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
     fabricate(directory, Plan({"default": Effect(), "packing": Effect(placement=1)}, seeds=(1, 2), pods=20))
     for folder in sorted((directory / "runs").iterdir()):
         facts = json.loads((folder / "run.json").read_text())
+        facts["config"]["cluster"] = {"run_time": {}}
+        (folder / "run.json").write_text(json.dumps(facts))
         slow = 1.5 if facts["axes"]["policy"] == "packing" else 1.0
         pods = pq.read_table(folder / "pods.parquet").select(["pod"]).to_pandas()
         times = {"run_s": 20.0 * slow, "alone_s": 10.0, "work_s": 8.0}

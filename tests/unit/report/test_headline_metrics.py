@@ -10,6 +10,7 @@ from ksched import question
 from ksched.features.traffic import report as traffic
 from ksched.report import RunTables, all_metrics
 from ksched.report.answer import columns
+from ksched.report.data.job_classes import OWNERS
 
 from .fabricated import small_run
 from .test_metrics import EXPECTED
@@ -69,6 +70,15 @@ def queued():
     pods = [pod("first", "a", 0, 1), pod("second", "a", 1, 3, created=0)]
     costs = {"node": ["a"], "group": ["cloud"], "price_per_hour": [2.0], "t_from_us": [0], "t_to_us": [3 * HOUR]}
     return changed(small_run(pods, [{"gpu_model": ""}], end_us=3 * HOUR, node_costs=costs), experiment=ENERGY)
+
+
+@cache
+def due():
+    """Three jobs end after 1, 2 and 4 h. All but the second are due after 1.5 h."""
+    pods = [pod(name, "a", 0, end) for name, end in zip("xyz", (1, 2, 4), strict=True)]
+    submitters = {"workload": list("xyz"), "t_deadline_us": [3 * HOUR // 2, None, 3 * HOUR // 2]}
+    submitters |= dict.fromkeys(OWNERS, ["all"] * 3)
+    return small_run(pods, [{"node": "a"}], end_us=4 * HOUR, submitters=submitters)
 
 
 @cache
@@ -180,6 +190,8 @@ BY_HAND = [
     (scaled, "preferences_met", 100 * 2 / 5),
     (scaled, "untolerated_taints", 100 * 2 / 7),
     (queued, "cost_provisioned", 3 * 2 / 2),
+    (due, "deadline_misses", 50),
+    (due, "tardiness_mean", 2.5 * 3600 / 2),
     (queued, "makespan", 3 * 3600),
     (queued, "slowdown_mean", (1 + 3 / 2) / 2),
     (queued, "energy", 3 * 0.125),
