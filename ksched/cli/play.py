@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def play(
-    files: Annotated[
+    file: Annotated[
         list[Path], typer.Argument(metavar="FILE...", help="Manifests. One file may begin with cluster settings.")
     ],
     picture: Annotated[
@@ -31,7 +31,7 @@ def play(
     from ksched.play.picture import draw
     from ksched.play.player import play as play_once
 
-    read = read_play(*files)
+    read = read_play(*file)
     records = [play_once(read, cell) for cell in read.cells]
     for record in records:
         Console(highlight=False).print(_pods(record), *record.calls(), sep="\n")
