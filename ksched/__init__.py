@@ -1,7 +1,14 @@
-"""ksched: a scheduler research framework for Kubernetes.
+"""Compare Kubernetes scheduling policies with :func:`evaluate`, which replays jobs through a model of a cluster::
 
-Write a policy over a table of nodes, replay a workload trace through a model of a cluster, compare policies. The names
-here are the public Python interface; everything the command line does is a few lines with them.
+    import ksched
+
+    result = ksched.evaluate({"default": {}, "packed": "MostAllocated"}, "jobs.csv", nodes="nodes.csv")
+    print(result.summary())
+    result.report("out")
+
+A policy is the name of a built-in one, or a class of your own with a method ``score(cycle, pod, nodes)``. A table is
+a file or a DataFrame. The other names here serve searches (:class:`Objective`, :func:`tune`), stored results
+(:func:`open_results`, :func:`compare`) and single decisions (:func:`explain_run`).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Annotated, Any
 
 import typer
-from typer.core import TyperGroup, TyperOption
+from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from ksched import __version__
 from ksched.cli import (
@@ -30,7 +30,7 @@ from ksched.cli import (
     snapshot,
     traces,
 )
-from ksched.cli.help_sections import CompareCommand
+from ksched.cli.help_sections import EXAMPLE, CompareCommand, PlainCommand
 from ksched.common.plugin_warnings import printing_once
 from ksched.common.warning_record import warning_line
 from ksched.errors import PluginWarning
@@ -57,6 +57,11 @@ class _TaskGroups(TyperGroup):
         for option in _repeated_options(self, args):
             typer.echo(warning_line(f"{option} takes one value, so only the last one is used"), err=True)
         return super().resolve_command(ctx, args)
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        """Write the help, which begins with an example."""
+        formatter.write(EXAMPLE)
+        super().format_help(ctx, formatter)
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Write one section per task. The types of the arguments differ between versions of typer."""
@@ -157,3 +162,7 @@ app.add_typer(traces.app, name="traces")
 app.add_typer(plugins.app, name="plugins")
 app.add_typer(profile.app, name="profile")
 app.add_typer(results.app, name="results")
+for _group in (app, traces.app, plugins.app, profile.app, results.app):
+    for _command in _group.registered_commands:
+        if _command.cls is TyperCommand:
+            _command.cls = PlainCommand

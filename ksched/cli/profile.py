@@ -23,7 +23,7 @@ PolicyName = Annotated[
 
 @app.command()
 def show(
-    file: Annotated[str | None, typer.Argument(metavar="[POLICY]", help=_POLICY_HELP, show_default="default")] = None,
+    file: Annotated[str | None, typer.Argument(metavar="POLICY", help=_POLICY_HELP, show_default="default")] = None,
     kubernetes: KubernetesOption = None,
     name: PolicyName = None,
 ) -> None:

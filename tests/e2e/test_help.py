@@ -41,3 +41,14 @@ def test_every_option_of_compare_is_in_a_section():
     sections = dict(part.split(":\n", 1) for part in output.split("\n\n")[2:])
     assert sections["Policies"].split()[0] == "--policy"
     assert [word for word in sections["Other options"].split() if word.startswith("--")] == ["--help"]
+
+
+def test_help_names_no_python_type():
+    for path, _ in commands(typer.main.get_command(app)):
+        output = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "80"}).output
+        assert not re.search(r"<(list|path|int|float|str)\b|^Usage.*[{}]", output, re.MULTILINE), path
+
+
+@pytest.mark.parametrize("path", [[], ["compare"]])
+def test_help_begins_with_an_example(path):
+    assert CliRunner().invoke(app, [*path, "--help"]).output.startswith("Example: ksched compare jobs.csv")
