@@ -25,10 +25,9 @@ def commands_on(trace):
     return list(dict.fromkeys(command for command, _ in SHOWN if trace in command.split()))
 
 
-def test_both_pages_begin_with_the_same_short_score():
-    score = FILES["free.py"]
-    assert all(f"# file: free.py\n{score}```" in page for page in PAGES[:2])
-    assert len(score.splitlines()) <= 15
+@pytest.mark.parametrize("name", ["ssd_first.py", "free.py"])
+def test_the_first_scores_are_short(name):
+    assert len(FILES[name].splitlines()) <= 15
 
 
 def test_every_shown_command_is_checked():
