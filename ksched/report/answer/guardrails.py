@@ -164,7 +164,8 @@ def trade_off_metrics(comparison: Comparison, headline: MetricColumn) -> list[Me
         if is_unasked_state and not _is_significantly_worse(comparison, row.metric, row.part):
             continue
         # More but smaller nodes are no loss to someone who counts their price or size.
-        if own.topic == metric.topic and own.covers == "arrivals" and not _is_tested_apart(comparison, row, headline):
+        is_like_headline = own.topic == metric.topic and metric.name not in PREFERENCES
+        if is_like_headline and own.covers == "arrivals" and not _is_tested_apart(comparison, row, headline):
             continue
         rows.append(row)
     return rows
