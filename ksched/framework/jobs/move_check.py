@@ -38,7 +38,7 @@ class Refusal(NamedTuple):
 
 
 class MoveCheck:
-    """Checks the jobs in ``rows`` in turn.
+    """Checks the jobs in ``rows`` in turn, until the first refusal: they move together or not at all.
 
     Each one that may move uses up budgets and retries, as do their ``victims`` and the other jobs that the plan stops.
     """
@@ -59,17 +59,13 @@ class MoveCheck:
         owners = self._planner.owners
         if owners is not None and not owners.allows_moves:  # reported once, at the start
             return Refusal(Obstacle.FORBIDDEN, job.template)
-        counted: list[Hashable] = []
         for uid in job.nodes:
             pod = job.pods[uid]
             if reason := self._reason(job, pod.pod):
-                self._stopped.subtract(counted)
                 self._report(job, pod, reason)
                 return Refusal(reason, pod)
-            keys = self._keys(pod.pod)
-            if keys:
+            if keys := self._keys(pod.pod):
                 self._stopped.update(keys)
-                counted += keys
         return None
 
     @cached_property
