@@ -1,5 +1,6 @@
 """What a real scheduler does to limit the harm of its preemptions and moves."""
 
+import asyncio
 import re
 from collections import Counter
 
@@ -44,11 +45,11 @@ async def test_pending_replicas_share_a_pause_after_which_one_tries_again(monkey
         await until(lambda: count(here.lines, "is preempted") == 3, here.lines)
 
 
-async def spread(here, replicas):
-    """Run ReplicaSets with the default profile, which spreads their pods."""
+async def spread(here, replicas, kind="ReplicaSet", **spec):
+    """Run workloads with the default profile, which spreads their pods."""
     await here.schedule()
     for name, pods in replicas.items():
-        await here.create(parse(workload("ReplicaSet", name, pods)))
+        await here.create(parse(workload(kind, name, pods, **spec)))
     await until(lambda: len(ready_nodes(here)) == sum(replicas.values()), "all pods are ready")
 
 
@@ -61,8 +62,8 @@ def ready_nodes(here):
     return nodes
 
 
-async def consolidate(here, interval_s):
-    await here.schedule(configuration=with_plugin("Consolidate", {"budget": 1000, "intervalSeconds": interval_s}))
+async def consolidate(here, interval_s, budget=1000):
+    await here.schedule(configuration=with_plugin("Consolidate", {"budget": budget, "intervalSeconds": interval_s}))
 
 
 @pytest.mark.parametrize(("nodes", "replicas", "evictions"), [(6, 6, 3), (5, 5, 2), (2, 6, 3), (3, 3, 1)])
@@ -98,3 +99,21 @@ async def test_replicas_on_one_node_leave_in_turns_for_a_node_that_must_stay():
         await until(lambda: ready.append(ready_nodes(here)) or Counter(ready[-1]) == {"pinned": 5}, here.lines)
         assert min(map(len, ready)) >= 1 + 2
         assert count(here.lines, "is evicted") == 4
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "budget", "evictions"),
+    [
+        ("Deployment", {}, 1000, 2),
+        ("Deployment", {}, 25, 1),
+        ("Job", {"backoffLimit": 9}, 1000, 3),  # its pods serve nobody
+    ],
+)
+@in_loop
+async def test_the_kind_of_workload_and_the_budget_limit_a_round(kind, spec, budget, evictions):
+    async with live(4, cpu="8") as here:
+        await spread(here, {"web": 4}, kind, **spec)
+        await consolidate(here, 10**7, budget)
+        await until(lambda: count(here.lines, "is evicted") >= evictions, here.lines)
+        await asyncio.sleep(0.2)  # a Job replaces its pods only after a long back-off
+        assert count(here.lines, "is evicted") == evictions

@@ -40,6 +40,7 @@ class Reader:
         ("nodes.usage_history('memory')", "--prometheus", ["--calls", "--round-trips"]),
         ("pod.usage_by_pod('cpu', min(pod.container_requests))", "--prometheus", []),
         ("nodes.peers(pod).latency", "--calls", ["--prometheus", "--round-trips"]),
+        ("nodes.signal('carbon')", "--signals", ["--prometheus", "--calls"]),
         ("nodes.latency(nodes)", "--round-trips", ["--prometheus"]),
     ],
 )
