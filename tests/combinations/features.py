@@ -514,6 +514,19 @@ def carbon_delay(s, rng):
     _job_policy(s, rng, "carbon_delay", "CarbonDelay", maxDelaySeconds=rng.choice([100, 2000]), **series)
 
 
+@feature(0.4, needs="signals")
+def cleanest_node(s, rng):
+    s.policy = merged(s.policy, {"score": {"CleanestNode": 3}})
+
+
+@feature(0.4, needs="signals")
+def forecast(s, rng):
+    """Delay jobs by a forecast of the signal, which may have errors."""
+    _job_policy(s, rng, "carbon_delay", "CarbonDelay", maxDelaySeconds=rng.choice([100, 400]))
+    if rng.random() < 0.7:
+        s.configure(forecast={"error": 0.3})
+
+
 @feature(0.12)
 def consolidate(s, rng):
     args = {"budget": rng.choice([20, 300]), "intervalSeconds": rng.choice([30, 70])}

@@ -95,6 +95,8 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             level.reports.as_attempts = False
             level.reports.on_event.append(partial(self._decided, level.planner.store))
             level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND
+            if self.options is not None:
+                level.planner.store.suspend_overhead_s = self.options.suspend / SECOND
             level.planner.resubmits = self._resubmits
             level.planner.store.head_start_s = self._ledger.head_start_s
             level.workers.operator = workers

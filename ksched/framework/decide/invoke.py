@@ -52,6 +52,7 @@ class _IgnoreDivision:
 
 
 ignoring_division_by_zero = _IgnoreDivision()
+_ROUNDING_ERROR = 1e-9
 
 
 def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score") -> Raw:
@@ -68,7 +69,10 @@ def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -
     # argmin and argmax are faster than min and max.
     if not len(scores) or (scores.item(scores.argmin()) >= 0 and scores.item(scores.argmax()) <= MAX_NODE_SCORE):
         return
-    outside = ~((scores >= 0) & (scores <= MAX_NODE_SCORE))  # true for NaN, which makes the test above false
+    # Rounding can take 100 * x / x above 100. Truncation to an integer then gives the bound.
+    outside = ~((scores >= -_ROUNDING_ERROR) & (scores <= MAX_NODE_SCORE + _ROUNDING_ERROR))  # true for NaN
+    if not outside.any():
+        return
     spoiled = outside & ~np.isfinite(raw)  # one raw score that is not finite may spoil the normalisation of all
     place = int(np.flatnonzero(spoiled if spoiled.any() else outside)[0])
     raise PluginError(

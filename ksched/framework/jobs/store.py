@@ -156,6 +156,7 @@ class JobStore:
         self.can_shrink = False
         """Whether elastic jobs keep their size as pods finish, which lets them run below the submitted one."""
         self.start_overhead_s = 0.0
+        self.suspend_overhead_s = 0.0
         self.head_start_s: Callable[[PodView], float] | None = None
         """Returns the saved work that a pod begins with, less the overhead of its start, if that is known."""
         self._objects = objects

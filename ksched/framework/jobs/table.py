@@ -272,6 +272,11 @@ class JobTable:
         """Whether run times depend on the node."""
         return self._store.speeds.differ
 
+    @property
+    def suspend_overhead_s(self) -> float:
+        """What a suspension adds to :attr:`left_s`. It is not part of the plugin contract."""
+        return self._store.suspend_overhead_s
+
     def time_for(self, rows: IntArray | int, work_s: FloatArray | float) -> FloatArray:
         """Return :meth:`run_times` for any work, without noting an input. It is not part of the plugin contract."""
         work_s = np.asarray(work_s)[..., None]

@@ -18,7 +18,7 @@ class CleanestNodeArgs(PluginArgs):
 
 
 class CleanestNode:
-    """Prefers the node with the lowest present carbon intensity. It reads no forecast, and needs `--signals`.
+    """Prefers the node with the lowest present carbon intensity times PUE. It needs `--signals`.
 
     Source: after James and Schien, A Low Carbon Kubernetes Scheduler, ICT4S 2019
     Claimed: lower emissions from jobs that can run in several regions
@@ -33,5 +33,5 @@ class CleanestNode:
         self._signal = args.signal
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
-        """Return the negated value, float64[n]."""
-        return -nodes.signal(self._signal)
+        """Return the negated value for each kWh that the node itself draws, float64[n]."""
+        return -nodes.signal(self._signal) * nodes.pue

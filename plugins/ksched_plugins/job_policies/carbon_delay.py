@@ -95,7 +95,10 @@ class CarbonDelay:
             delay_s = np.inf if has_signal and np.isfinite(deadline_s) else _USUAL_DELAY_S
         end_s = min(jobs.submit_s[row] + delay_s + run_s, deadline_s)
         if args.interrupts and is_known:
-            run_s = _on_slowest_node(plan, row, jobs.left_s[row])
+            left_s = jobs.left_s[row]
+            if jobs.running[row]:  # it must still end in time if it is suspended now
+                left_s += plan.jobs.suspend_overhead_s
+            run_s = _on_slowest_node(plan, row, left_s)
         if end_s - run_s <= now_s or not len(nodes):
             return _Turn(now_s)
 
