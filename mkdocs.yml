@@ -47,6 +47,7 @@ nav:
       - guides/importing-traces.md
       - guides/reports.md
       - guides/sweeps.md
+      - guides/own-data.md
       - guides/usage.md
       - guides/cluster-history.md
       - guides/operators.md

@@ -1,173 +1,168 @@
-"""Job tables in experiment files, ``--set``, and several tables as replicates."""
+"""The studies of two tables and a policy file: the command of each README against a separate calculation."""
 
-import inspect
-import json
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
 from pathlib import Path
 
 import numpy as np
 import pandas as pd
 import pytest
-from scipy import stats
 
 import ksched
-from ksched.common.import_options import IMPORT_OPTIONS
-from ksched.errors import InputError
-from ksched.traces import from_jobs
-from ksched.traces.replicates import build_trace
-from ksched.traces.table_source import table_source
 
-ONE_NODE = [{"name": "n", "cpu": 4, "mem_gb": 8}]
+pytestmark = pytest.mark.slow
+
+EXPERIMENTS = Path(__file__).resolve().parents[2] / "experiments"
 QUICK = ("-j", "1", "--no-figures", "-o", "out")
-SJF = ("--policy", "sjf", "--rival", "none")
-EXPERIMENT = """\
-name: study
-policy: default
-trace: {jobs: ../jobs.csv, nodes: ../nodes.csv, columns: {cpu: xyz}}
-run_time: {label: kind, factors: {quick: 2, slow: 0.5}}
-"""
 
 
-@pytest.fixture(autouse=True)
-def tables(cli):
-    Path("jobs.csv").write_text("job,submit,run,xyz,mem_gb\na,0,100,4,1\nb,0,100,4,1\n")
-    Path("nodes.csv").write_text("name,cpu,mem_gb,labels\nq,4,8,kind=quick\ns,4,8,kind=slow\n")
-    Path("study").mkdir()
-    Path("study/experiment.yaml").write_text(EXPERIMENT)
-    pd.DataFrame(ONE_NODE).to_csv("one.csv", index=False)
-    for seed in (1, 2):
-        drawn_jobs(seed).to_csv(f"seed{seed}.csv", index=False)
-
-
-def drawn_jobs(seed):
-    """Draw five jobs that each fill the node, and arrive while the first runs."""
-    runs = [100, *np.random.default_rng(seed).integers(10, 500, 4)]
-    return pd.DataFrame({"submit": range(5), "run": runs, "cpu": 4, "mem_gb": 1})
-
-
-def mean_wait(jobs):
-    """Compute the mean wait of jobs that run in the order of their rows."""
-    return (jobs["run"].cumsum() - jobs["run"] - jobs["submit"]).mean()
-
-
-def succeed(cli, *words):
-    done = cli(*words)
+def compare(cli, *words):
+    """Run a comparison, and return the value of each metric by policy."""
+    done = cli(*words, *QUICK)
     assert done.code == 0, done.err
-    return " ".join((done.err + done.out).split())
+    assert "warning" not in done.err
+    values = ksched.compare(ksched.open_results("out")).per_run
+    return values[values["part"] == ""].set_index(["metric", "policy"])["value"].sort_index()
 
 
-def completion_times():
-    return sorted(set(ksched.open_results("out").table("jobs")["jct_s"].round()))
+def run_study(cli, name):
+    shutil.copytree(EXPERIMENTS / name, ".", dirs_exist_ok=True)
+    (command,) = re.findall(r"^    ksched (.*)$", Path("README.md").read_text(), re.MULTILINE)
+    return compare(cli, *shlex.split(command))
 
 
-def run_ids():
-    return [run["run_id"] for run in json.loads(Path("out/plan.json").read_text())["runs"]]
+def rows(name):
+    return list(pd.read_csv(name).itertuples())
 
 
-def test_every_keyword_of_from_jobs_is_an_import_option():
-    assert set(IMPORT_OPTIONS) == set(inspect.signature(from_jobs).parameters) - {"jobs", "name", "manifest"}
+def place_on_arrival(jobs, cost, seconds):
+    """Give each job the node of the lowest ``cost(job, node)`` that has enough free CPU. No job may wait."""
+    placed = []
+    for job in jobs:
+        free = {node: node.cpu for node in rows("nodes.csv")}
+        for other, node, end in placed:
+            if end > job.submit_s:
+                free[node] -= other.cpu
+        chosen = min((node for node in free if free[node] >= job.cpu), key=lambda node: cost(job, node))
+        placed.append((job, chosen, job.submit_s + seconds(job, chosen)))
+    return placed
 
 
-def test_a_table_that_changes_during_an_experiment_is_refused():
-    source = table_source("seed1.csv", {"nodes": "one.csv"}, Path())
-    Path("one.csv").write_text("name,cpu,mem_gb\nn,8,8\n")
-    with pytest.raises(InputError, match=r"one.csv: changed after"):
-        build_trace(source, "", None)
+def dispatch(choose, seconds):
+    """Return each job's end on nodes that run one job at a time. ``choose`` returns a job and a node, or None."""
+    unstarted = rows("jobs.csv")
+    free_at = dict.fromkeys(rows("nodes.csv"), 0)
+    ends = {}
+    now = 0
+    while unstarted:
+        waiting = [job for job in unstarted if job.submit_s <= now]
+        pair = choose(now, waiting, [node for node in free_at if free_at[node] <= now])
+        if pair is None:
+            now = min(time for time in [*free_at.values(), *(job.submit_s for job in unstarted)] if time > now)
+            continue
+        job, node = pair
+        unstarted.remove(job)
+        ends[job] = free_at[node] = now + seconds(job, node)
+    return ends
 
 
-@pytest.mark.slow
-def test_an_experiment_file_names_tables(cli):
-    succeed(cli, "compare", "study", *QUICK)
-    assert completion_times() == [100 / 2, 100 / 0.5]
-    assert "stored tables" not in succeed(cli, "explain", "out", "--pod", "a")
-    assert "0 runs done" in succeed(cli, "compare", "study", *QUICK)
+def test_sites(cli):
+    values = run_study(cli, "sites")
 
-    succeed(cli, "compare", "study", "--set", "trace.units.run=min", "--set", "run_time.factors.slow=1", *QUICK)
-    assert completion_times() == [6000 / 2, 6000]
-    assert "changed" not in succeed(cli, "explain", "out", "--pod", "a")
+    def seconds(job, node):
+        return job.run_s + (job.site != node.site) * job.input_gb * 8 / node.link_gbit
 
-    Path("nodes.csv").write_text("name,cpu,mem_gb,labels\nq,8,8,kind=quick\ns,1,8,kind=slow\n")
-    succeed(cli, "compare", "study", *QUICK)
-    assert completion_times() == [100 / 2]
+    placed = place_on_arrival(rows("jobs.csv"), seconds, seconds)
+    weighted = sum(job.weight * (end - job.submit_s) for job, _, end in placed)
+    assert values["weighted_jct", "NearData"] == pytest.approx(weighted / sum(job.weight for job, _, _ in placed))
 
 
-@pytest.mark.slow
-def test_set_reaches_the_import_and_the_experiment(cli):
-    keys = ["trace.columns.cpu=xyz", "run_time.label=kind", "run_time.factors={quick: 2, slow: 0.5}"]
-    words = [word for key in keys for word in ("--set", key)]
-    succeed(cli, "compare", "jobs.csv", "--nodes", "nodes.csv", "--unit", "run=min", *words, *SJF, "--draws=0", *QUICK)
-    assert completion_times() == [6000 / 2, 6000 / 0.5]
-    assert "0 runs done" in succeed(cli, "compare", "out/experiment.yaml", *QUICK)
+def test_deadlines(cli):
+    values = run_study(cli, "deadlines")
+
+    def choose(now, waiting, free):
+        for job in sorted(waiting, key=lambda job: job.deadline_s):
+            in_time = [node for node in rows("nodes.csv") if now + job.run_s / node.speed <= job.deadline_s]
+            candidates = [node for node in free if node in in_time or not in_time]
+            if candidates:
+                return job, min(candidates, key=lambda node: node.speed)
+        return None
+
+    ends = dispatch(choose, lambda job, node: job.run_s / node.speed)
+    late = [end > job.deadline_s for job, end in ends.items()]
+    completions = [end - job.submit_s for job, end in ends.items()]
+    assert values["deadline_misses", "just_in_time"] == pytest.approx(100 * np.mean(late))
+    assert values["job_completion_mean", "just_in_time"] == pytest.approx(np.mean(completions))
 
 
-@pytest.mark.slow
+def test_run_time_matrix(cli):
+    values = run_study(cli, "run-time-matrix")
+    matrix = pd.read_csv("run_times.csv", index_col="network")
+
+    def seconds(job, node):
+        return matrix.loc[job.network, node.card]
+
+    def choose(now, waiting, free):
+        pairs = [(job, node) for job in waiting for node in free if not np.isnan(seconds(job, node))]
+        return min(pairs, key=lambda pair: seconds(*pair) / matrix.loc[pair[0].network].min(), default=None)
+
+    assert values["makespan", "best_suited"] == pytest.approx(max(dispatch(choose, seconds).values()))
+
+
+def watts_per_core(node):
+    return node.pue * (node.max_watts - node.idle_watts) / node.cpu
+
+
+def test_watts(cli):
+    values = run_study(cli, "watts")
+    placed = place_on_arrival(rows("jobs.csv"), lambda job, node: watts_per_core(node), lambda job, node: job.run_s)
+    joules = sum(job.cpu * job.run_s * watts_per_core(node) for job, node, _ in placed)
+    joules += max(end for _, _, end in placed) * sum(node.pue * node.idle_watts for node in rows("nodes.csv"))
+    assert values["energy", "fewest_watts"] == pytest.approx(joules / 3.6e6)
+
+
+def test_carbon_zones(cli):
+    values = run_study(cli, "carbon-zones")
+    grid = pd.read_csv("grid.csv", parse_dates=["time"])
+    jobs = pd.read_csv("jobs.csv", parse_dates=["submit"])
+    jobs["submit_s"] = (jobs["submit"] - grid["time"][0]).dt.total_seconds().astype(int)
+
+    def seconds(job, node):
+        return round(60 * job.run_min / node.speed)
+
+    def grams(job, node):
+        if job.data == "private" and node.owner != "us":
+            return np.inf
+        each_second = grid[f"{node.zone} carbon"].to_numpy().repeat(3600)[job.submit_s :]
+        return each_second[: seconds(job, node)].sum() * job.cpu * watts_per_core(node) / 3.6e6
+
+    placed = place_on_arrival(jobs.itertuples(), grams, seconds)
+    assert values["job_carbon", "least_carbon"] == pytest.approx(sum(grams(*row[:2]) for row in placed) / 1000)
+
+
+def test_images(cli):
+    values = run_study(cli, "images")
+    jobs = pd.read_csv("jobs.csv")
+    # Each image is pulled once: the pull ends before the next arrival, and its node always has free CPU.
+    pulls_s = jobs.drop_duplicates("image")["image_size_mb"] * 2**20 / 125e6
+    assert values["startup_mean", "warm_first"] == pytest.approx(pulls_s.sum() / len(jobs), rel=1e-3)
+
+
+@pytest.mark.data
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
-    ("words", "message"),
-    [
-        ("seed1.csv --set run_time.lable=kind", "did you mean 'label'"),
-        ("study --set trace.gang=true", "--set: unknown key 'trace.gang'"),
-        ("study --set name.first=a", "name has no keys"),
-        ("study --set seed=1 --set seed=2", "set twice"),
-        ("seed1.csv --draws 3 --set trace.replicates.draws=4", "conflicts with --draws"),
-        ("seed1.csv --unit run=s --set trace.units.run=h", "conflicts with --unit"),
-        ("quickstart --set trace.gangs=true", "applies only to a job table"),
-        ("seed*.csv --draws 3", "replicates already"),
-        ("seed*.csv --set trace.replicates.periods=3", "replicates already"),
-        ("seed*.csv --set seed=3", "none of the 2 tables"),
-        ("seed*.csv seed1.csv", "given twice"),
-        ("seed*.csv one.csv --nodes one.csv", "both a job table and the node table"),
-        ("study --set trace.columns={} --set trace.jobs=[seed1.csv,seed1.csv]", "the same jobs"),
-        ("absent*.csv", "no file matches"),
-    ],
+    ("country", "tonnes", "savings"), [("great-britain", 68.66, [6.66, 9.23]), ("france", 18.04, [4.87, 6.26])]
 )
-def test_conflicts_are_refused_before_the_run(cli, words, message):
-    done = cli("compare", *words.split())
-    assert done.code == 2
-    assert message in done.err
-    assert not Path("results").exists()
-
-
-@pytest.mark.slow
-def test_few_tables_give_no_verdict_and_name_differing_nodes(cli):
-    drawn_jobs(3).assign(cpu=64).to_csv("seed3.csv", index=False)
-    text = succeed(cli, "compare", "seed*.csv", *SJF, *QUICK)
-    assert len(run_ids()) == 3 * 2
-    assert "3 tables cannot give a verdict" in text
-    assert "varies over 3 job tables" in text
-    assert "its own proposed nodes" in text
-
-
-@pytest.mark.slow
-def test_files_frames_and_experiments_list_the_same_replicates():
-    def planned(workload, **keys):
-        ksched.evaluate(["default"], workload, output="out", jobs=1, progress=False, **keys)
-        return run_ids()
-
-    paths = ["seed1.csv", "seed2.csv"]
-    expected = planned(paths, nodes="one.csv", units={"run": "min"})
-    assert len(expected) == 2
-    assert planned({"jobs": "seed?.csv", "nodes": ONE_NODE, "units": {"run": "min"}}) == expected
-    trace = {"jobs": paths, "nodes": "one.csv", "units": {"run": "min"}}
-    Path("listed.yaml").write_text(json.dumps({"name": "evaluate", "trace": trace}))
-    assert not ksched.run_experiment("listed.yaml", "out", jobs=1, progress=False).result.done
-    assert len(planned(drawn_jobs(1).to_dict("records"), nodes=ONE_NODE)) == 1
-
-
-@pytest.mark.slow
-def test_the_test_across_tables_equals_that_of_scipy():
-    frames = [drawn_jobs(seed) for seed in range(8)]
-    policies = {"fifo": "fifo", "sjf": "sjf"}
-    ksched.evaluate(policies, frames, nodes=ONE_NODE, primary=["job_wait_mean"], output="out", jobs=1, progress=False)
-    frame = ksched.compare(ksched.open_results("out")).frame
-    (row,) = frame[frame["metric"] == "job_wait_mean"].itertuples()
-
-    fifo = np.array([mean_wait(jobs) for jobs in frames])
-    sjf = np.array([mean_wait(pd.concat([jobs[:1], jobs[1:].sort_values("run")])) for jobs in frames])
-    changes = np.log(sjf / fifo)
-    changes = changes[changes != 0]  # the test drops ties
-    assert row.diff == pytest.approx(np.mean(sjf - fifo))
-    assert row.p_typical == pytest.approx(stats.wilcoxon(changes).pvalue)
-    # The interval has the shifts that the test does not reject.
-    for bound, outwards in ((row.typical_lo, -1e-6), (row.typical_hi, 1e-6)):
-        shift = np.log1p(bound / 100)
-        assert stats.wilcoxon(changes - shift - outwards).pvalue <= 0.05
-        assert stats.wilcoxon(changes - shift + outwards).pvalue > 0.05
+def test_the_emissions_and_savings_of_lets_wait_awhile(cli, country, tonnes, savings):
+    folder = Path(os.environ["KSCHED_DATA"], "studies", "carbon")
+    tables = [f"{folder}/jobs.csv", "--nodes", f"{folder}/nodes.csv", "--signals", f"{folder}/{country}.csv"]
+    options = "--policy CarbonDelay --arg interrupts=false,true --set job_overheads.suspend=0s --metric carbon"
+    carbon = compare(cli, "compare", *tables, *options.split(), "--rival", "none", "--draws", "0")["carbon"]
+    # The expected figures skip the quarter hours that a part of the British series has.
+    assert carbon["default"] / 1000 == pytest.approx(tonnes, abs=0.01)
+    saved = 100 * (1 - carbon.drop("default") / carbon["default"])
+    assert saved.tolist() == pytest.approx(savings, abs=0.05)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
 from random import Random
 
 import pandas as pd
@@ -131,13 +129,3 @@ def test_a_packing_problem_is_judged_by_its_power(tmp_path):
     assert watts == [600, 400]
     assert "PowerAware decided without the report's `switch_off_empty`" in str(comparison.answer)
     assert ("energy", "") not in comparison.defined
-
-
-@pytest.mark.data
-@pytest.mark.parametrize(("country", "tonnes"), [("great-britain", 68.66), ("france", 18.04)])
-def test_the_emissions_of_lets_wait_awhile(tmp_path, country, tonnes):
-    folder = Path(os.environ["KSCHED_DATA"]) / "studies" / "carbon"
-    jobs, nodes, signals = (pd.read_csv(folder / f"{name}.csv") for name in ("jobs", "nodes", country))
-    sweep = run(tmp_path, jobs, nodes, signals, {"default": {}})
-    # The published figure skips the quarter hours that a part of the British series has.
-    assert values(sweep, "default")["carbon"] / 1000 == pytest.approx(tonnes, abs=0.01)
