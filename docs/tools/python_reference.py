@@ -145,8 +145,14 @@ def _link(name: str) -> str:
     return f"[`{name.rpartition('.')[2]}`]({page_by_name()[name]}#{name})"
 
 
+_INTERNAL_MARKS = ("; internal.", "not part of the plugin contract.")
+"""The endings of the docstrings of members that the manual leaves out."""
+
+
 def _member(cls: type, member: Any) -> str:
     text = _docstring(member)
+    if text.endswith(_INTERNAL_MARKS):
+        return ""
     value = vars(cls).get(member.name)
     is_column = type(value).__module__.startswith("ksched.") and hasattr(value, "__get__")
     if is_column:

@@ -211,8 +211,18 @@ def _known_columns(meanings: Iterable[Meaning], earlier: Iterable[Meaning] = ())
     return markdown_table(["column", "meaning", "aliases", "phrases"], rows)
 
 
+def _power_aliases(aliases: Collection[str], levels: list[str]) -> str:
+    """List the two parts of a power's aliases, instead of all their combinations."""
+    prefix = f"{levels[0]}_"
+    words = [alias.removeprefix(prefix) for alias in aliases if alias.startswith(prefix)]
+    others = [alias for alias in aliases if not any(level in alias for level in levels)]
+    return ", ".join([f"`{'`/`'.join(levels)}` before or after `{'`/`'.join(words)}`", *map("`{}`".format, others)])
+
+
 def _aliases(aliases: Collection[str], of_jobs: Collection[str]) -> str:
     """List a column's aliases, without repeating a long list of the job table's."""
+    if levels := [alias.removesuffix("_power_draw") for alias in aliases if alias.endswith("_power_draw")]:
+        return _power_aliases(aliases, levels)
     if len(of_jobs) > _MAX_REPEATED_ALIASES and set(of_jobs) <= set(aliases):
         return ", ".join(["[as for jobs](#jobs)", *(f"`{alias}`" for alias in aliases if alias not in of_jobs)])
     return ", ".join(f"`{alias}`" for alias in aliases)
