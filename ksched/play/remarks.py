@@ -7,7 +7,7 @@ from typing import Any
 
 from ksched.cluster.controllers.apps.scaling import LOAD, load_limit
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
-from ksched.cluster.kubelet.pods.volumes import unbound_claim
+from ksched.cluster.kubelet.node.volumes import unbound_claim
 from ksched.framework.kubernetes.version import known_versions
 from ksched.objects import Deployment, KubeObject, Node, ReplicaSet, StatefulSet
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, without_tolerance

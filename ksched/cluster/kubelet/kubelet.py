@@ -17,8 +17,8 @@ from ksched.cluster.kubelet.node.eviction import EvictionManager, is_critical, v
 from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.pressure import disruption_target
 from ksched.cluster.kubelet.node.status import NodeStatusManager
+from ksched.cluster.kubelet.node.volumes import VolumeManager
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
-from ksched.cluster.kubelet.pods.volumes import VolumeManager
 from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
 from ksched.cluster.kubelet.runtime.cri import EXITED, ContainerRuntime, PodSandbox, RuntimeContainer
 from ksched.cluster.kubelet.runtime.runc import KILLED

@@ -10,7 +10,7 @@ from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
 from ksched.cluster.controllers.config import NODE_QUARANTINE, POD_COLLECTION_PERIOD
 from ksched.cluster.kubelet.execution.usage import Consumer
 from ksched.cluster.kubelet.node.admission import NodeAllocation, needs_of
-from ksched.cluster.kubelet.pods.volumes import unbound_claim
+from ksched.cluster.kubelet.node.volumes import unbound_claim
 from ksched.cluster.kubelet.runtime.cri import PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import END, KUBELET, PERIODIC
 from ksched.objects import Node, PodSpec

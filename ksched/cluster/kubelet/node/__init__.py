@@ -1,1 +1,1 @@
-"""The kubelet's duties toward its node: admission, status, eviction and images."""
+"""The kubelet's duties toward its node: admission, status, eviction, images and volumes."""

@@ -13,10 +13,10 @@ from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalle
 from ksched.cluster.kubelet.execution.behavior import Probed
 from ksched.cluster.kubelet.node.admission import Needs
 from ksched.cluster.kubelet.node.image_manager import ImageManager, PullFailure
+from ksched.cluster.kubelet.node.volumes import VolumeManager
 from ksched.cluster.kubelet.pods.containers import INIT, MAIN, SIDECAR, ContainerRun, go_duration, next_actions
 from ksched.cluster.kubelet.pods.probes import Prober
 from ksched.cluster.kubelet.pods.termination import Stopping, hook_ns
-from ksched.cluster.kubelet.pods.volumes import VolumeManager
 from ksched.cluster.kubelet.runtime.cri import CREATED, START_ERROR, PodSandbox, RuntimeContainer
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Pod
