@@ -12,6 +12,8 @@ SCALING: Final = "ksched.dev/scaling"
 """Annotation: a job's speed at multiples of its submitted size, such as ``2:1.8,4:3``."""
 SUBMITTED_SIZE: Final = "ksched.dev/submitted-size"
 """Annotation: the number of pods of an elastic job that may also run with fewer, down to its gang's minimum."""
+WORKER_SUFFIX: Final = ".worker"
+"""Follows the workload's name in that of an additional pod."""
 WORKER_OF: Final = "ksched.dev/worker-of"
 """Annotation of a pod that was added to grow an elastic job: the job's id in the job table."""
 

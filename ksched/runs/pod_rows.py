@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ksched.objects.scaling import WORKER_OF, WORKER_SUFFIX
 from ksched.tables import PodView
 from ksched.traces.replaying.replay import Arrival, Replay
 
@@ -43,5 +44,10 @@ class PodRowIndex:
             self._by_pod.setdefault((workload, None), self.rows[position])
         self._indexed = len(self.rows)
         row = self._by_pod.get((pod.workload, pod.index))
+        if row is not None:
+            return row
         # The further workers of an elastic job are like its first pod.
-        return self._by_pod.get((pod.workload, None)) if row is None else row
+        workload = pod.workload
+        if WORKER_OF in pod.plain_annotations:
+            workload = workload.rpartition(WORKER_SUFFIX)[0]
+        return self._by_pod.get((workload, None))

@@ -47,6 +47,7 @@ REFUSED_PAIRS = (
     ("schedulers", "topology_policy"),
     ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
+    ("run_time_matrix", "recorded_autoscaler"),
     # A rollout has one set of requests, and so no replicates but seeds.
     *(("rollout", name) for name in ("window", "window_of_replay", "period_of_replay", "separate_period")),
     *(("rollout", name) for name in ("draw_of_trace", "cell_of_trace")),
@@ -1146,8 +1147,8 @@ class ByColumns:
         for name, label in zip(nodes.names, nodes.column("label")):
             assert label == name or name not in ("n0", "n1", "n2"), (name, label)
         if not self.node_local:
-            assert pod.column("label") == pod.job, (pod.job, pod.column("label"))
-            assert list(cycle.running.column("label")) == list(cycle.running.job)
+            assert pod.column("label") == pod.job.partition("-copy")[0], (pod.job, pod.column("label"))
+            assert list(cycle.running.column("label")) == [job.partition("-copy")[0] for job in cycle.running.job]
         return nodes.column("weight") != -pod.column("weight")
 
     def score(self, cycle, pod, nodes):

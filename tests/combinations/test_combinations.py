@@ -53,6 +53,7 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "the workers of an elastic job have its columns": (123, "marginal_gain scaling own_columns"),
     "a gang is placed after an autoscaler has changed the nodes": (3, "gangs karpenter"),
     "a run ends although a descheduler keeps evicting a job and a service": (
         50681,

@@ -21,7 +21,7 @@ from ksched.features.job_policy.lost_pods import LedgerLostPods
 from ksched.framework.jobs.store import Job, JobStore, Successor
 from ksched.framework.plugin_record import PluginRecord
 from ksched.objects import ObjectMeta, Pod
-from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
+from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, WORKER_SUFFIX
 from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
@@ -190,7 +190,7 @@ class _Workers:
     def create(self, job: Job, count: int) -> None:
         like = job.template
         spec = like.info.spec  # as submitted, without the node that the pod has got since
-        workload = f"{like.workload}.worker"
+        workload = f"{like.workload}{WORKER_SUFFIX}"
         if spec.scheduling_group or spec.workload_ref:
             spec = spec.replaced(scheduling_group=None, workload_ref=None)
         labels = {key: like.labels[key] for key in LABELS.values() if key in like.labels}
