@@ -8,8 +8,10 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+import pandas as pd
 import pytest
 
+import ksched
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.simulation import simulate
@@ -34,7 +36,7 @@ def test_a_function_to_read_is_where_the_page_says(name: str, path: str) -> None
 
 @pytest.mark.slow
 def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> None:
-    route = [name for name, _ in FUNCTIONS[:8]]
+    route = [name for name, _ in FUNCTIONS[5:13]]
     spec = make_plan(load_experiment(ROOT / "experiments" / "quickstart" / "experiment.yaml")).selected[0]
     calls: Counter[str] = Counter()
     ahead = list(route)
@@ -56,3 +58,16 @@ def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> 
     assert not ahead
     counts = [*pods.values(), calls["DirectChoice.row"], calls["StateTotals.refresh"]]
     assert min(counts) > 0.6 * len(output.tables["pods"]), (pods, calls)
+
+
+def test_the_jobs_of_a_plain_table_take_the_route_that_the_page_describes() -> None:
+    route = {name for name, _ in FUNCTIONS[:5]}
+    jobs = pd.DataFrame({"job": range(4), "submit": range(4), "run": 100, "cpu": 2})
+    nodes = pd.DataFrame({"name": ["a"], "cpu": 4})
+    called = set()
+    sys.setprofile(lambda frame, event, argument: called.add(frame.f_code.co_qualname))
+    try:
+        ksched.evaluate({"default": {}}, jobs, nodes=nodes, replay={"decisions": "none"}, jobs=1, progress=False)
+    finally:
+        sys.setprofile(None)
+    assert route <= called
