@@ -216,7 +216,7 @@ def _with_readiness(template: Template, pods: list[Pod]) -> list[Pod]:
 def _owned(pod: Pod, owner: Any, labels: Mapping[str, str], position: int, spec: PodSpec) -> Pod:
     """Give a pod to its controller. A quota may select it by the name of its priority class."""
     metadata = pod.metadata.replaced(
-        labels=pod.metadata.labels | labels, owner_references=(controller_reference(owner),)
+        labels={**pod.metadata.labels, **labels}, owner_references=(controller_reference(owner),)
     )
     pod = pod.replaced(metadata=metadata, spec=pod.spec.replaced(priority_class_name=spec.priority_class_name))
     if not isinstance(owner, StatefulSet):

@@ -173,7 +173,8 @@ class _Today:
             spec = _with_resources(self._spec(newest), admitted)
 
         # An operator restores what it owns, with or without the flag ``controller``.
-        owners = () if workload is None else workload.metadata.owner_references
+        references = () if workload is None else workload.metadata.owner_references
+        owners = sorted(references, key=lambda reference: not reference.controller)
         current = _release_of(self._spec(newest))
         replicas = int(self._pods[last].sum())
         return Template(
@@ -182,7 +183,7 @@ class _Today:
             written,
             release=tuple(row for row in owner.pod_rows if _release_of(self._spec(row)) == current),
             replicas=replicas,
-            operator=(workload.metadata.controller or owners[0]).kind if owners else "",
+            operator=owners[0].kind if owners else "",
             injected=injected,
             is_gone=self._is_gone(owner, rows),
             is_unseen=is_unseen,

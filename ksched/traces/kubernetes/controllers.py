@@ -73,7 +73,7 @@ def template_manifests(objects: Sequence[KubeObject]) -> Iterator[Json]:
 
 def _unready_by_workload(objects: Sequence[KubeObject]) -> dict[tuple[str | None, ...], list[str]]:
     """Name each workload's running pods that are not ready. That of a DaemonSet goes by the name of its node."""
-    unready = defaultdict(list)
+    unready: defaultdict[tuple[str | None, ...], list[str]] = defaultdict(list)
     for pod in objects:
         if not isinstance(pod, Pod) or not pod.spec.node_name or (owner := pod.metadata.controller) is None:
             continue

@@ -198,7 +198,7 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         else:
             decision = framework.schedule(pod, cycle)
             if decision.node is not None:
-                return self._table.index[decision.node]
+                return int(self._table.index[decision.node])
             if decision.outcome is Outcome.ERROR or cycle.retry_at is not None:
                 _leave("a plugin returns an error, or calls cycle.retry_after")
             plugins = decision.plugins
