@@ -12,9 +12,8 @@ from ksched.cluster import Cluster
 from ksched.cluster.apiserver.admission.admission import Admission
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.objects import PodSpec, pod_requests
-from ksched.objects.core.limits import LimitRange
-from ksched.objects.kinds import DECLARED
+from ksched.objects import PodSpec, pod_requests, unsimulated  # noqa: F401 - declares LimitRange
+from ksched.objects.core.limits import LIMIT_RANGE, LimitRange
 from ksched.runs.recording.samples import Shape, StateSampler
 from ksched.tables import PodView, SpecInfo, compile_spec
 from ksched.tables.factories import make_node, make_pod, make_table
@@ -62,7 +61,7 @@ def admitted(cluster, spec):
 def test_shared_admission_equals_that_of_each_spec(mixed_trace, has_limit_range):
     cluster = Cluster()
     if has_limit_range:
-        cluster.api.serve(DECLARED[LimitRange])
+        cluster.api.serve(LIMIT_RANGE)
         limits = [{"type": "Container", "min": {"cpu": "1"}, "max": {"cpu": "3"}}]
         meta = {"name": "range", "namespace": "default"}
         cluster.client.create(LimitRange.model_validate({"metadata": meta, "spec": {"limits": limits}}))
@@ -116,6 +115,15 @@ def test_tables_equal_those_without_shortcuts(policy, decisions, monkeypatch):
     assert fast.table("jobs")["wait_s"].any()
     for name in ("pods", "decisions", "plugin_effects"):
         assert fast.results.finished[0].arrow(name).equals(plain.results.finished[0].arrow(name))
+
+
+@pytest.mark.parametrize("plain", ["0", "table-loop"])
+def test_a_pod_with_rare_amounts_may_fill_a_node_exactly(plain, monkeypatch):
+    """Twelve pods run at a time, and four fill a node. Only late ones fit exactly, when the cache is trusted."""
+    monkeypatch.setenv("KSCHED_PLAIN", plain)
+    jobs = jobs_of(300, 10).assign(cpu_milli=[1900] * 250 + [2000] * 50, run=115, memory_mib=range(100, 400))
+    pods = replay("MostAllocated", jobs, replay={"decisions": "none"}).table("pods")
+    assert pods["node"].nunique() == 3
 
 
 def test_one_admission_and_one_cache_entry_serve_all_amounts(monkeypatch):
