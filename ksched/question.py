@@ -175,6 +175,7 @@ class TraceTraits(NamedTuple):
         has_image_sizes: Whether it gives the sizes of its images.
         signals: The names of its signals.
         is_packing: Whether its pods arrive at once and never end, so that even a timed replay lasts no time.
+        is_workflow: Whether its jobs are submitted at once, and some depend on others.
     """
 
     own_metric: str = ""
@@ -191,6 +192,7 @@ class TraceTraits(NamedTuple):
     signals: tuple[str, ...] = ()
     is_packing: bool = False
     has_image_sizes: bool = False
+    is_workflow: bool = False
 
     @property
     def is_running_today(self) -> bool:

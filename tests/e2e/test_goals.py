@@ -12,6 +12,7 @@ pytestmark = pytest.mark.slow
 JOBS = pd.DataFrame({"job": ["first", "small", "urgent"], "submit": [0, 1, 2], "run": [100, 50, 400], "cpu": 4})
 DUE = JOBS.assign(deadline=[1000, 2000, 520])
 BATCH = JOBS.assign(submit=0)
+WORKFLOW = BATCH.assign(after=["", "", "first"])
 NODE = pd.DataFrame({"name": ["a"], "cpu": 4})
 NODES = pd.DataFrame({"name": ["a", "b"], "cpu": 4})
 WITH_SPEEDS = NODES.assign(speed=[1, 2])
@@ -53,6 +54,7 @@ CASES = {
     "price, by delay": (DUE, WITH_WATTS, HOLD.format("price"), SIGNALS, "energy_price", "price-delay"),
     "speeds": (JOBS, WITH_SPEEDS, SCORE.format("nodes.speed(pod)"), (), "job_completion_mean", "mct"),
     "batch": (BATCH, WITH_SPEEDS, ORDER.format("jobs.run_times().min(1)"), (), "makespan", "lp-rounding"),
+    "workflow": (WORKFLOW, WITH_SPEEDS, ORDER.format("jobs.run_times().min(1)"), (), "makespan", "mct"),
     "named": (DUE, WITH_WATTS, BY_DEADLINE, ("--metric", "job_energy"), "job_energy", "PowerAware"),
     "named, in a stream": (JOBS, WITH_SPEEDS, ORDER.format("jobs.id"), ("--metric", "makespan"), "makespan", "mct"),
     "named, no speeds": (JOBS, NODES, BY_FREE_CPU, ("--metric", "makespan"), "makespan", "best-fit"),
@@ -69,6 +71,12 @@ def test_inputs_choose_the_metric_and_the_rival(study, case):
     assert "no job waits" not in summary
     if case == "batch":  # 550 s of work at a total speed of 3 would take 183 s, but `urgent` alone needs 200 s
         assert "The lower bound of makespan is 3.33 min" in summary
+
+
+def test_a_metric_can_be_named_as_the_summary_calls_it(study):
+    summary, metric, _ = study(JOBS, WITH_WATTS, BY_FREE_CPU, *SIGNALS, "--metric", "energy cost")
+    assert "energy cost" in summary
+    assert metric == "energy_price"
 
 
 def test_a_deadline_policy_is_judged_by_its_misses(study):

@@ -204,9 +204,11 @@ def _check_part(metric: str, part: str, parts: Sequence[str] | None, where: str)
 
 
 def spellings(known: Mapping[str, Metric]) -> dict[str, str]:
-    """Map the :func:`plain_name` of each metric's title and name to its name."""
+    """Map the :func:`plain_name` of each metric's term, title and name to its name."""
+    terms = {name: metric.term for name, metric in known.items() if metric.term}
+    by_term = {plain_name(term): name for name, term in terms.items() if "{part}" not in term}
     by_title = {plain_name(metric.title): name for name, metric in known.items()}
-    return by_title | {plain_name(name): name for name in known}
+    return by_term | by_title | {plain_name(name): name for name in known}
 
 
 def plain_name(text: str) -> str:

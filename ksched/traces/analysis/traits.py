@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+import pyarrow.compute as pc
 
 from ksched.common.signals import CARBON, PRICE
 from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, ZONE_LABEL
@@ -39,6 +40,7 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_image_sizes=has_image_sizes(trace),
         signals=signal_names(trace),
         is_packing=is_packing(trace),
+        is_workflow=_is_workflow(trace),
     )
 
 
@@ -64,6 +66,12 @@ def is_packing(trace: Trace) -> bool:
     if valid(pods, "run_us").any() or valid(pods, "t_end").any() or observed_span(trace):
         return False
     return not np.ptp(column(pods, "t_submit")) and not has_pod_usage(trace)
+
+
+def _is_workflow(trace: Trace) -> bool:
+    if not len(pc.list_flatten(trace.workloads["deps"])):
+        return False
+    return not np.ptp(column(trace.workloads, "t_submit"))
 
 
 def _has_zones(trace: Trace) -> bool:

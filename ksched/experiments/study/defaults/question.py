@@ -55,7 +55,8 @@ def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
     if goal is None:
         return None
     metric = goal.metric
-    if goal.batch and facts.get(Fact.AT_ONCE, False):
+    # A replay submits a workflow's jobs one after another, so their JCTs leave out most of its time.
+    if goal.batch and (request.traits.is_workflow or facts.get(Fact.AT_ONCE, False)):
         metric = goal.batch[0]
     elif goal is BY_WATTS and not request.workload.takes_time:
         metric = "power_final"
