@@ -16,6 +16,8 @@ from ksched.traces.jobs.usual_columns import usual_names
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS
 from ksched.traces.rows import Array, Rows
 
+_CELL_HINT = "leave the cell empty if the job cannot run there"
+
 
 class Matrix(NamedTuple):
     """A table whose first column names its rows. ``seconds`` is float64[rows, columns], and NaN where empty."""
@@ -39,6 +41,8 @@ def read_matrix(table: Table, job_headers: Sequence[str], decimal: str | None) -
     usual = usual_names(JOB_COLUMNS, map(column_key, job_headers))
     rows = rows_of(table, usual, called="run times", decimal=decimal)
     keys = list(rows.names)
+    if len(keys) > 1 and not keys[-1] and not any(_texts(rows, "")):  # each line ends with a separator
+        keys.pop()
     if len(keys) < 2:
         hint = "write the jobs in the first column, and add a column of seconds for each node"
         raise InputError("has no column of run times", where=rows.where, hint=hint)
@@ -54,8 +58,12 @@ def read_matrix(table: Table, job_headers: Sequence[str], decimal: str | None) -
     column_names = [rows.names[key] for key in keys[1:]]
     seconds = np.empty((len(rows), len(column_names)))
     for number, name in enumerate(column_names):
-        seconds[:, number] = rows.numbers(name)
-        rows.refuse(seconds[:, number] <= 0, name, "is no run time", "leave the cell empty if the job cannot run there")
+        try:
+            seconds[:, number] = rows.numbers(name)
+        except InputError as error:
+            hint = f"{error.hint}; {_CELL_HINT}" if error.hint else _CELL_HINT
+            raise InputError(error.message, where=error.where, hint=hint) from None
+        rows.refuse(seconds[:, number] <= 0, name, "is no run time", _CELL_HINT)
     return Matrix(rows, corner, row_names, column_names, seconds)
 
 

@@ -114,6 +114,12 @@ def test_a_matrix_is_matched_by_names_and_not_by_order(tmp_path):
     assert proposed.nodes["name"].to_pylist() == ["fast", "slow"]
 
 
+def test_the_lines_of_a_matrix_may_end_with_a_separator(tmp_path):
+    text = "job,fast,slow,\na,10,40,\nb,7.5,,\n"
+    jobs, nodes, matrix = files(tmp_path, jobs="job\na\nb\n", nodes="name\nfast\nslow\n", matrix=text)
+    np.testing.assert_allclose(seconds(from_jobs(jobs, nodes, run_times=matrix)), [[10, 40], [7.5, np.inf]])
+
+
 def test_a_matrix_may_name_the_values_of_columns():
     jobs = {"submit": [0, 1, 2], "cpu": 3 * [1], "kind": ["b", "a", "b"]}
     nodes = {"name": ["x", "y"], "cpu": [4, 4], "type": ["slow", "fast"], "count": [3, 1]}
@@ -134,6 +140,7 @@ def test_a_matrix_may_name_the_values_of_columns():
         ("job,fast,slow\na,10,40\nb,,\n", r"matrix.csv:3: column job: 'b' can run on no node"),
         ("job,fast,slow\na,10,0\nb,1,1\n", r"matrix.csv:2: column slow: '0' is no run time"),
         ("job,fast,slow\na,10,1\nb,1,x\n", r"matrix.csv:3: column slow: 'x' is not a number"),
+        ("job,fast,slow\na,10,inf\nb,1,1\n", r"matrix.csv:2: column slow: 'inf' .*\n.*leave the cell empty"),
         ("job,fast,slow\na,10,1\na,1,1\n", r"matrix.csv:3: column job: 'a' occurs twice"),
         ("job,m1,m2\na,10,1\nb,1,1\n", r"no column of .*nodes.csv has names such as 'm1'"),
     ],
