@@ -213,6 +213,9 @@ class JobRows:
         size = self.n_pods[self.job]
         least = self._number("gang_min", np.where((self.gangs | self.one_per_node) & ~self.is_service, size, 1))
         self.refuse((least < 1) | (least > size), "gang_min", "is not between 1 and the job's number of pods")
+        if "gang_min" in self.taken and ((self._number("gang_min", 0) == 1) & (size > 1)).any():
+            text = "1 makes no gang, so such a job's pods start one by one, and no policy can resize it"
+            self.rows.note(self.taken["gang_min"].column, text)
         return np.asarray(least[self.first])
 
     def changed(self, rows: Array, reason: str, quality: Quality | None = None) -> None:

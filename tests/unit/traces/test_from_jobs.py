@@ -104,6 +104,12 @@ def test_a_column_gives_the_quorum_of_a_gang(tmp_path: Path, gangs: bool, expect
         read(tmp_path, "job,submit,run,pods,gang_min,cpu\na,0,9,4,5,1\n")
 
 
+@pytest.mark.parametrize(("quorum", "is_noted"), [("1", True), ("2", False), ("", False)])
+def test_the_import_says_that_a_quorum_of_one_makes_no_gang(tmp_path: Path, quorum: str, is_noted: bool) -> None:
+    made = read(tmp_path, f"job,submit,run,pods,gang_min,cpu\na,0,9,4,{quorum},1\nb,0,9,1,1,1\n")
+    assert ("1 makes no gang" in str(made.manifest)) == is_noted
+
+
 def test_rows_of_one_job_are_its_pods_and_a_count_stands_for_equal_ones(tmp_path: Path) -> None:
     made = read(tmp_path, "job,task,submit,run,pods,cpu\na,x,0,9,2,1\nb,x,1,9,1,1\na,y,2,9,3,4\n", gangs=True)
     assert pods(made, "workload_id", "index", "cpu_milli") == [
