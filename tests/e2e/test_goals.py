@@ -119,6 +119,8 @@ def test_undone_work_wins_nothing(study, method):
     [
         ("edf", [9, 5, 0], True),
         ("edf", [9, 0, 5], False),
+        ("min-min", [9, 0, 5], True),  # `urgent` goes before the shorter `small`
+        ("min-min", [9, 0, 0], False),
         ("mine.py", [0, 5, 0], True),  # `small` preempts `first`, which is due earlier
         ("mine.py", [0, 0, 5], False),
     ],

@@ -133,7 +133,10 @@ class NodeQueues:
             rows = waiting
         turn_of[rows] = -1
         rows = rows[jobs.pods[rows] == 1]
-        for priority in np.unique(jobs.priority[rows])[::-1].tolist():
+        priorities = np.unique(jobs.priority[rows])
+        if len(priorities) > 1:  # the rule orders only the jobs of one priority
+            plan.planner.was_outranked = True
+        for priority in priorities[::-1].tolist():
             tier = rows[jobs.priority[rows] == priority]
             schedule = self.map_jobs(plan, _new_schedule(plan, jobs, self._timeline, tier), node_of[tier])
             self._timeline = schedule.timeline
