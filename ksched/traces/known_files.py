@@ -97,7 +97,8 @@ _KINDS = (
         "Kubernetes objects, as kubectl prints them",
         r'\A((```|//|#).*\n)*\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)|^(- )?apiVersion: +(?!kubescheduler)'
         r'|\A\s*\{\s*("kind"\s*:\s*"\w*List"|"items"\s*:)|\A\s*(kind: +\w*List$|items:)'
-        r'|\A\s*\{\s*"metadata"\s*:\s*\{\s*"selfLink"',
+        r'|\A\s*\{\s*"metadata"\s*:\s*\{\s*"selfLink"'
+        r"""|\A(\s*+(#.*|---))*+[\s[-]*+\{[^{}]*?\bapiVersion: ++(?!["']?kubescheduler)""",  # YAML in flow style
         f"for nodes and pods, {_convert('kubectl')}",
         ("kubectl", "audit-log", "simkube"),
     ),
