@@ -8,7 +8,7 @@ Upstream: CreateThreeWayMergePatch in apimachinery's pkg/util/strategicpatch.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import cache, partial
 from http import HTTPStatus
 from typing import Any
@@ -18,7 +18,8 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.cluster import Cluster
 from ksched.experiments.inspection.manifests.first_pods import READ_BY_ADMISSION
 from ksched.experiments.inspection.manifests.target import WORKLOADS
-from ksched.objects import KubeObject, Pod, default
+from ksched.objects import KubeObject, Namespace, ObjectMeta, Pod, default
+from ksched.objects.core.configuration import ServiceAccount
 from ksched.objects.kinds import CUSTOM_KINDS, violations
 from ksched.play.file import Step
 from ksched.runs.builder import AssembledCluster, ObjectKey, Patch, raise_refusal
@@ -50,7 +51,16 @@ def apply_step(cluster: AssembledCluster, step: Step, last_applied: dict[ObjectK
         if may_exist and key not in deleted:
             changes[key] = partial(applied, obj, last_applied.get(key))
         last_applied[key] = obj
-    cluster.submit_all(_rules_first(step.apply), patches=changes)
+    cluster.submit_all(_with_accounts(_rules_first(step.apply), changes), patches=changes)
+
+
+def _with_accounts(objects: Sequence[KubeObject], existing: Collection[ObjectKey]) -> Iterator[KubeObject]:
+    """Add the default account of a new namespace that gets bare Pods. These would arrive before its controller acts."""
+    with_pods = {obj.namespace for obj in objects if isinstance(obj, Pod)}
+    for obj in objects:
+        yield obj
+        if isinstance(obj, Namespace) and obj.name in with_pods and (Namespace, obj.key) not in existing:
+            yield ServiceAccount(metadata=ObjectMeta(name="default", namespace=obj.name))
 
 
 def _rules_first(objects: Sequence[KubeObject]) -> list[KubeObject]:

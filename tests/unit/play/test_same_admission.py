@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
+from ksched.experiments.study.loading import is_experiment_file
 from ksched.play.file import read_play
 from ksched.play.player import play
 from tests.unit.traces.test_unapplied_manifests import manifest, workload
@@ -140,6 +141,23 @@ def test_bare_pods_get_defaults_and_quota_in_the_order_of_the_files(tmp_path):
     assert [name for name in ("z", "huge", "x", "a", "b") if explained(paths, name)["refused"]] == ["huge", "a"]
     (warning,) = ksched.load_trace(tmp_path).manifest.warnings
     assert warning.names == ("Pod default/huge", "Pod default/a")
+
+
+def test_a_bare_pod_is_admitted_to_a_new_namespace(tmp_path):
+    pod = bare("a", 100)
+    pod["metadata"]["namespace"] = "team"
+    paths = write(tmp_path, [*NODES, manifest("v1", "Namespace", "team"), pod])
+    assert imported(tmp_path) == played(paths) == {("a", 100): 1}
+
+
+@pytest.mark.parametrize("start", ["", "# web\n---\n"])
+def test_manifests_in_flow_style_are_no_experiment_file(tmp_path, start):
+    path = tmp_path / "all.yaml"
+    path.write_text(start + yaml.safe_dump_all([*NODES, bare("a", 100)], default_flow_style=True))
+    assert not is_experiment_file(path)
+    assert imported(path) == {("a", 100): 1}
+    path.write_text(start + yaml.safe_dump({"axes": {"manifests": NODES}}, default_flow_style=True))
+    assert is_experiment_file(path)
 
 
 def test_suspended_jobs_get_the_quota_and_nodes_of_their_flavors(tmp_path):
