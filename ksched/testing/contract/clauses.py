@@ -65,7 +65,7 @@ class Scenario:
     world: clusters.World
     pods: tuple[PodView, ...]
     usable: bool
-    """Every node has cpu, memory and pod slots, and none is overcommitted."""
+    """Every node has cpu, memory, pod slots and watts, and none is overcommitted. The new pods have run times."""
 
 
 class Subject:
@@ -123,7 +123,11 @@ class Subject:
             usable = seed % 2 == 0
             world = clusters.world(choose, odd=not usable)
             pods = [clusters.pod(choose, f"incoming-{seed}-{i}") for i in range(PODS)]
-            created.append(Scenario(world.usable() if usable else world, tuple(PodView(pod) for pod in pods), usable))
+            if usable:
+                world = world.usable()
+                world.nodes = {name: clusters.with_watts(node) for name, node in world.nodes.items()}
+                pods = [clusters.with_run_time(pod, choose.integer(10, 1000)) for pod in pods]
+            created.append(Scenario(world, tuple(PodView(pod) for pod in pods), usable))
         return tuple(created)
 
     def questions(self) -> Iterator[tuple[Scenario, NodeTable, PodView]]:

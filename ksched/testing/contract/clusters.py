@@ -19,6 +19,7 @@ import numpy as np
 from ksched.common.times import EPOCH
 from ksched.objects import Node, Pod
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
+from ksched.objects.wellknown import ESTIMATED_RUN, POWER_ANNOTATIONS, REQUESTED_RUN
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, Int64Array, StrArray
 from ksched.tables.factories import make_node, make_pod, node_affinity, term
@@ -133,6 +134,19 @@ def node(choose: Chooser, name: str, *, odd: bool = True) -> Node:
         resources={"ephemeral-storage": "20Gi", **resources},
         price=PRICES[len(labels)],
     )
+
+
+def with_watts(plain: Node) -> Node:
+    """Give a node watts, which vary with the number of its labels as its price does."""
+    idle = 20 * len(plain.metadata.labels)
+    watts = {POWER_ANNOTATIONS["idle_watts"]: str(idle), POWER_ANNOTATIONS["max_watts"]: str(3 * idle)}
+    return plain.replaced(metadata=plain.metadata.replaced(annotations=plain.metadata.annotations | watts))
+
+
+def with_run_time(plain: Pod, seconds: int) -> Pod:
+    """Give a pod an estimated and a requested run time."""
+    times = dict.fromkeys((ESTIMATED_RUN, REQUESTED_RUN), str(seconds))
+    return plain.replaced(metadata=plain.metadata.replaced(annotations=plain.metadata.annotations | times))
 
 
 def complete_node() -> Node:

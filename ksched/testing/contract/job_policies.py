@@ -17,7 +17,7 @@ from ksched.objects.node_labels import RACK_LABEL
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.tables.factories import make_pod
-from ksched.testing.contract.clusters import stored_node
+from ksched.testing.contract.clusters import stored_node, with_watts
 from ksched.units import SECOND
 
 _JOBS, _INTERVAL_S, _LIFETIME_S = 14, 50, 425
@@ -39,6 +39,7 @@ def job_decisions(
         )
         for number, domain in enumerate("aab")
     ]
+    nodes = list(map(with_watts, nodes))
     decisions = []
     with closing(build_cluster(ClusterOptions(), replace(base, profiles=(profile,)), nodes)) as cluster:
         kernel, level = cluster.kernel, cluster.scheduler.jobs

@@ -692,3 +692,16 @@ def test_the_mistakes_of_a_first_plugin_come_with_their_remedy(plugin, hint):
     with pytest.raises(InputError) as caught:
         check_plugin(plugin)
     assert hint in str(caught.value)
+
+
+class LeastEnergy(Scores):
+    node_local = False
+    normalizer = MinMaxNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return -nodes.pue * (nodes.max_watts - nodes.idle_watts) * nodes.run_time(pod)
+
+
+@pytest.mark.slow
+def test_a_score_may_read_watts_and_run_times() -> None:
+    check_plugin(LeastEnergy)
