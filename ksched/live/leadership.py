@@ -164,3 +164,7 @@ class SideLoop:
     async def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Await a coroutine that runs there. Cancelling this call cancels it too."""
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, self._loop))
+
+    def run_blocking(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Wait for a coroutine that runs there, from a thread without a loop."""
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result()

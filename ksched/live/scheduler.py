@@ -176,7 +176,8 @@ async def _leading(
             await side.run(leadership.acquire())
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(side.run(leadership.keep()))
-                with watchdog.exiting(f"a standby has to take over the lease {leadership.key}"):
+                consequence = f"a standby has to take over the lease {leadership.key}"
+                with watchdog.exiting(consequence, lambda: side.run_blocking(leadership.release())):
                     yield leadership
         finally:
             await side.run(leadership.release())

@@ -43,6 +43,7 @@ class Watchdog:
         self._warn = warn
         self._consequence: str | None = None
         """Why a blocked loop ends the process; None while it is only reported."""
+        self._before_exit: Callable[[], object] | None = None
         self._beat_at = time.monotonic()
         self._exit_stack = ExitStack()
 
@@ -78,8 +79,12 @@ class Watchdog:
         return f"a call has not returned for {seconds:.0f} s"
 
     @contextmanager
-    def exiting(self, consequence: str) -> Iterator[None]:
-        """End the process with status 1 if the loop is blocked for ``BLOCKED_S``, and give this reason."""
+    def exiting(self, consequence: str, before_exit: Callable[[], object] | None = None) -> Iterator[None]:
+        """End the process with status 1 if the loop is blocked for ``BLOCKED_S``, and give this reason.
+
+        The watchdog's thread calls ``before_exit`` before it ends the process, also after a signal.
+        """
+        self._before_exit = before_exit
         self._beat_at = time.monotonic()
         self._consequence = consequence
         self._set_backstop()
@@ -87,6 +92,7 @@ class Watchdog:
             yield
         finally:
             self._consequence = None
+            self._before_exit = None
 
     def _terminate(self, number: int, frame: FrameType | None) -> None:
         assert self._task is not None
@@ -145,6 +151,8 @@ class Watchdog:
     def _exit(self, outcome: str) -> None:
         try:
             self._report(outcome)
+            if self._before_exit is not None:
+                self._before_exit()
         finally:
             os._exit(1)  # an ordinary exit would wait for the main thread
 

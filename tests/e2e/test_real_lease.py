@@ -39,18 +39,36 @@ def bound(plane) -> int:
     return sum("nodeName" in one["spec"] for one in plane.request("GET", PODS)["items"])
 
 
+def start_scheduler(plane, plugin: str):
+    (plane.folder / "slow.py").write_text(plugin)
+    plugins = {"multiPoint": {"enabled": [{"name": "slow.py:Slow"}]}}
+    profile = plane.folder / "profile.yaml"
+    profile.write_text(yaml.safe_dump({"profiles": [{"schedulerName": NAME, "plugins": plugins}]}))
+    arguments = ["scheduler", "--bind", "--kubeconfig", live.documented_account(plane), "--profile", profile]
+    return live.start_ksched(plane.folder / "ksched.log", *arguments)
+
+
+def test_sigterm_during_a_long_hook_releases_the_lease(control_plane) -> None:
+    plane = control_plane
+    for name in ("n0", "n1"):
+        plane.add_node(name, {"cpu": "64"})
+    plane.request("POST", PODS, pod("p", {"cpu": "1"}))
+    scheduler = start_scheduler(plane, SLOW.replace("time.sleep(2.5)", "print('hangs', flush=True); time.sleep(999)"))
+    try:
+        until(lambda: scheduler.exit_code is not None or "hangs" in scheduler.tail())
+    finally:
+        scheduler.stop(WAIT_S)
+    assert "told to stop" in scheduler.tail()
+    assert not plane.request("GET", f"{LEASES}/{LEASE}")["spec"].get("holderIdentity")
+
+
 def test_backlog_keeps_the_lease_and_a_lost_lease_stops_bindings(control_plane) -> None:
     plane = control_plane
     for name in ("n0", "n1"):
         plane.add_node(name, {"cpu": "64"})
     for number in range(20):
         plane.request("POST", PODS, pod(f"p{number}", {"cpu": f"{100 + number}m"}))
-    (plane.folder / "slow.py").write_text(SLOW)
-    plugins = {"multiPoint": {"enabled": [{"name": "slow.py:Slow"}]}}
-    profile = plane.folder / "profile.yaml"
-    profile.write_text(yaml.safe_dump({"profiles": [{"schedulerName": NAME, "plugins": plugins}]}))
-    arguments = ["scheduler", "--bind", "--kubeconfig", live.documented_account(plane), "--profile", profile]
-    scheduler = live.start_ksched(plane.folder / "ksched.log", *arguments)
+    scheduler = start_scheduler(plane, SLOW)
     try:
         # Seven decisions outlast the renewal deadline and the lease.
         until(lambda: scheduler.exit_code is not None or bound(plane) >= 7)
