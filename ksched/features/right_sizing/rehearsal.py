@@ -137,7 +137,9 @@ class _Rehearsal:
     def _start_time(self, pod: Pod) -> int | None:
         """Return how long a new pod needs to become ready. A member of a StatefulSet keeps its data, and its fault."""
         old = self._predecessor(pod)
-        return None if old is not None and ready_since(old) is None else _START
+        if old is not None and old.spec.node_name and ready_since(old) is None:
+            return None
+        return _START
 
     def _refused(self, pod: Pod, reason: str) -> None:
         self._refusals[_workload_of(pod)] = reason.partition("is forbidden: ")[2] or reason
@@ -223,7 +225,7 @@ class _Rehearsal:
 
     def _why_unfinished(self, number: int) -> Objection:
         pods = sorted(self._pods[number].values(), key=lambda pod: pod.name)
-        pending = [pod for pod in pods if not pod.spec.node_name]
+        pending = [pod for pod in pods if not pod.spec.node_name and pod.metadata.uid not in self._outdated]
         unready = [pod for pod in pods if not _is_ready(pod)]
         cause = ""
         if number in self._refusals:

@@ -38,6 +38,7 @@ from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, RUNNING, TEMPLATE_HASH_LABEL
 from ksched.runs.restored import as_running
 from ksched.traces.kubernetes.controllers import recorded_controllers, unready_pods
+from ksched.traces.kubernetes.daemon_sets import only_on
 from ksched.traces.kubernetes.recorded import Daemon, daemon_pods, daemons, origins_of, recorded_nodes, recorded_objects
 from ksched.traces.replaying.service_identity import ServiceId
 from ksched.traces.replaying.specs import shapes_of
@@ -78,7 +79,7 @@ def model_objects(trace: Trace, patches: Mapping[ServiceId, Sizes]) -> tuple[lis
         if row in service_of:
             variant = row if service_of[row].kind == DaemonSet.KIND else 0
             members[service_of[row]][variant].append(pod)
-        else:
+        elif pod.spec.node_name:  # a pending pod may wait for something that the model lacks
             pods.append(pod)
 
     workloads: list[PatchedWorkload] = []
@@ -99,13 +100,14 @@ def _with_uid(obj: Any) -> Any:
 
 
 def _last_pods(trace: Trace) -> Iterator[tuple[int, Pod]]:
-    """Yield the pods that have a node at the end of a trace, each with its row."""
+    """Yield the running and pending pods at the end of a trace, each with its row."""
     nodes = {node.name: node for node in last_nodes(trace)}
     shapes = shapes_of(trace)
     node_of = recorded_nodes(trace)
+    is_pending = ~valid(trace.pods, "t_start")
     for row in np.flatnonzero(~valid(trace.pods, "t_end") & ~daemon_rows(trace)).tolist():
         origin = origins_of(trace).of(row)
-        if origin is not None and node_of[row] in nodes:
+        if origin is not None and (node_of[row] in nodes or is_pending[row]):
             name = trace.pods["name"][row].as_py() or f"pod-{row}"
             metadata = ObjectMeta(name=name, namespace=origin.namespace, uid=f"pod/{row}", labels=origin.labels)
             spec = shapes.spec(shapes.code.item(row)).replaced(node_name=node_of[row])
@@ -172,6 +174,9 @@ def _new_spec(template: Template, example: Pod) -> PodSpec:
     elif template.written is not None:  # the api-server has merged the present revision into a pod's selectors
         rules = {name: getattr(template.written, name) for name in ("affinity", "topology_spread_constraints")}
         spec = spec.replaced(**rules)
+        if node := template.written.node_name:  # the scheduler stands for the admission by that node's kubelet
+            pin = {"key": "metadata.name", "operator": "In", "values": [node]}
+            spec = PodSpec.model_validate(only_on(spec.to_dict(), pin, "matchFields"))
     return spec.replaced(restart_policy="Always")
 
 
@@ -208,7 +213,9 @@ def _with_readiness(template: Template, pods: list[Pod]) -> list[Pod]:
     else:
         status = template.workload.status
         count = (getattr(status, "replicas", None) or 0) - (getattr(status, "ready_replicas", None) or 0)
-        is_unready = [position < count for position in range(len(pods))]
+        running = [pod.name for pod in pods if pod.spec.node_name]
+        count -= len(pods) - len(running)  # the status counts pending pods too
+        is_unready = [pod.name in running[: max(count, 0)] for pod in pods]
     unready = Pod().status.replaced(phase=RUNNING)
     return [pod.replaced(status=unready) if marked else pod for pod, marked in zip(pods, is_unready, strict=True)]
 

@@ -147,6 +147,31 @@ def test_without_names_the_status_says_how_many_pods_are_unready():
     assert "only 1 of 3" in rehearsed(history, web=200)["web"]
 
 
+@pytest.mark.parametrize(
+    ("kind", "spec", "wanted", "cause"),
+    [
+        ("Deployment", rolling(maxUnavailable=1), 5000, "a new pod found no node"),
+        ("Deployment", NOTHING, 2000, ""),
+        ("StatefulSet", NOTHING, 2000, "0 of 4 pods, since its pod web-3 is not ready"),
+        ("StatefulSet", PARALLEL, 2000, ""),
+    ],
+)
+def test_a_pending_replica_is_part_of_the_rollout(kind, spec, wanted, cause):
+    history = Case(kind, given=6000).history()
+    history.record.controllers[0]["spec"] |= {"replicas": 4, **spec}
+    history.record.controllers[0]["status"] = {"replicas": 4, "readyReplicas": 3}
+    history.pod(f"{kind}/web", container(cpu=6000), node=None)
+    history.record.pods[-1].start = None
+    history.record.pods[-1].measured = ()
+    text = rehearsed(history, web=wanted).get("web", "")
+    assert cause in text and bool(text) == bool(cause)
+
+
+@pytest.mark.parametrize(("wanted", "is_held_back"), [(3000, False), (3001, True)])
+def test_a_template_that_names_its_node_surges_there(wanted, is_held_back):
+    assert bool(Case(nodes="a", given=5000, wanted=wanted, pod_spec={"nodeName": "a"}).rehearsed()) == is_held_back
+
+
 # -- the real controllers ---------------------------------------------------------------------------------------------
 
 PODS = "/api/v1/namespaces/default/pods"
