@@ -110,10 +110,11 @@ class _Rehearsal:
             self._advance(MINUTE)
             self._add_nodes()
 
-        objections = {self._workloads[number].service: self._why_unfinished(number) for number in self._unfinished()}
-        # A stuck rollout may be what keeps the quota from another, which gets a further rehearsal without it.
-        refused = {self._workloads[number].service for number in self._refusals}
-        objections = {service: one for service, one in objections.items() if service not in refused} or objections
+        # A stuck rollout may be what keeps quota or a node from another, which gets a further rehearsal without it.
+        stuck = self._unfinished()
+        stuck = [number for number in stuck if number not in self._refusals] or stuck
+        stuck = [number for number in stuck if self._replaced(number)] or stuck
+        objections = {self._workloads[number].service: self._why_unfinished(number) for number in stuck}
         objections.update(self._losses())
         objections = dict(self._preemptions()) or objections  # the victims' losses are not their own
         self._model.close()

@@ -134,6 +134,14 @@ def test_a_stuck_rollout_does_not_cost_another_its_quota():
     assert rehearsed(history, index=3001, web=200).keys() == {"index"}
 
 
+def test_a_stuck_rollout_does_not_cost_another_the_spare_node():
+    history = History()
+    for node in "ab":
+        history.pod("Deployment/index", container(cpu=3000), node=node)
+        history.pod("Deployment/web", container(cpu=4500), node=node)
+    assert rehearsed(history, index=7000, web=4000).keys() == {"index"}
+
+
 @pytest.mark.parametrize(("priority", "is_held_back"), [(0, True), (-1, False)])
 def test_a_new_pod_must_preempt_no_ordinary_one(priority, is_held_back):
     history = History().pod("Deployment/web", container(cpu=4000), pod_spec=PINNED | {"priority": 10})
