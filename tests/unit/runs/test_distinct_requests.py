@@ -118,11 +118,11 @@ def test_tables_equal_those_without_shortcuts(policy, decisions, monkeypatch):
 
 
 @pytest.mark.parametrize("plain", ["0", "table-loop"])
-def test_a_pod_with_rare_amounts_may_fill_a_node_exactly(plain, monkeypatch):
+def test_a_pod_with_rare_amounts_may_fill_a_node_exactly(plain, monkeypatch, tmp_path):
     """Twelve pods run at a time, and four fill a node. Only late ones fit exactly, when the cache is trusted."""
     monkeypatch.setenv("KSCHED_PLAIN", plain)
     jobs = jobs_of(300, 10).assign(cpu_milli=[1900] * 250 + [2000] * 50, run=115, memory_mib=range(100, 400))
-    pods = replay("MostAllocated", jobs, replay={"decisions": "none"}).table("pods")
+    pods = replay("MostAllocated", jobs, replay={"decisions": "none"}, output=tmp_path).table("pods")
     assert pods["node"].nunique() == 3
 
 
