@@ -12,11 +12,12 @@ import numpy as np
 import pandas as pd
 import pytest
 
-pytest.importorskip("resource", reason="Windows does not report the peak memory in this way")
-REPLAY = """
-import resource, ksched
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads the peak memory from /proc")
+REPLAY = r"""
+import re, ksched
 result = ksched.evaluate({"p": "mct"}, "jobs.csv", nodes="nodes.csv", run_times="times.csv", jobs=1, progress=False)
-print((result.table("jobs")["state"] == "completed").sum(), resource.getrusage(resource.RUSAGE_SELF).ru_maxrss)
+peak_kib = re.search(r"VmHWM:\s*(\d+)", open("/proc/self/status").read())[1]  # getrusage would count the parent
+print((result.table("jobs")["state"] == "completed").sum(), peak_kib)
 """
 
 
@@ -33,5 +34,5 @@ def test_peak_memory(benchmark, tmp_path):
         return subprocess.run([sys.executable, "-c", REPLAY], cwd=tmp_path, check=True, capture_output=True).stdout
 
     completed, peak = map(int, benchmark.pedantic(replay, rounds=1).split())
-    benchmark.extra_info["peak_mib"] = peak >> (20 if sys.platform == "darwin" else 10)
+    benchmark.extra_info["peak_mib"] = peak >> 10
     assert completed == count

@@ -21,6 +21,7 @@ from ksched.features.usage.recorded import Recorded
 from ksched.framework.extensions.requests import Sizes
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import amounts, lasting_containers
+from ksched.tables.arrays import AnyArray
 from ksched.traces.recorded.recorded_sizing import RecordedOwner
 from ksched.traces.trace import Trace
 
@@ -69,22 +70,17 @@ class Evidence:
                     yield from self._rising_memory(template, name, amount)
 
     def _rising_memory(self, template: Template, name: str, request: int) -> Iterator[Objection]:
-        """Object to a cut of memory whose peak and median both rose over the last three quarters of a pod's series.
-
-        The cut is withheld if that pace would take the pod beyond the request within the length of its series.
-        """
+        """Object to a cut of memory that is still rising. Withhold it if that pace would soon exceed the request."""
         recorded = self.series[MEMORY]
         spans = spans_by_container(self._trace, recorded, template.release)[name]
         longest_us = max(span.end_us - span.start_us for span in spans)
         for span in sorted(spans, key=lambda span: -span.peak):
             samples = recorded.values[span.first : span.last + 1]
             # A young pod may still be warming up to the level that older ones have shown.
-            if len(samples) < _MIN_SAMPLES_OF_TREND or 2 * (span.end_us - span.start_us) < longest_us:
+            if 2 * (span.end_us - span.start_us) < longest_us:
                 continue
-            quarters = np.array_split(samples, 4)[1:]
-            levels = np.array([(np.median(quarter), quarter.max()) for quarter in quarters])
-            if (levels[1:] > (1 + _MIN_RISE) * levels[:-1]).all() and quarters[-1].max() == samples.max():
-                expected = levels[-1, 1] + 4 * (levels[-1, 0] - levels[-2, 0])
+            expected = _extrapolated_peak(samples)
+            if expected is not None:
                 text = f"its memory was still rising at {rounded_up(MEMORY, samples.max())}, so its peak is unknown"
                 yield Objection("rising", Effect.WITHHOLD if expected > request else Effect.NOTE, text, name, MEMORY)
                 return
@@ -178,3 +174,18 @@ def _against_cut(name: str, resource: str, amount: int, usage: Observed) -> Iter
     elif usage.at_start >= max(_FAR_MORE * amount, _MIN_START_MILLI):
         text = f"it uses {rounded_up(CPU, usage.at_start)} at its start"
         yield Objection("slow-start", Effect.NOTE, text, name, resource)
+
+
+def _extrapolated_peak(samples: AnyArray) -> float | None:
+    """Return where a rise to the highest sample leads in as much time again; None if there is no such rise.
+
+    A rise is one of both median and peak over the last three quarters of the series, or of its last quarter.
+    """
+    for window in (samples, np.array_split(samples, 4)[-1]):
+        if len(window) < _MIN_SAMPLES_OF_TREND:
+            break
+        quarters = np.array_split(window, 4)[1:]
+        levels = np.array([(np.median(quarter), quarter.max()) for quarter in quarters])
+        if (levels[1:] > (1 + _MIN_RISE) * levels[:-1]).all() and quarters[-1].max() == samples.max():
+            return float(levels[-1, 1] + 4 * (levels[-1, 0] - levels[-2, 0]))
+    return None

@@ -171,6 +171,12 @@ def test_memory_that_still_rises_has_no_known_peak(memory, wanted, effect):
     assert objections.get("rising") == effect
 
 
+def test_a_leak_that_began_late_is_noticed():
+    memory = [100] * 36 + list(range(100, 196, 8))
+    _, objections = decider(web(memory=memory))({MEMORY: 200 * MIB})
+    assert objections["rising"] == "withhold"
+
+
 def test_an_owner_needs_no_controller_flag():
     history = web().template(operator="Database")
     history.record.controllers[0]["metadata"]["ownerReferences"][0]["controller"] = False
