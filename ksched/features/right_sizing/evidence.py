@@ -34,6 +34,7 @@ _MIN_START_MILLI = 250
 """A start is named if it needs this many times the new CPU request, and at least these millicores."""
 _MAX_EARLY_EXCESS = 0.1
 _MIN_RISE = 0.01
+_MIN_LATE_RISE = 0.25
 _MIN_SAMPLES_OF_TREND = 12
 _MIN_SAMPLED_OF_SERVICE = 0.9
 _MIN_SAMPLED_OF_PODS = 0.6
@@ -181,7 +182,12 @@ def _extrapolated_peak(samples: AnyArray) -> float | None:
 
     A rise is one of both median and peak over the last three quarters of the series, or of its last quarter.
     """
-    for window in (samples, np.array_split(samples, 4)[-1]):
+    windows = [samples]
+    late = 3 * len(samples) // 4
+    # The morning of a daily cycle is a late rise too, but ends near the earlier peak.
+    if late and samples.max() > (1 + _MIN_LATE_RISE) * samples[:late].max():
+        windows.append(samples[late:])
+    for window in windows:
         if len(window) < _MIN_SAMPLES_OF_TREND:
             break
         quarters = np.array_split(window, 4)[1:]

@@ -161,6 +161,8 @@ def test_a_quota_that_is_full_at_its_peak_admits_only_cuts():
         (range(100, 196, 2), 200, "withhold"),
         (range(100, 196, 2), 400, "note"),
         ([100] * 24 + list(range(100, 196, 4)), 200, "withhold"),
+        ([100] * 36 + list(range(100, 196, 8)), 200, "withhold"),
+        ([180] + [100] * 35 + list(range(100, 196, 8)), 200, None),
         ([100, 130, 160, 190] * 12, 200, None),
         (list(range(100, 196, 4)) + [196] * 24, 200, None),
         ([199, *range(100, 194, 2)], 200, None),
@@ -169,12 +171,6 @@ def test_a_quota_that_is_full_at_its_peak_admits_only_cuts():
 def test_memory_that_still_rises_has_no_known_peak(memory, wanted, effect):
     _, objections = decider(web(memory=list(memory)))({MEMORY: wanted * MIB})
     assert objections.get("rising") == effect
-
-
-def test_a_leak_that_began_late_is_noticed():
-    memory = [100] * 36 + list(range(100, 196, 8))
-    _, objections = decider(web(memory=memory))({MEMORY: 200 * MIB})
-    assert objections["rising"] == "withhold"
 
 
 def test_an_owner_needs_no_controller_flag():
