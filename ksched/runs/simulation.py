@@ -91,7 +91,7 @@ def simulate(
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
     """Take the fastest way that the run allows. If a plugin reads what that leaves out, start again with more."""
     not_direct = observer = "the kernel's events are logged" if log is not None else None
-    not_looped = "the plugins are profiled" if profile_plugins else None
+    not_looped: str | None = None
     while True:
         with _fresh_setup(spec) as setup:
             not_direct = not_direct or next(full_model_reasons(setup), None)
@@ -102,6 +102,8 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
                         spec, progress, kernel, setup=setup, direct=not_direct is None, may_loop=not_looped is None
                     )
                     not_looped = not_looped or simulation.not_looped
+                    if profile_plugins and not_direct is None and not_looped is None:
+                        raise LeavesTableLoop("the plugins are profiled")
                     is_unobserved = not_direct is not None and observer is None
                     with omitting_refreshes(simulation.cluster) if is_unobserved else nullcontext():
                         output = _complete(simulation, profile_plugins, observer)
