@@ -23,7 +23,7 @@ from ksched.objects.own_cells import column_text as column_text
 from ksched.objects.own_cells import node_cell, object_cell
 from ksched.objects.own_cells import node_column_names as node_column_names
 from ksched.tables.arrays import AnyArray
-from ksched.tables.unknown_names import note, note_column
+from ksched.tables.unknown_names import note_column, note_optional
 
 if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView
@@ -60,7 +60,7 @@ class OwnColumns:
         """Raise PluginError for a column that a pod or all nodes lack, unless others may have it."""
         if subject == "node":
             refuse_column(subject, name, present)
-        note("pod label", name)
+        note_optional("pod label", name)  # ksched's own keys of equal pods read it too
 
 
 _shown = OwnColumns()
