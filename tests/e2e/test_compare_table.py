@@ -48,7 +48,7 @@ def test_comparing_a_table_equals_importing_it_first(cli):
     succeed(cli, "compare", "jobs", *STUDY, "-o", "two")
     assert run_ids("one") == run_ids("two")
     records = {record.kind: record for record in ksched.load_trace("jobs").manifest.import_records()}
-    for kind in ("assumed-units", "no-arrivals", "ignored-columns"):
+    for kind in ("assumed-units", "no-arrivals", "own-columns"):
         assert compared.count(records[kind].note) == imported.count(records[kind].note) == 1
     assert "cpu=xyz" in compared
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -11,12 +12,13 @@ from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.cluster import Cluster
 from ksched.features.columns.trace_columns import TraceColumns
 from ksched.objects import Node
+from ksched.objects.own_cells import node_cell
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
-from ksched.tables.own_columns import node_cells, showing_columns
+from ksched.tables.own_columns import column_array, showing_columns
 from ksched.tables.unknown_names import UnknownNames
-from ksched.traces.own_columns import own_columns, stored_name
+from ksched.traces.own_columns import stored_name
 
 
 class ColumnsFeature(Feature[None]):
@@ -61,9 +63,12 @@ class ColumnsFeature(Feature[None]):
         if self._nodes:
             nodes = [self._nodes[name] for name in sorted(self._nodes)]
             columns = {"node": pa.array([node.name for node in nodes], pa.string())}
-            with self.shown_to_plugins():
-                for header in own_columns(self.setup.trace().nodes):
-                    columns[stored_name(header)] = pa.array(node_cells(nodes, header), from_pandas=True)
+            for header in self._columns.of_nodes:
+                cells = [node_cell(node, header) for node in nodes]  # those of a node group may have none
+                values = column_array(
+                    [math.nan if cell is None else cell for cell in cells], self._columns.node_dtype(header)
+                )
+                columns[stored_name(header)] = pa.array(values, from_pandas=True)
             tables["node_columns"] = pa.table(columns)
         return tables
 
