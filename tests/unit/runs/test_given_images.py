@@ -155,3 +155,16 @@ def test_a_score_reads_the_name_without_a_size(keys):
     jobs = table([0, 1, 2, 3], ["n1:1", "n1:1", "n0:1", "n1:1"], run=50)
     trace = from_jobs(jobs, TWO_NODES, drop_columns="*")
     assert replay(trace, None, ByName, **keys).node.tolist() == ["n1", "n1", "n0", "n1"]
+
+
+class ByImage:
+    name = "ByImage"
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.names == next(iter(pod.images)).partition(":")[0])
+
+
+def test_each_job_keeps_its_image_without_stored_decisions():
+    jobs = table([0, 1, 2], ["n0:1", "n1:1", "n0:1"])
+    result = ksched.evaluate({"p": ByImage}, jobs, nodes=TWO_NODES, replay={"decisions": "none"}, progress=False)
+    assert result.table("pods").sort_values("workload")["node"].tolist() == ["n0", "n1", "n0"]
