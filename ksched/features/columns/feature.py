@@ -8,35 +8,24 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.cluster import Cluster
 from ksched.features.columns.trace_columns import TraceColumns
-from ksched.objects import Node
 from ksched.objects.own_cells import node_cell
-from ksched.runs.feature import Feature, Setup
+from ksched.runs.feature import Setup
 from ksched.runs.recording.recorder import Recorder
+from ksched.runs.recording_feature import RecordingFeature
 from ksched.runs.source import Source
 from ksched.tables.own_columns import column_array, showing_columns
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.own_columns import stored_name
 
 
-class ColumnsFeature(Feature[None]):
+class ColumnsFeature(RecordingFeature):
     """Changes nothing in the cluster, except that served pods carry their cells."""
 
-    @property
-    def is_enabled(self) -> bool:
-        return self.setup.replay is not None
-
-    def needs_full_model(self) -> str | None:
-        return None
-
-    def leaves_table_loop(self) -> str | None:
-        return None
-
     def attach(self, cluster: Cluster) -> None:
+        super().attach(cluster)
         self._columns = TraceColumns(self.setup)
-        self._nodes: dict[str, Node] = {}
 
     def transform(self, source: Source) -> Source:
         if source.replay is None or not self._columns.of_jobs:
@@ -51,17 +40,13 @@ class ColumnsFeature(Feature[None]):
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         if self._columns.of_nodes:
-            cluster.api.observe(Node, self._node_changed)
-
-    def _node_changed(self, event: WatchEvent) -> None:
-        self._nodes[event.object.name] = event.object
+            self.observe_nodes(cluster)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         tables = {}
         if self._columns.of_jobs:
             tables["job_columns"] = self._columns.job_table()
-        if self._nodes:
-            nodes = [self._nodes[name] for name in sorted(self._nodes)]
+        if nodes := self.observed_nodes():
             columns = {"node": pa.array([node.name for node in nodes], pa.string())}
             for header in self._columns.of_nodes:
                 cells = [node_cell(node, header) for node in nodes]  # those of a node group may have none

@@ -6,47 +6,31 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.cluster import Cluster
 from ksched.common.signals import CARBON, PRICE, signals_of
 from ksched.objects import Node
 from ksched.objects.node_power import annotated_pue, annotated_watts
-from ksched.runs.feature import Feature, Setup
+from ksched.runs.feature import Setup
 from ksched.runs.recording.recorder import Recorder
+from ksched.runs.recording_feature import RecordingFeature
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.analysis.traits import has_power_data, is_packing
 from ksched.traces.signals.coverage import replayed_signals, require_series, require_span, series_key
 from ksched.traces.times import first_submission, start_unix_us
 
 
-class EnergyFeature(Feature[None]):
+class EnergyFeature(RecordingFeature):
     """Changes nothing in the cluster."""
-
-    @property
-    def is_enabled(self) -> bool:
-        return self.setup.replay is not None
-
-    def needs_full_model(self) -> str | None:
-        return None
-
-    def leaves_table_loop(self) -> str | None:
-        return None
-
-    def attach(self, cluster: Cluster) -> None:
-        self._nodes: dict[str, Node] = {}
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         if has_power_data(self.setup.trace()):
-            cluster.api.observe(Node, self._node_changed)
-
-    def _node_changed(self, event: WatchEvent) -> None:
-        self._nodes[event.object.name] = event.object
+            self.observe_nodes(cluster)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         trace = self.setup.trace()
         tables = {}
-        if self._nodes:
-            tables["node_power"] = self._node_table([self._nodes[name] for name in sorted(self._nodes)])
+        if nodes := self.observed_nodes():
+            tables["node_power"] = self._node_table(nodes)
         if trace.table("signals") is not None:
             duration_us = end_ns // 1000 if self.setup.is_timed else 0
             require_span(trace, first_submission(trace) + duration_us, is_over=True)
