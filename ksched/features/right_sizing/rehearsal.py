@@ -177,7 +177,9 @@ class _Rehearsal:
 
     def _add_nodes(self) -> None:
         """Add a node for each pending pod that one on offer can take, as an autoscaler without limits would."""
-        for number in self._unfinished() if self._on_offer else ():
+        if not self._on_offer:
+            return
+        for number in self._unfinished():
             if self._workloads[number].service.kind == DaemonSet.KIND:  # its pods are tied to their nodes
                 continue
             for name in list(self._pods[number]):

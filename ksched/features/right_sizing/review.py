@@ -133,9 +133,11 @@ def _screen(advice: Sequence[Advice], trials: Sequence[Trial]) -> bool:
 
 def _hold_back_failed_rollouts(advice: Sequence[Advice], replay: Run) -> bool:
     """Take over what a ``replay`` of exactly these patches has found in their rehearsal. Return whether it failed."""
+    if not replay.counts.get("requests"):
+        return False
     by_service = {own.service: own for own in advice}
     has_failed = False
-    for replayed in read_advice(replay) if replay.counts.get("requests") else ():
+    for replayed in read_advice(replay):
         for objection in replayed.objections:
             if objection.kind in (UNFINISHED_ROLLOUT, LOST_REPLICAS) and replayed.service in by_service:
                 by_service[replayed.service].objections.append(objection)

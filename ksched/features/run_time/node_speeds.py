@@ -73,7 +73,7 @@ def _matrix_column(node: Node) -> int:
 
 
 class _Answers(NamedTuple):
-    """What the models that are asked node by node have said about a pod."""
+    """A pod's speed and added seconds on each node, from the models that are called node by node."""
 
     speeds: FloatArray
     added_seconds: FloatArray

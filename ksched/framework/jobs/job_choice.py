@@ -35,7 +35,7 @@ class Choice(NamedTuple):
     rows: IntArray
     actions_per_job: int = 1
     rejected: Sequence[int] = ()
-    """The rows that were said to fit, but that the filters allow on no node."""
+    """The rows whose resources fit, but which the filters allow on no node."""
 
     def row_of(self, action: int) -> int:
         """Return the row of the job that an action starts."""
