@@ -98,7 +98,7 @@ class Goal(NamedTuple):
 
     Attributes:
         input: Its name in a run's fact ``inputs_read``.
-        noun: The same in a sentence.
+        noun: The input's name in a sentence.
         metric: The primary metric.
         rival: The built-in policy with the same goal.
         delaying_rival: The one for a policy that chooses when jobs run, if that is another.

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import inspect
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, get_args, get_type_hints
 
 import typer
-from markup import markdown_table, plain_docstring
+from markup import Row, find_repeated, markdown_table, plain_docstring
 from typer.models import ArgumentInfo, OptionInfo
 
 from ksched.cli.app import COMMANDS_BY_TASK, app
@@ -30,22 +30,49 @@ def command_line() -> str:
     parts += ["## Common options", "Each command below lists those that it takes."]
     parts.append(markdown_table(["option", "default", "meaning"], common))
     commands = dict(_commands(app, "ksched"))
+    printed: dict[str, Sequence[Row]] = {}
     for name, function in commands.items():
         parts += [f"## `{name}`", f"```text\n{_usage(name, function)}\n```", plain_docstring(function.__doc__ or "")]
         rows = [row for _, row in _parameters(function)]
         sources = {"[Common options](#common-options)": common}
         if other := _BORROWS_FROM.get(name):
-            link = f"Options of [`{other}`](#{other.replace(' ', '-')})"
-            sources[link] = [row for _, row in _parameters(commands[other])]
+            sources[f"Options of {_link(other)}"] = [row for _, row in _parameters(commands[other])]
         references = []
         for link, described in sources.items():
-            if shared := [row[0] for row in rows if row in described]:
-                references.append(f"{link}: {'; '.join(shared)}.")
+            if shared := [row for row in rows if row in described]:
+                references.append(f"{link}: {_option_names(shared, described)}.")
             rows = [row for row in rows if row not in described]
+        link, repeated = find_repeated(rows, printed)
+        if repeated:
+            references.append(f"As in {link}: {_option_names(repeated, printed[link])}.")
+        rows = [row for row in rows if row not in repeated]
+        # A command's arguments always stay in its own table.
+        printed[_link(name)] = [row for row in rows if row[0].startswith("`-")]
         if rows:
             parts.append(markdown_table(["argument or option", "default", "meaning"], rows))
         parts += references
     return "\n\n".join(filter(None, parts))
+
+
+def _option_names(options: Sequence[Row], described: Sequence[Row]) -> str:
+    """List options by their flags. The value follows only if several options in ``described`` have those flags."""
+    counts = Counter(_flags(row) for row in described)
+    names = []
+    for row in options:
+        if counts[_flags(row)] == 1:
+            names.append(f"`{_flags(row)}`")
+        else:
+            names.append(row[0])
+    return "; ".join(names)
+
+
+def _flags(option: Row) -> str:
+    """Return how an option is written, without its value."""
+    return " ".join(word for word in option[0].strip("`").split() if word.startswith("-"))
+
+
+def _link(command: str) -> str:
+    return f"[`{command}`](#{command.replace(' ', '-')})"
 
 
 def _common_options() -> list[tuple[str, str, str]]:

@@ -21,7 +21,8 @@ from ksched.framework.configure.registry import points_of
 
 _INTRODUCTION = """# Policy gallery
 
-The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Copy the last column into a `policy` of
+The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Each name links to what the policy
+does, and to its arguments. Copy the last column into a `policy` of
 an [experiment file](experiment-file.md). The directory under *measured in* has an experiment with the policy and
 its results. Claims are those of the cited source. *Lines* counts lines of code.
 
@@ -54,7 +55,7 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     own = folders.pop(THE_SCHEDULER)
     parts = [_INTRODUCTION, "## Benchmark scores", *_scores_of_suite_4(), *_scores_of_suite_3(), *_scores_of_suite_2()]
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
-        header = ["policy", "idea", "source", "claim", "measured in", "lines", "configuration"]
+        header = ["policy", "source", "claim", "measured in", "lines", "configuration"]
         parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
     parts += [
         "## In-tree kube-scheduler plugins",
@@ -125,7 +126,6 @@ def _policies(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
         named = f"`{{{usage(name, cls, said)}}}`"
         yield (
             f"[**{name}**](plugins.md#{name.lower()})",
-            said.idea,
             said.source,
             said.claimed,
             said.measured,

@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 _CODE = re.compile(r"(`[^`]+`)")
+_MIN_REPEATED_WORDS = 12
+"""Fewer words are easier to read again than to look up."""
+
+Row = Sequence[str]
+"""A name, followed by the cells that describe it."""
 
 
 def markdown_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -17,14 +22,38 @@ def markdown_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def join_equal_rows(rows: Iterable[Sequence[str]]) -> list[list[str]]:
-    """Join adjacent rows that differ only in their first cell, a name, and have a meaning in their last."""
+    """Join adjacent rows that differ only in their first cell, a name, and have a meaning in their last or a link."""
     joined: list[list[str]] = []
     for name, *cells in rows:
-        if cells[-1] and joined and joined[-1][1:] == cells:
+        is_described = bool(cells[-1]) or "](#" in cells[0]
+        if is_described and joined and joined[-1][1:] == cells:
             joined[-1][0] += f", {name}"
         else:
             joined.append([name, *cells])
     return joined
+
+
+def find_repeated(rows: Sequence[Row], printed: Mapping[str, Sequence[Row]]) -> tuple[str, list[Row]]:
+    """Return the link of the earlier table that has the most words of ``rows``, and the rows that it has.
+
+    Both are empty if no table in ``printed`` has enough of them to be worth a link.
+    """
+    best_link = ""
+    best_rows: list[Row] = []
+    best_words = _MIN_REPEATED_WORDS - 1
+    for link, earlier in printed.items():
+        shared = [row for row in rows if row in earlier]
+        words = sum(len(" ".join(row).split()) for row in shared)
+        if words > best_words:
+            best_link = link
+            best_rows = shared
+            best_words = words
+    return best_link, best_rows
+
+
+def anchor(heading: str) -> str:
+    """The anchor that GitHub and the site both give a heading."""
+    return re.sub(r"[^\w\s-]", "", heading).strip().lower().replace(" ", "-")
 
 
 def cell(text: str) -> str:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
 import yaml
-from markup import join_equal_rows, markdown_table, plain_docstring
+from markup import anchor, find_repeated, join_equal_rows, markdown_table, plain_docstring
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined, to_jsonable_python
@@ -26,7 +26,6 @@ from ksched_plugins.descheduler.selection import Names
 
 _DELAY = "[delay](delays.md)"
 _DURATION = "duration"
-_MIN_SHARED_KEYS = 4
 _AXIS_TYPES = {"policy": "string or mapping", "trace": "string or mapping", "cluster": "mapping", "seed": "integer"}
 _UNITS = {"h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _WORDS: dict[Any, str] = {
@@ -104,16 +103,23 @@ def keys_page(title: str, introduction: str, model: type[BaseModel]) -> str:
 
 
 def key_tables(
-    model: type[BaseModel], *, level: int = 2, owner: str = "", links: Mapping[type[BaseModel], str] | None = None
+    model: type[BaseModel],
+    *,
+    level: int = 2,
+    owner: str = "",
+    links: Mapping[type[BaseModel], str] | None = None,
+    printed: dict[str, list[list[str]]] | None = None,
 ) -> str:
     """Render the tables alone, with headings of ``level`` that begin with ``owner``.
 
-    The models in ``links`` are documented elsewhere, and get no table here.
+    The models in ``links`` are documented elsewhere, and get no table here. ``printed`` has the page's earlier
+    tables by their links, and receives the new ones.
     """
     elsewhere = dict(links or {})
     targets = section_links(model, owner) | elsewhere
     headings = _headings(model, owner)
-    printed: dict[str, list[list[str]]] = {}
+    if printed is None:
+        printed = {}
     parts = []
     for section in sections(model):
         if section.model in elsewhere:
@@ -125,12 +131,14 @@ def key_tables(
         parts += [plain_docstring(text), _table(rows, printed)]
         if section.path:
             printed[targets[section.model]] = rows
+        elif owner:
+            printed[f"[{owner}](#{anchor(owner)})"] = rows
     return "\n\n".join(filter(None, parts))
 
 
 def section_links(model: type[BaseModel], owner: str = "", page: str = "") -> dict[type[BaseModel], str]:
     """Return a link to the table of each model within ``model``."""
-    return {inner: f"[{heading}]({page}#{_anchor(heading)})" for inner, heading in _headings(model, owner).items()}
+    return {inner: f"[{heading}]({page}#{anchor(heading)})" for inner, heading in _headings(model, owner).items()}
 
 
 def _headings(model: type[BaseModel], owner: str) -> dict[type[BaseModel], str]:
@@ -154,15 +162,16 @@ def _table(rows: list[list[str]], printed: Mapping[str, list[list[str]]]) -> str
     if not rows:
         return ""
     header = ["key", "type", "default", "meaning"]
-    for link, earlier in printed.items():
-        if rows == earlier:
-            return f"It has the keys of {link}."
-    for link, earlier in printed.items():
-        shared = [row[0] for row in rows if row in earlier]
-        own = [row for row in rows if row not in earlier]
-        if own and len(shared) >= _MIN_SHARED_KEYS:
-            return f"It shares {', '.join(shared)} with {link}, and adds:\n\n{markdown_table(header, own)}"
-    return markdown_table(header, rows)
+    link, shared = find_repeated(rows, printed)
+    if shared and rows == printed[link]:
+        return f"It has the keys of {link}."
+    if not shared:
+        return markdown_table(header, rows)
+    reference = f"It shares {', '.join(row[0] for row in shared)} with {link}"
+    own = [row for row in rows if row not in shared]
+    if not own:
+        return f"{reference}."
+    return f"{reference}, and adds:\n\n{markdown_table(header, own)}"
 
 
 def _rows(section: Section, meanings: dict[str, str], links: Mapping[type[BaseModel], str]) -> list[list[str]]:
@@ -172,7 +181,7 @@ def _rows(section: Section, meanings: dict[str, str], links: Mapping[type[BaseMo
         meaning = plain_docstring(field.description or meanings.get(key) or meanings.get(name, ""))
         kind = _axis_type(key) if field.annotation is Any else _type(field)
         nested = [links[inner] for inner, _ in _models(field.annotation)]
-        if meaning and len(nested) == 1:
+        if len(nested) == 1:
             _, _, target = nested[0].rpartition("]")
             kind = f"[{kind}]{target}"
         elif nested:
@@ -183,11 +192,6 @@ def _rows(section: Section, meanings: dict[str, str], links: Mapping[type[BaseMo
 
 def _key(name: str, field: FieldInfo) -> str:
     return field.validation_alias if isinstance(field.validation_alias, str) else field.alias or name
-
-
-def _anchor(heading: str) -> str:
-    """The anchor that GitHub and the site both give a heading."""
-    return re.sub(r"[^\w\s-]", "", heading).strip().lower().replace(" ", "-")
 
 
 @cache

@@ -9,19 +9,21 @@ import inspect
 import pkgutil
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import Enum
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 import griffe
-from markup import markdown_table, plain_docstring
+from markup import Row, find_repeated, markdown_table, plain_docstring
 from model_keys import said
 
 OUTLINES = sorted(Path(__file__).with_name("api").glob("*.md.in"))
 _ENTRY = re.compile(r"^::: (\S+)\n+", re.MULTILINE)
 _SECTION = re.compile(r"^(Args|Attributes|Returns|Yields|Raises|Warns|Examples?):\n((?:(?:    .*)?\n)+)", re.MULTILINE)
+_ARGUMENTS = re.compile(r"^\*\*Args:\*\*\n\n((?:.+\n)+)", re.MULTILINE)
+_ARGUMENT = re.compile(r"^- (`\S+`): (.*(?:\n .*)*)", re.MULTILINE)
 _WIDTH = 100
 _KEY_PAGES = {
     "EtcdConfig": "cluster-options.md#etcd",
@@ -44,7 +46,29 @@ def page_by_name() -> dict[str, str]:
 def api_pages() -> dict[str, str]:
     """Return the text of every page by file name."""
     outlines = {path.stem: _with_contents(path.read_text("utf-8")) for path in OUTLINES}
-    return {page: _ENTRY.sub(lambda match: _entry(match[1]), outline) for page, outline in outlines.items()}
+    return {page: _page(outline) for page, outline in outlines.items()}
+
+
+def _page(outline: str) -> str:
+    printed: dict[str, Sequence[Row]] = {}
+    return _ENTRY.sub(lambda match: _link_repeated_arguments(match[1], _entry(match[1]), printed), outline)
+
+
+def _link_repeated_arguments(name: str, entry: str, printed: dict[str, Sequence[Row]]) -> str:
+    """Replace the arguments that an earlier entry describes in the same words by a link, and add the rest to
+    ``printed``."""
+    section = _ARGUMENTS.search(entry)
+    if section is None:
+        return entry
+    arguments = _ARGUMENT.findall(section[1])
+    link, repeated = find_repeated(arguments, printed)
+    own = [argument for argument in arguments if argument not in repeated]
+    printed[_link(name)] = own
+    if not repeated:
+        return entry
+    items = [f"- {argument}: {meaning}\n" for argument, meaning in own]
+    items.append(f"- {', '.join(row[0] for row in repeated)}: As in {link}.\n")
+    return entry.replace(section[1], "".join(items), 1)
 
 
 def _with_contents(outline: str) -> str:

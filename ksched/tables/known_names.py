@@ -88,7 +88,7 @@ class KnownNames:
         self.kept_columns: dict[str, Collection[str]] = {}
         """The headers of the own columns, by "node" or "pod"."""
         self.dropped_columns: dict[str, Collection[str]] = {}
-        """Likewise, those that the import left out."""
+        """The headers of the columns that the import left out, by "node" or "pod"."""
         self._requested: set[str] = set()
         self._preferences: list[NodeSelectorRequirement] = []
         self._labels = table.labels

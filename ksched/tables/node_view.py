@@ -370,7 +370,8 @@ class NodeView:
 
     @property
     def max_watts(self) -> FloatArray:
-        """The power at full load, likewise from ``ksched.dev/max-watts``, float64[n]."""
+        """The power at full load, from the node table or the annotation ``ksched.dev/max-watts``, float64[n]; NaN
+        where unknown."""
         return _noted_watts(self._max_watts)
 
     pue = NodeField(

@@ -68,7 +68,9 @@ class EnergyOptions(Options):
         1.0, ge=1, description="power usage effectiveness (PUE): facility over machine power; replaces the nodes' own"
     )
     price: Rate = Field(None, description="price per kWh: a number, or 24 for the hours of the day; replaces a signal")
-    carbon: Rate = Field(None, description="grams of CO2 per kWh, likewise")
+    carbon: Rate = Field(
+        None, description="grams of CO2 per kWh: a number, or 24 for the hours of the day; replaces a signal"
+    )
 
     @model_validator(mode="before")
     @classmethod

@@ -4,7 +4,7 @@ recorded:
     columns:
       node: [string, "Name."]
       idle_watts: [number, "Its power when idle; null if unknown.", W]
-      max_watts: [number, "Its power at full load.", W]
+      max_watts: [number, "Its power at full load; null if unknown.", W]
       pue: [number, "Power usage effectiveness; 1 if unknown."]
       carbon_key: [string, "The `key` of its series of carbon intensity in `signals`."]
       price_key: [string, "The `key` of its series of prices."]

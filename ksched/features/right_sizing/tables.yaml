@@ -33,5 +33,5 @@ recorded:
       wanted_memory_b: [integer, "The recommended memory request before it was withheld, or refused by admission.", bytes]
       admissible_alone: [string, "The resources whose changes LimitRanges and quotas admit even if the other resource stays."]
       unchecked: [string, "JSON list of the workload's settings that the trace lacks, such as rollout strategies."]
-      capacity_cpu_milli: [integer, "The allocatable CPU of the last nodes. The patches are ordered by their shares of it, and of the next.", millicores]
+      capacity_cpu_milli: [integer, "The allocatable CPU of the last nodes. The patches are ordered by their shares of it and of `capacity_memory_b`.", millicores]
       capacity_memory_b: [integer, "The allocatable memory of the last nodes.", bytes]

@@ -67,7 +67,7 @@ class JobChooser:
     | key | shape | value |
     |---|---|---|
     | `job:COLUMN` | [window] | an own column of the job table; `job:type=web` is 1 where it has that value |
-    | `node:COLUMN` | [node_slots] | a column of the node table, likewise |
+    | `node:COLUMN` | [node_slots] | a column of the node table; `node:zone=a` is 1 where it has that value |
     | `signal:NAME` | [node_slots] | the present value of a signal, such as `carbon` |
     | `run_times` | [window, node_slots] | the estimated seconds that each job needs on each node |
     | `busy_s` | [node_slots] | the estimated seconds until a node's last job ends, at most 30 days |

@@ -22,7 +22,7 @@ class JobSpeeds:
 
     Attributes:
         speeds: float64[slots, nodes]; 0 where a job cannot run.
-        added_s: Likewise.
+        added_s: The seconds that a model adds to a job's start on each node, float64[slots, nodes].
     """
 
     def __init__(self, table: NodeTable) -> None:

@@ -44,7 +44,7 @@ class Samples:
         rows: Their places in the file and the notes on it, without any cell.
         time: The distinct cells of the time, and each row's.
         times_us: Unix or relative time, by distinct cell.
-        repeated_us: Likewise for its second occurrence, which differs when daylight saving ends.
+        repeated_us: The time of each distinct cell's second occurrence, which differs when daylight saving ends.
         places: The columns that may name a node or a zone, by header.
         values: The columns of numbers by header, with NaN for an empty cell.
         ignored: The headers of all other columns.
