@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar, cast
 from weakref import WeakValueDictionary
 
@@ -26,7 +26,13 @@ class Memo(dict[K, V]):
     def __setitem__(self, key: K, value: V) -> None:
         if len(self) >= _LIMIT:
             self.clear()
-        super().__setitem__(key, value)
+        dict.__setitem__(self, key, value)  # faster than super()
+
+    def store(self, keys: Sequence[K], values: Iterable[V]) -> None:
+        """Store several results."""
+        if len(self) + len(keys) > _LIMIT:
+            self.clear()
+        self.update(zip(keys, values, strict=True))
 
     def each(self, keys: Sequence[K], compute: Callable[[K], V]) -> list[V]:
         """Return the result (never None) for each key, computing missing ones once."""

@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import repeat
 from typing import NamedTuple, Protocol, TypeVar
 
 import numpy as np
@@ -87,7 +88,7 @@ class _Contribution:
 
     held: list[int]
     """Its part of the first rows of the table's ``held``."""
-    amounts: list[tuple[int, int]]
+    amounts: Sequence[tuple[int, int]]
     """The same as (row, amount), without zeros."""
     step: int
     """The same as a difference of resource states."""
@@ -712,6 +713,22 @@ class NodeTable:
         else:  # no column chooses its pods by their amounts
             columns = self._contribution(info.template).columns
         return _Contribution(held, amounts, packed(held), info.priority, columns)
+
+    def prepare(self, template: SpecInfo, infos: Sequence[SpecInfo], requests: Mapping[str, Int64Array]) -> None:
+        """Compute at once what pods of a ``template`` will add to their nodes. ``requests`` has a value per spec."""
+        shared = self._contribution(template)
+        held = np.tile(shared.held, (len(infos), 1))
+        for resource, amounts in requests.items():
+            held[:, NONZERO_ROWS + self.resource_row(resource)] = amounts
+            if resource in (CPU, MEMORY):
+                held[:, (CPU, MEMORY).index(resource)] = amounts
+
+        rows = np.flatnonzero(held.any(axis=0)).tolist()
+        pairs = zip(*(zip(repeat(row), held[:, row].tolist()) for row in rows), strict=True)
+        steps = packed(held.T.astype(object)).tolist()
+        priority = repeat(shared.priority)
+        contributions = map(_Contribution, held.tolist(), pairs, steps, priority, repeat(shared.columns))
+        self._contributions.store(infos, contributions)
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:
         """Return the total contribution of each group of pods, in the form that :meth:`shift` takes."""

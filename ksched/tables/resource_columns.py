@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import Any
 
 import numpy as np
 
@@ -59,8 +60,11 @@ class ResourceColumns(NodeTableColumn):
         self.states.delete_row(row)
 
 
-def packed(held: Iterable[int]) -> int:
-    """Return what a pod adds to a state, given its contribution to the rows of ``NodeTable.held``."""
+def packed(held: Iterable[Any]) -> Any:
+    """Return what a pod adds to a state, given its contribution to the rows of ``NodeTable.held``.
+
+    For several pods, pass an array of Python integers for each row.
+    """
     state = 0
     shift = 0
     for amount in held:

@@ -11,6 +11,7 @@ import yaml
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs import drivers
+from ksched.runs.direct.loop import table_jobs
 
 from .paths import differences, run
 
@@ -207,6 +208,7 @@ def few_samples():
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(18), pytest.param(range(18, 150), marks=pytest.mark.release)], ids=str)
 def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path, monkeypatch):
+    monkeypatch.setattr(table_jobs, "_PODS_AT_ONCE", 7)  # so that shapes recur in later blocks
     reasons = []
     longest_wait_s = 0
     for seed in seeds:

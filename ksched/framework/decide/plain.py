@@ -34,6 +34,7 @@ from ksched.framework.decide.evaluation import (
 )
 from ksched.framework.decide.invoke import check_bounds, raw_scores
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.normalizers import BestOnlyNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView
@@ -173,6 +174,8 @@ def _points(plugin: PluginRecord, nodes: NodeView, raw: AnyArray, scores: AnyArr
     normalizer = plugin.normalizer
     if normalizer is not None:
         scores = normalizer.apply(raw, normalizer.inputs(raw))
+    if type(normalizer) is BestOnlyNormalizer and scores.dtype.kind == "i":  # 0 or 100; NaN would have left floats
+        return scores
     check_bounds(plugin, scores, raw, nodes)
     return scores.astype(np.int64, copy=False)
 

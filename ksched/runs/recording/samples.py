@@ -248,7 +248,9 @@ class _ShapeColumns:
         """
         lacking = free[:, :, None] < self._amounts[: len(free), None, :]
         unfit: npt.NDArray[np.bool_] = np.logical_or.reduce(lacking)
-        unfit |= self._devices_unfit(devices_free, models).take(self._demand_of, axis=1)
+        lacks_devices = self._devices_unfit(devices_free, models)
+        if lacks_devices.any():
+            unfit |= lacks_devices.take(self._demand_of, axis=1)
         return unfit.astype(np.float64)
 
     def _devices_unfit(self, devices_free: Ints, models: npt.NDArray[np.int32]) -> npt.NDArray[np.bool_]:

@@ -2,6 +2,8 @@
 
 from random import Random
 
+import numpy as np
+
 from ksched.tables import PodView
 from ksched.tables.factories import make_node, make_pod, make_table
 
@@ -28,3 +30,19 @@ def test_nodes_have_equal_keys_exactly_if_they_lack_the_same():
             for row in range(table.n)
         ]
         assert len(set(keys)) == len(set(lacking)) == len(set(zip(keys, lacking, strict=True)))
+
+
+def test_pods_that_were_prepared_together_hold_their_own_requests():
+    template = PodView(make_pod("example", cpu=1, memory=5)).info
+    requests = {"cpu": np.array([250, 3000]), "memory": np.array([1 << 61, 7])}
+    infos = [PodView(make_pod("p", cpu="250m", memory=1 << 61)).info, PodView(make_pod("p", cpu=3, memory=7)).info]
+    prepared, plain = (make_table([make_node("a"), make_node("b")]) for _ in range(2))
+
+    prepared.prepare(template, infos, requests)
+    for table in (prepared, plain):
+        for node, info in zip("ab", infos, strict=True):
+            table.add_pod(PodView(make_pod(node).replaced(spec=info.spec)), node)
+
+    assert prepared.nonzero[:, :2].tolist() == [[250, 3000], [1 << 61, 7]]
+    assert prepared.held.tolist() == plain.held.tolist()
+    assert prepared.states.by_row == plain.states.by_row

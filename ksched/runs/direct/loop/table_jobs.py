@@ -6,6 +6,7 @@ annotations and objects are built only if a plugin reads them.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -34,6 +35,7 @@ from ksched.traces.replaying.specs import shapes_of
 if TYPE_CHECKING:
     from ksched.runs.direct.cluster import DirectCluster
 
+_PODS_AT_ONCE = 512
 _BLOCK = 64
 """Arrivals that are built at once if plugins read those of most jobs."""
 
@@ -65,24 +67,28 @@ class TableJobs:
         self._shapes = shapes_of(cluster.setup.trace())
         self._shape = self._shapes.code[plain.rows]
         self._infos: Memo[int, SpecInfo] = Memo()
-        self._tie_breaks = np.array(first_tie_breaks(cluster.seed, plain.names, [(0,)] * len(self)), dtype=np.uint64)
+        self.tie_breaks = np.array(first_tie_breaks(cluster.seed, plain.names, [(0,)] * len(self)), dtype=np.uint64)
         self._keys: list[str] = []
         self._arrivals: dict[int, Arrival] = {}
         self._arrivals_read = 0
 
-        _, firsts, self._template = np.unique(
-            self._shapes.template[self._shape], return_index=True, return_inverse=True
-        )
+        used, firsts = np.unique(self._shapes.template[self._shape], return_index=True)
+        self._template_of_shape = used.searchsorted(self._shapes.template)
+        self._template = self._template_of_shape[self._shape]
         self._allowed = np.zeros((len(firsts), self._table.n), dtype=np.bool_)
         """By template and node: whether selectors and taints allow it."""
         self.templates = [self._read_template(number, job) for number, job in enumerate(firsts.tolist())]
 
         requested = {name for template in self.templates for name in template.admitted.info.requests}
         names = {CPU, MEMORY, EPHEMERAL_STORAGE, *requested}
-        self._requests = {name: self._shapes.requests(name)[self._shape] for name in sorted(names)}
+        self._shape_requests = {name: self._shapes.requests(name) for name in sorted(names)}
+        self._requests = {name: amounts[self._shape] for name, amounts in self._shape_requests.items()}
         self._resources = (PODS, *sorted(requested & set().union(*(one.resources for one in self.templates))))
         self._needs = np.stack([self._needed(name) for name in self._resources])
         """By resource and job."""
+        self._needs_by_job = self._needs.T[:, :, np.newaxis]
+        self._rows = self._table.resource_rows(self._resources)
+        self._allocatable = self._table.allocatable[self._rows, : self._table.n]
 
     def __len__(self) -> int:
         return len(self.submit_ns)
@@ -113,15 +119,13 @@ class TableJobs:
     # -- resources ------------------------------------------------------------------------------------------
 
     def _free(self, nodes: slice) -> Int64Array:
-        table = self._table
-        rows = table.resource_rows(self._resources)
-        free: Int64Array = table.allocatable[rows, nodes] - table.requested[rows, nodes]
+        free: Int64Array = self._allocatable[:, nodes] - self._table.requested[self._rows, nodes]
         return free
 
     def nodes_with_room(self, pod: TablePod) -> BoolArray:
         """Mark the nodes that have a pod's resources free."""
-        needs = self._needs[:, pod.number : pod.number + 1]
-        has_room: BoolArray = np.logical_and.reduce(self._free(slice(self._table.n)) >= needs)
+        free = self._allocatable - self._table.requested[self._rows, : self._table.n]
+        has_room: BoolArray = np.logical_and.reduce(free >= self._needs_by_job[pod.number])
         return has_room
 
     def fits_somewhere(self, pod: TablePod) -> bool:
@@ -137,7 +141,7 @@ class TableJobs:
 
     def fit_empty_nodes(self) -> bool:
         """Return whether every job fits on some node. Ask before any is placed."""
-        if self._table.resource_rows(self._resources) is None:
+        if self._rows is None:
             return False
         _, unfit = np.unique(self._shape, return_index=True)
         kinds = np.vstack([self._free(slice(self._table.n)), self._allowed])
@@ -152,29 +156,47 @@ class TableJobs:
 
     # -- one job's pod --------------------------------------------------------------------------------------
 
-    def create_pod(self, job: int) -> TablePod:
-        """Name the next job's pod as the api-server would, and return its view."""
+    def pods(self) -> Iterator[TablePod]:
+        """Yield the view of each job's pod, named as the api-server would. Their amounts are read in blocks."""
         names = self._cluster.api.names
-        workload = self._plain.names[job]
-        owner_uid = None if self._plain.is_bare else names.uid()
-        name = workload if self._plain.is_bare else names.generate(f"{workload}-")
-        pod = TablePod(self, job, self._info(job), workload, name, names.uid(), owner_uid)
-        pod.first_tie_break = self._tie_breaks.item(job)
-        self._keys.append(pod.key)
-        return pod
+        is_bare = self._plain.is_bare
+        for first in range(0, len(self), _PODS_AT_ONCE):
+            block = slice(first, first + _PODS_AT_ONCE)
+            pods = []
+            for job, info in enumerate(self._read_infos(block), start=first):
+                workload = self._plain.names[job]
+                owner_uid = None if is_bare else names.uid()
+                name = workload if is_bare else names.generate(f"{workload}-")
+                pods.append(TablePod(self, job, info, workload, name, names.uid(), owner_uid))
+            for pod in pods:
+                self._keys.append(pod.key)
+                yield pod
 
-    def _info(self, job: int) -> SpecInfo:
-        shape = self._shape.item(job)
-        info = self._infos.get(shape)
-        if info is None:
-            template = self.templates[self._template.item(job)]
-            info = template.admitted.info
-            if template.has_shapes:
-                assert info.template is not None
-                requests = {name: self._requests[name].item(job) for name in info.requests}
-                info = LazySpecInfo(info.template, requests, partial(self._spec, info.template, shape))
-            self._infos[shape] = info
-        return info
+    def _read_infos(self, block: slice) -> list[SpecInfo]:
+        """Return the compiled spec of each job of a block. Jobs with equal amounts share theirs."""
+        shapes = self._shape[block].tolist()
+        infos = {shape: self._infos[shape] for shape in shapes if shape in self._infos}
+        new = np.array(sorted(set(shapes) - infos.keys()), dtype=np.intp)
+        of_new = self._template_of_shape[new]
+        for number in np.unique(of_new).tolist():
+            members = new[of_new == number]
+            infos.update(zip(members.tolist(), self._new_infos(self.templates[number], members), strict=True))
+        self._infos.store(list(infos), infos.values())
+        return [infos[shape] for shape in shapes]
+
+    def _new_infos(self, template: Template, shapes: IntArray) -> list[SpecInfo]:
+        example = template.admitted.info
+        if not template.has_shapes:
+            return [example] * len(shapes)
+        assert example.template is not None
+        requests = {name: self._shape_requests[name][shapes] for name in example.requests}
+        amounts = zip(shapes.tolist(), *(column.tolist() for column in requests.values()), strict=True)
+        infos: list[SpecInfo] = []
+        for shape, *own in amounts:
+            build = partial(self._spec, example.template, shape)
+            infos.append(LazySpecInfo(example.template, dict(zip(requests, own)), build))  # noqa: B905
+        self._table.prepare(example.template, infos, requests)
+        return infos
 
     def _spec(self, template: SpecInfo, shape: int) -> PodSpec:
         return with_amounts(template.spec, self._shapes.spec(shape, "Never").containers[0].resources)
@@ -262,6 +284,7 @@ class TablePod(PodRow):
         self.uid = uid
         self.owner_uid = owner_uid
         self.created_ns = jobs.submit_ns.item(number)
+        self.first_tie_break = jobs.tie_breaks.item(number)
 
     def _note_binding(self) -> None:
         """Do nothing: :func:`_last_syncs` stands for the Job controller."""

@@ -44,6 +44,7 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
     def __init__(self, jobs: TableJobs, *driver: Any) -> None:
         super().__init__(*driver)
         self._jobs = jobs
+        self._pods = jobs.pods()
         self._scheduler = scheduler = self.cluster.scheduler
         self._events = scheduler.events
         self._table = scheduler.cache.table
@@ -98,7 +99,7 @@ class TableLoop(TimedDriver, Dispatcher, CountedPods):
         """Create the pods of this instant. They come back through :meth:`bypass`, unless a job policy holds them."""
         submit_ns = self._jobs.submit_ns
         while self._submitted < self._total and submit_ns.item(self._submitted) == self.kernel.now:
-            pod = self._pending[self._submitted] = self._jobs.create_pod(self._submitted)
+            pod = self._pending[self._submitted] = next(self._pods)
             self._count_submission()
             self._log.count_created()
             self._ledger.counted += 1
