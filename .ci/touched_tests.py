@@ -46,6 +46,7 @@ ALSO_TESTED_IN = {
     ],
     "ksched/sizing": ["tests/clusters"],
     "ksched/experiments/study": ["tests/e2e/test_one_study.py", "tests/e2e/test_compare_trace.py"],
+    "ksched/experiments/study/overrides.py": ["tests/e2e/test_table_experiments.py"],
     "ksched/traces/kubernetes": ["tests/clusters"],
     "plugins/ksched_plugins": ["tests/plugins/test_contract.py"],
     "plugins/ksched_plugins/compat": ["tests/released"],
