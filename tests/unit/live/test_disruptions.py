@@ -101,6 +101,20 @@ async def test_replicas_on_one_node_leave_in_turns_for_a_node_that_must_stay():
         assert count(here.lines, "is evicted") == 4
 
 
+@in_loop
+async def test_the_scores_choose_among_all_nodes_that_must_stay():
+    async with live(cpu="8") as here:
+        await spread(here, {"web": 1})
+        for name, bare_pods in {"busy": 3, "quiet": 1}.items():
+            await here.create(make_node(name, cpu=8))
+            for number in range(bare_pods):
+                await here.create(make_pod(f"{name}-{number}", cpu=1, node_name=name))
+        await consolidate(here, 10**7)
+        await until(lambda: count(here.lines, "is evicted"), here.lines)
+        # The default profile spreads, although the busy node leads the ranking.
+        assert re.findall(r"moves to (\w+)", "\n".join(here.lines)) == ["quiet"]
+
+
 @pytest.mark.parametrize(
     ("kind", "spec", "budget", "evictions"),
     [

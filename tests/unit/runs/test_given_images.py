@@ -9,7 +9,10 @@ import pytest
 import ksched
 from ksched.cli import main
 from ksched.errors import InputError
+from ksched.features import control_plane
+from ksched.question import workload_of
 from ksched.traces import from_jobs
+from ksched.traces.analysis.traits import question_traits
 from ksched.traces.replaying.images import image_sizes
 
 MIB = 2**20
@@ -122,6 +125,17 @@ def test_a_comparison_assumes_a_bandwidth_and_says_so(tmp_path, monkeypatch, cap
         main()
     assert "assumed to pull images at 125 MB/s" in " ".join(capsys.readouterr().err.split())
     assert set(ksched.open_results("out").table("pods").t_running_us) == {4_000_000, 30_000_000}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("clusters", "asks_about_start_up"),
+    [([{}, {"images": {"node_bandwidth": "50M"}}], True), ([{}, {"images": None}], False)],
+)
+def test_start_up_is_the_primary_metric_only_if_every_cluster_pulls(clusters, asks_about_start_up):
+    traits = question_traits(from_jobs(table([0, 30], "a:1", image_mb=800), NODE))
+    configs = [{"replay": {"mode": "timestamp"}, "cluster": cluster} for cluster in clusters]
+    assert ("startup_mean" in control_plane.question(workload_of(traits, configs, {}))) == asks_about_start_up
 
 
 @pytest.mark.slow

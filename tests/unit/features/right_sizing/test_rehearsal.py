@@ -10,7 +10,7 @@ from ksched.features.right_sizing.rehearsal import rehearse
 from ksched.features.right_sizing.templates import current_templates, last_nodes
 from ksched.objects.manifests import parse
 from ksched.traces.kubernetes.controllers import template_manifests
-from tests.unit.features.right_sizing.histories import History, container
+from tests.unit.features.right_sizing.histories import MIB, History, container
 
 pytestmark = pytest.mark.slow
 PORT = {"ports": [{"containerPort": 80, "hostPort": 80}]}
@@ -126,6 +126,16 @@ def test_a_patch_may_use_what_an_earlier_one_frees():
         )
     assert rehearsed(history, web=2000).keys() == {"web"}
     assert rehearsed(history, db=1000, web=2000) == {}
+
+
+@pytest.mark.parametrize(("quota", "is_held_back"), [(3 * 1000 + 999, True), (3 * 1000 + 1000, False)])
+def test_a_memory_cut_alone_needs_quota_for_an_extra_pod_with_the_current_cpu(quota, is_held_back):
+    trace = Case(quota=quota).history().trace()
+    (service,) = current_templates(trace)
+    objections = rehearse(trace, {service: {("app", "memory"): 200 * MIB}}, "1.34")
+    assert bool(objections) == is_held_back
+    if is_held_back:
+        assert "exceeded quota: team, requested: requests.cpu=1," in objections[service].text
 
 
 def test_a_stuck_rollout_does_not_cost_another_its_quota():
