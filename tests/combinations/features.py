@@ -50,7 +50,7 @@ REFUSED_PAIRS = (
     ("run_time_matrix", "recorded_autoscaler"),
     # A rollout has one set of requests, and so no replicates but seeds.
     *(("rollout", name) for name in ("window", "window_of_replay", "period_of_replay", "separate_period")),
-    *(("rollout", name) for name in ("draw_of_trace", "cell_of_trace")),
+    *(("rollout", name) for name in ("draw_of_trace", "cell_of_trace", "several_tables")),
 )
 """Features or groups that ksched may refuse to combine. Any other refusal is a violation."""
 
@@ -1438,3 +1438,8 @@ def cell_of_trace(s, rng):
     if len(independent) > 3 and not s.has("recorded_start", "node_selectors"):
         s.nodes += [replace(node, name=f"{node.name}-twin") for node in s.nodes]
         s.replicates = {"cells": 2}
+
+
+@feature(0.1, group="rival")
+def several_tables(s, rng):
+    """List the trace as the second of two replicates, as ``compare`` does with imported tables."""

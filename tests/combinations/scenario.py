@@ -179,6 +179,10 @@ class Scenario:
         if self.replicates:
             axes["seed"] = [1]
             experiment["trace"]["replicates"] = self.replicates
+        if self.has("several_tables"):
+            write_trace(base_scenario(self.seed + 1, ())._trace(), folder / "other", force=True)
+            axes["seed"] = [2]
+            experiment["trace"]["path"] = ["other", "trace"]
         text = yaml.safe_dump(experiment, sort_keys=False, default_flow_style=None, width=120)
         for name, content in (self.files | {"experiment.yaml": text}).items():
             (folder / name).write_text(content)
