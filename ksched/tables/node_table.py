@@ -715,7 +715,7 @@ class NodeTable:
         return _Contribution(held, amounts, packed(held), info.priority, columns)
 
     def prepare(self, template: SpecInfo, infos: Sequence[SpecInfo], requests: Mapping[str, Int64Array]) -> None:
-        """Compute at once what pods of a ``template`` will add to their nodes. ``requests`` has a value per spec."""
+        """Compute at once what pods of a ``template`` add to their nodes, from ``requests`` by spec; internal."""
         shared = self._contribution(template)
         held = np.tile(shared.held, (len(infos), 1))
         for resource, amounts in requests.items():

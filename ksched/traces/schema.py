@@ -232,7 +232,7 @@ NODES = TableSchema(
         Column("price", F64, "Price of one node; null: unknown.", "currency per hour", minimum=0),
         Column("speed", F64, "The factor that divides the run times of its pods; null: 1.", minimum=0),
         Column("idle_watts", F64, "Power of one idle node, with its GPUs; null: unknown.", "W", minimum=0),
-        Column("max_watts", F64, "Its power at full load.", "W", minimum=0),
+        Column("max_watts", F64, "Power of one node at full load, with its GPUs; null: unknown.", "W", minimum=0),
         Column("pue", F64, "Power usage effectiveness of its site; null: unknown.", minimum=1),
     ),
     required=True,
@@ -285,7 +285,7 @@ WORKLOADS = TableSchema(
         Column("think_us", I64, "Least time from the end of `deps` to its submission.", "us", minimum=0),
         Column("model", DICTIONARY, "Program or network that runs, key into `profiles`."),
         Column("image", DICTIONARY, "Container image of its pods."),
-        Column("image_b", I64, "Size of that image.", "bytes", minimum=0),
+        Column("image_b", I64, "Size of its container image.", "bytes", minimum=0),
         Column(
             "source_meta", DICTIONARY, "JSON object of other source fields. `pod_labels` maps to labels of its pods."
         ),
