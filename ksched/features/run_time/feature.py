@@ -30,6 +30,7 @@ from ksched.features.run_time.models import (
 )
 from ksched.features.run_time.node_speeds import ExpectedRunTimes, TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
+from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.registry import load_class, source_hash
 from ksched.framework.diagnostics.requirements import check_node_label
 from ksched.objects.scaling import WORKER_OF
@@ -107,9 +108,12 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         where = self.setup.where((self.key,))
         if self.options.scaling and not self.setup.is_timed:
             raise InputError("scaling applies only to a trace in mode timestamp", where=where, hint="remove it")
+        predictor = None if self.options.model is None else _predictor(self.options, where)
         models = _models(self.options, where)
         self._of_trace = TraceSpeeds(self.setup.trace()) if self._has_speeds else None
-        by_node = [model for model in models if _depends_on_node(model)]
+        by_node: list[Any] = [model for model in models if isinstance(model, Factors | MeasuredPairs)]
+        if hasattr(predictor, "speed") or hasattr(predictor, "added_seconds"):
+            by_node.append(predictor)
         lockstep = self.options.gangs != "each"
         self._expected = None
         if by_node or self._of_trace:
@@ -188,10 +192,10 @@ def _check_every_node_has_a_speed(setup: Setup) -> None:
             raise InputError(text, where=trace.where, hint="let the autoscaler copy nodes of the node table")
 
 
-def _depends_on_node(model: object) -> bool:
-    if isinstance(model, OwnModel):
-        return hasattr(model, "speed") or hasattr(model, "added_seconds")
-    return isinstance(model, Factors | MeasuredPairs)
+def _predictor(options: RunTimeOptions, where: str) -> OwnModel:
+    """Build the user's model for predictions. It shares no instance, class, module or argument with that of the run."""
+    with own_copy():
+        return _own(options.model_copy(deep=True), where)
 
 
 class OwnModel:

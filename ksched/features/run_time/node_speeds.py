@@ -11,6 +11,7 @@ import numpy as np
 from ksched.cluster.kubelet.execution.work import Machine, RunningPod, RunTimeModel, added_seconds, checked_speed
 from ksched.errors import InputError
 from ksched.features.run_time.models import MeasuredPairs
+from ksched.framework.configure.global_generators import kept_generators
 from ksched.objects import Node
 from ksched.objects.wellknown import SPEED_COLUMN_LABEL
 from ksched.runs.pod_rows import PodRowIndex
@@ -84,7 +85,8 @@ class ExpectedRunTimes:
 
     Args:
         of_trace: The speeds of the trace, if it has any.
-        models: The others that depend on the node. They are asked once for each pod and node.
+        models: The others that depend on the node. They are asked once for each pod and node, and their draws leave
+            the global random generators unchanged.
         has_lockstep: Whether the pods of a gang run at the speed of the slowest.
     """
 
@@ -98,7 +100,8 @@ class ExpectedRunTimes:
         speed = 1.0 if self._of_trace is None else self._of_trace.speed_on(pod, node)
         if not self._models:
             return Pace(speed)
-        of_models = self._pace_of_models(RunningPod(pod.pod), node)
+        with kept_generators():
+            of_models = self._pace_of_models(RunningPod(pod.pod), node)
         return of_models._replace(speed=speed * of_models.speed)
 
     def _pace_of_models(self, pod: RunningPod, node: Node) -> Pace:
@@ -119,7 +122,8 @@ class ExpectedRunTimes:
         key = pod.uid, id(table), table.logs[NODE].position
         if key not in self._answers:
             running = RunningPod(pod.pod)
-            paces = [self._pace_of_models(running, node) for node in table.nodes]
+            with kept_generators():
+                paces = [self._pace_of_models(running, node) for node in table.nodes]
             speeds, added = np.array(paces, dtype=np.float64).reshape(-1, 2).T
             self._answers[key] = _Answers(readonly(speeds), readonly(added))
         return self._answers[key]
