@@ -83,7 +83,7 @@ def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int
             return _estimated(arrival, requested.get(arrival.workload_id), estimates, seed)
         return _estimated(arrival, max(ns or 0 for ns in arrival.run_ns) / SECOND, estimates, seed)
 
-    return replay.changed(estimated)
+    return replay.changed(estimated, only_annotates=True)
 
 
 class LearnedEstimates:

@@ -227,10 +227,16 @@ class Replay:
         arrivals = cache(lambda: list(self._make()))
         return replace(self, _make=lambda: [arrival.with_objects(arrival.objects) for arrival in arrivals()])
 
-    def changed(self, change: Callable[[Arrival], Arrival]) -> Replay:
-        """Return a replay with ``change`` applied to each arrival."""
+    def changed(self, change: Callable[[Arrival], Arrival], *, only_annotates: bool = False) -> Replay:
+        """Return a replay with ``change`` applied to each arrival.
+
+        It has no ``plain_jobs``, which describe the trace's own pods, unless the change only adds annotations.
+        """
         return replace(
-            self, _make=lambda: map(change, self._make()), part=lambda arrivals: [*map(change, self.part(arrivals))]
+            self,
+            _make=lambda: map(change, self._make()),
+            part=lambda arrivals: [*map(change, self.part(arrivals))],
+            plain_jobs=self.plain_jobs if only_annotates else lambda: None,
         )
 
 

@@ -21,7 +21,6 @@ from ksched.runs.estimates import Estimates
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.tables import WHOLE, PodView
-from ksched.traces.replaying.images import has_images
 from ksched.traces.times import observed_span
 
 
@@ -62,8 +61,6 @@ def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> 
     has_other_objects = any(type(obj) not in (Node, PriorityClass) for obj in source.objects)
     if has_other_objects or observed_span(setup.trace()) is not None:
         yield "the trace has more than jobs and nodes"
-    if has_images(setup.trace()):
-        yield "the jobs have images of their own"
     if any(taint.effect == NO_EXECUTE for node in source.nodes() for taint in node.spec.taints):
         yield "a node has a NoExecute taint"
     if not cluster.can_have_rows:
