@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import replace
 
 import numpy as np
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import amounts, has_units
+from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, match_header
 from ksched.traces.jobs.vocabulary import IMAGE_MEANINGS, MEANINGS
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, Rows
 
 _WITHOUT_SIZES = "--column image_size="
 
@@ -35,14 +37,16 @@ def with_job_images(workloads: pa.Table, jobs: JobRows, table: InputTable) -> pa
         if table.columns.get("image_size"):
             raise InputError("there are sizes, but no images", where=rows.where, hint="give --column image=COLUMN")
         return workloads
-    if size is not None and not _has_sizes(rows, size, is_chosen="image_size" in table.columns):
+    if size is not None and "image_size" not in {*table.columns, *table.units}:  # pulls would change the results
+        option = shlex.quote(f"image_size={size.column}")
+        rows.note(size.column, f"not read, so no image is pulled; --column {option} reads it")
         size = None
     if table.containers is not None:  # a joined row has the image of only one of its containers
         if size is not None:
             rows.warn(size.column, "unread-images", "not read, since pods have several containers")
         return workloads
 
-    names = rows.text(image.column)
+    names = _image_names(rows, image)
     codes = names.dictionary_encode().indices.fill_null(-1).to_numpy()
     differs = codes != codes[jobs.first][jobs.job]
     if size is None and differs.any():
@@ -74,20 +78,16 @@ def _find(name: str, jobs: JobRows, table: InputTable) -> Taken | None:
     return taken
 
 
-def _has_sizes(rows: Rows, size: Taken, *, is_chosen: bool) -> bool:
-    """Return whether a column has bytes. Without a unit, ``image_size`` may as well count pixels."""
-    if size.unit is not None or is_chosen:
-        return True
-    if has_units(rows, size.column) and matches(rows.text(size.column), r"(?i)\d\s*([kmgt]i?b?|b|bytes)$").any():
-        return True
-    rows.warn(size.column, "unread-images", f"has no unit, so no image is pulled; {size.unit_hint('MB', 'GB')}")
-    return False
+def _image_names(rows: Rows, image: Taken) -> pa.Array:
+    """Read the images without surrounding spaces, for which the api-server would refuse a pod."""
+    names = pc.utf8_trim_whitespace(rows.text(image.column))
+    return pc.if_else(pc.equal(names, ""), None, names)
 
 
 def _size_of_each_row(rows: Rows, image: Taken, size: Taken, values: Array) -> Array:
     """Check the sizes, and fill each empty cell from another row of the same image."""
     rows.refuse(values < 0, size.column, "is negative")
-    names = pd.Series(rows.text(image.column).to_pandas()).str.removesuffix(":latest")
+    names = pd.Series(_image_names(rows, image).to_pandas()).str.removesuffix(":latest")
     is_named = names.notna().to_numpy()
     rows.refuse(~is_named & (values > 0), size.column, "is the size of no image", f"fill in {image.column}")
 

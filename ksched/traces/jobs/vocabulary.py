@@ -219,7 +219,7 @@ JOB_COLUMNS = (
              "executable logical_name"),
     _meaning("model", "text", "program or network that runs", "model_name"),
     _meaning("image", "text", "container image of the job's pods", "image_name container_image docker_image"),
-    _meaning("image_size", "memory", "size of that image, which nodes then pull; read only with a unit",
+    _meaning("image_size", "memory", "size of that image, which nodes then pull; read only on request",
              "image container_image_size docker_image_size"),
     _meaning("priority", "number", "higher goes first; or words such as low and high", "prio priority_value",
              ("priority [job level]",)),

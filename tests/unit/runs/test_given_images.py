@@ -14,6 +14,8 @@ from ksched.question import workload_of
 from ksched.traces import from_jobs
 from ksched.traces.analysis.traits import question_traits
 from ksched.traces.replaying.images import image_sizes
+from ksched.traces.replaying.pod_templates import with_images
+from ksched.traces.replaying.replay import timestamp
 
 MIB = 2**20
 NODE = pd.DataFrame({"name": ["n0"], "cpu": 8, "mem_gb": 16})
@@ -25,8 +27,14 @@ def table(submit, image, **columns):
     return pd.DataFrame({"job": names, "submit": submit, "run": 5, "cpu": 1, "mem_gb": 1, "image": image} | columns)
 
 
+def with_sizes(jobs, nodes=NODE):
+    return from_jobs(jobs, nodes, columns={"image_size": "image_mb"})
+
+
 def replay(jobs, nodes=NODE, policy="default", **keys):
-    result = ksched.evaluate([policy], jobs, nodes=nodes, progress=False, **({"defaults": "fixed"} | keys))
+    if isinstance(jobs, pd.DataFrame):
+        jobs = with_sizes(jobs, nodes) if "image_mb" in jobs else from_jobs(jobs, nodes)
+    result = ksched.evaluate([policy], jobs, progress=False, **({"defaults": "fixed"} | keys))
     pods = result.table("pods")
     return pods[pods.seed == pods.seed.min()].sort_values("workload")
 
@@ -38,10 +46,10 @@ def start_times(*arguments, **keys):
 @pytest.mark.parametrize(
     ("columns", "options"),
     [
-        ({"image_size_mb": [512, 2048, None]}, {}),
-        ({"image_gb": [0.5, 2, 0.5]}, {}),
-        ({"Image Size (MiB)": [None, 2048, 512]}, {}),
-        ({"image_size": ["512Mi", "2GB", "0.5Gi"]}, {}),
+        ({"image_size_mb": [512, 2048, None]}, {"columns": {"image_size": "image_size_mb"}}),
+        ({"image_gb": [0.5, 2, 0.5]}, {"columns": {"image_size": "image_gb"}}),
+        ({"Image Size (MiB)": [None, 2048, 512]}, {"columns": {"image_size": "Image Size (MiB)"}}),
+        ({"image_size": ["512Mi", "2GB", "0.5Gi"]}, {"columns": {"image_size": "image_size"}}),
         ({"image_size": [0.5, 2, 0.5]}, {"units": {"image_size": "GB"}}),
         ({"size_mb": [512, 2048, 512]}, {"columns": {"image_size": "size_mb"}}),
     ],
@@ -52,11 +60,24 @@ def test_sizes_are_read_like_other_sizes(columns, options):
     assert {"x_image", *(f"x_{header}" for header in columns)} <= set(trace.pods.column_names)
 
 
-@pytest.mark.parametrize("cells", [[224, 448], ["640x480", "1920x1080"], ["224px", "448px"]])
-def test_a_size_without_a_unit_may_be_pixels(cells):
-    trace = from_jobs(table([0, 1], "cat.jpg", image_size=cells), NODE)
+@pytest.mark.parametrize(
+    ("header", "cells"), [("image_size_mb", [300, 301]), ("image_size", [224, 448]), ("image_size", ["1Gi", "64x48"])]
+)
+def test_sizes_are_read_only_on_request(header, cells):
+    trace = from_jobs(table([0, 1], "web", **{header: cells}), NODE)
     assert image_sizes(trace) == {}
-    assert any("--unit image_size=MB" in note for note in trace.manifest.notes)
+    assert any(f"--column image_size={header}" in note for note in trace.manifest.notes)
+
+
+@pytest.mark.slow
+def test_spaces_around_an_image_lose_no_job():
+    assert start_times(table([0, 1, 2], [" a", "b ", " "])) == [0, 1, 2]
+
+
+def test_a_replay_with_changed_specs_has_no_columns():
+    plain = timestamp(from_jobs(table([0, 1], None), NODE))
+    assert plain.plain_jobs().names == ["j0", "j1"]
+    assert with_images(plain, lambda arrival: arrival.workload).plain_jobs() is None
 
 
 @pytest.mark.parametrize(
@@ -65,7 +86,7 @@ def test_a_size_without_a_unit_may_be_pixels(cells):
         ("b,1,5,1,web,301", r"jobs.csv:3: .*'301' differs from the size of web at .*jobs.csv:2, '300'"),
         ("b,1,5,1,web:latest,1", r"jobs.csv:3: .*differs from the size"),
         ("b,1,5,1,db,big", r"jobs.csv:3: .*'big'"),
-        ("b,1,5,1,db,-1", r"jobs.csv:3: .*is negative"),
+        ("b,1,5,1,db,-5", r"jobs.csv:3: .*is negative"),
         ("b,1,5,1,db,", r"jobs.csv:3: .*'db' has no size in any row"),
         ("b,1,5,1,,7", r"jobs.csv:3: .*is the size of no image"),
         ("a,0,5,1,db,7", r"jobs.csv:3: .*'db' is not the image in the job's first row"),
@@ -75,7 +96,7 @@ def test_an_error_names_the_line(tmp_path, row, message):
     path = tmp_path / "jobs.csv"
     path.write_text(f"job,submit,run,cpu,image,image_size_mb\na,0,5,1,web,300\n{row}\n")
     with pytest.raises(InputError, match=message):
-        from_jobs(path, NODE)
+        from_jobs(path, NODE, columns={"image_size": "image_size_mb"})
     assert image_sizes(from_jobs(path, NODE, columns={"image_size": ""})) == {}
 
 
@@ -120,7 +141,7 @@ def test_a_comparison_assumes_a_bandwidth_and_says_so(tmp_path, monkeypatch, cap
     table([0, 30], "a:1", image_size_bytes=500_000_000).to_csv("jobs.csv", index=False)
     NODE.to_csv("nodes.csv", index=False)
     words = "compare jobs.csv --nodes nodes.csv --policy ImageLocality --rival none --draws 0 -j 1 --no-figures -o out"
-    monkeypatch.setattr("sys.argv", ["ksched", *words.split()])
+    monkeypatch.setattr("sys.argv", ["ksched", *words.split(), "--column", "image_size=image_size_bytes"])
     with pytest.raises(SystemExit, match="0"):
         main()
     assert "assumed to pull images at 125 MB/s" in " ".join(capsys.readouterr().err.split())
@@ -140,7 +161,7 @@ def test_start_up_is_the_primary_metric_only_if_every_cluster_pulls(clusters, as
 
 @pytest.mark.slow
 def test_fixed_defaults_pull_nothing_and_warn(capsys):
-    result = ksched.evaluate(["default"], table([0], "a:1", image_mb=800), nodes=NODE)
+    result = ksched.evaluate(["default"], with_sizes(table([0], "a:1", image_mb=800)))
     assert result.table("pods").t_running_us.tolist() == [0]
     assert "pulls no images" in capsys.readouterr().err
 
