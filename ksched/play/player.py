@@ -26,6 +26,7 @@ from ksched.play.remarks import (
     excess_loads,
     inactive_autoscalers,
     invalid_loads,
+    late_rules,
     missing_configuration,
     never_ending,
     unavailable_metrics,
@@ -143,6 +144,7 @@ def _play(file: Play, cell: Cell) -> Record:
     records = unknown.warnings(lambda: KnownNames(cluster.scheduler.cache.table, created))
     records += [warning for feature in cluster.features for warning in feature.scenario_warnings()]
     for warning in (
+        *(warning for step in steps for warning in late_rules(step.apply)),
         *refusals,
         *without_effect(options, record),
         *(warning.message for warning in records),

@@ -9,8 +9,9 @@ from ksched.cluster.controllers.apps.scaling import LOAD, load_limit
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
 from ksched.cluster.kubelet.node.volumes import unbound_claim
 from ksched.framework.kubernetes.version import known_versions
-from ksched.objects import Deployment, KubeObject, Node, ReplicaSet, StatefulSet
+from ksched.objects import Deployment, KubeObject, Node, Pod, ReplicaSet, StatefulSet
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, without_tolerance
+from ksched.objects.core.limits import LimitRange, ResourceQuota
 from ksched.objects.ignored import ignored_fields
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.quantity import Quantity
@@ -79,6 +80,19 @@ def unmounted_claims(cluster: AssembledCluster) -> Iterator[str]:
             yield (
                 f"pod {key} does not start, as its claim {claim} is missing or unbound; a claim with "
                 "WaitForFirstConsumer needs the scheduler, so use a nodeSelector in place of nodeName"
+            )
+
+
+def late_rules(objects: Iterable[KubeObject]) -> Iterator[str]:
+    """Warn of the rules that follow a bare Pod in one step. Under ``kubectl apply``, the Pod would escape them."""
+    first_pods: dict[str | None, KubeObject] = {}
+    for obj in objects:
+        if isinstance(obj, Pod):
+            first_pods.setdefault(obj.namespace, obj)
+        elif isinstance(obj, LimitRange | ResourceQuota) and obj.namespace in first_pods:
+            yield (
+                f"{obj.KIND} {obj.key} is applied before Pod {first_pods[obj.namespace].key}, although it is written "
+                "later; to keep the written order, give it a step of its own, as with `at: 0s`"
             )
 
 

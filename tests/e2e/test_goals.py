@@ -38,6 +38,7 @@ def study(cli, tmp_path, monkeypatch):
         done = cli("compare", "jobs.csv", "--nodes", "nodes.csv", "--policy", policy, *options, *quick)
         assert done.code == 0, done.err
         results = ksched.open_results("out")
+        compare.messages = " ".join(done.err.split())
         return " ".join(done.out.split()), results.experiment["primary"][0], list(results.axes["policy"][2:])
 
     return compare
@@ -68,6 +69,7 @@ def test_inputs_choose_the_metric_and_the_rival(study, case):
     summary, *chosen = study(jobs, nodes, method, *options)
     assert chosen == [metric, [rival]]
     assert ("which decides the primary metric" in summary) == ("--metric" not in options)
+    assert (f"the rival is {rival}, " in study.messages) == (case != "named, no speeds")
     assert "no job waits" not in summary
     if case == "batch":  # 550 s of work at a total speed of 3 would take 183 s, but `urgent` alone needs 200 s
         assert "The lower bound of makespan is 3.33 min" in summary

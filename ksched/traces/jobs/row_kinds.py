@@ -194,6 +194,7 @@ def _name_rows(table: InputTable, taken: dict[str, Taken]) -> None:
     for column in sorted(ranks, key=ranks.__getitem__):
         if len(rows.text(column).drop_null().unique()) == len(rows):
             taken["job"] = Taken(MEANINGS["job"], column)
+            rows.note(column, "names the jobs, which seeds their tie-breaks; --column job= numbers them instead")
             return
 
 

@@ -214,3 +214,13 @@ def test_a_job_retries_a_refused_pod_at_least_every_minute(tmp_path):
     with warnings.catch_warnings(action="ignore"):
         (pod,) = play(scenario, scenario.cells[0]).pods.values()
     assert pod.created_ns == 603 * 10**9
+
+
+@pytest.mark.parametrize(("between", "cpu"), [([], 300), ([{"at": "0s"}], 0)])
+def test_a_warning_says_that_a_later_rule_applies_to_a_pod(tmp_path, between, cpu):
+    pod = manifest("v1", "Pod", "early", spec={"containers": [{"name": "main", "image": "app"}]})
+    scenario = read_play(*write(tmp_path, [pod, *between, limit_range(300)]))
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        (record,) = play(scenario, scenario.cells[0]).pods.values()
+    assert record.requests.get("cpu", 0) == cpu
+    assert any("applied before Pod default/early" in str(warning.message) for warning in caught) == bool(cpu)

@@ -52,7 +52,9 @@ def test_a_workbook_without_two_clear_sheets_is_refused(tmp_path, sheets):
 
 @pytest.mark.parametrize("header", ["pod_id", "vm_id", "VM Name", "TaskName", "task_id", "cloudletId"])
 def test_unique_cells_name_the_rows(header):
-    assert names(from_jobs({header: ["a", "b"], **TWO_JOBS})) == ["a", "b"]
+    trace = from_jobs({header: ["a", "b"], **TWO_JOBS})
+    assert names(trace) == ["a", "b"]
+    assert sum("--column job= " in note for note in trace.manifest.notes) == 1
     assert names(from_jobs({header: ["a", "b"], **TWO_JOBS}, columns={"job": ""})) == [None, None]
     assert names(from_jobs({header: ["a", "b"], "job": ["x", "y"], **TWO_JOBS})) == ["x", "y"]
     for cells in (["a", "a"], ["a", None]):

@@ -133,6 +133,7 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
     fragments: Fragments = {}
     movers = []
     choices: list[Step] = []
+    rivals_by_goal = {name for policy in request.schedulers for name in _rivals_by_goal(policy, question.goal)}
     for name in names:
         shown, fragment = _rival(request, baseline, name)
         if fragment == baseline.keys or fragment in fragments.values():
@@ -151,6 +152,9 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
             if matched := _match_moves(facts, label):
                 fragment["args"] = fragment.get("args", {}) | matched.value
                 choices.append(matched)
+        if reason and not request.is_survey and name in rivals_by_goal:
+            option = advice(request.given, "--rival", "rivals")
+            choices.append(f"the rival is {shown}, which aims at the primary metric; {option} sets another")
         fragments[label] = fragment
     if fragments and reason:
         choices.append(Explained("rivals", list(fragments), reason))
