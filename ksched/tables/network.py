@@ -5,8 +5,7 @@ Like past usage, a run shows its network for as long as it executes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import product, starmap
@@ -17,6 +16,7 @@ import numpy as np
 from ksched.errors import InputError
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray, StrArray, readonly
+from ksched.tables.shown import Shown
 from ksched.tables.unknown_names import note
 from ksched.units import MICROSECOND, MILLISECOND, SECOND
 
@@ -289,23 +289,12 @@ def _no_links(pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:
 
 
 _NONE = Network(_no_links, lambda jobs: 0, Distances())
-_shown = _NONE
+_shown = Shown(_NONE)
+showing_network = _shown.showing
 
 
 def shown_network() -> Network:
     """Return the network that is being shown. Reading none is noted, since such a policy gets no verdict."""
-    if _shown is _NONE:
+    if _shown.value is _NONE:
         note("traffic", "calls")
-    return _shown
-
-
-@contextmanager
-def showing_network(network: Network | None) -> Iterator[None]:
-    """Let the views read a network."""
-    global _shown
-    outer = _shown
-    _shown = network or _NONE
-    try:
-        yield
-    finally:
-        _shown = outer
+    return _shown.value

@@ -8,8 +8,7 @@ with their label or annotation of that name.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Literal, NoReturn
 
 import numpy as np
@@ -23,6 +22,7 @@ from ksched.objects.own_cells import column_text as column_text
 from ksched.objects.own_cells import node_cell, object_cell
 from ksched.objects.own_cells import node_column_names as node_column_names
 from ksched.tables.arrays import AnyArray
+from ksched.tables.shown import Shown
 from ksched.tables.unknown_names import note_column, note_optional
 
 if TYPE_CHECKING:
@@ -63,19 +63,8 @@ class OwnColumns:
         note_optional("pod label", name)  # ksched's own keys of equal pods read it too
 
 
-_shown = OwnColumns()
-
-
-@contextmanager
-def showing_columns(columns: OwnColumns) -> Iterator[None]:
-    """Let the views read these columns within the context."""
-    global _shown
-    outer = _shown
-    _shown = columns
-    try:
-        yield
-    finally:
-        _shown = outer
+_shown = Shown(OwnColumns())
+showing_columns = _shown.showing
 
 
 def refuse_column(subject: Subject, name: str, known: Collection[str], remedy: str = "") -> NoReturn:
@@ -97,27 +86,32 @@ def column_array(cells: Sequence[Cell] | AnyArray, dtype: npt.DTypeLike = object
 
 def pod_cell(pod: PodView, name: str) -> Cell:
     """Return a pod's value in a column."""
-    _shown.read_of_jobs.add(name)
+    _shown.value.read_of_jobs.add(name)
     note_column("job", name)
-    return _shown.of_pod(pod, name)
+    return _shown.value.of_pod(pod, name)
 
 
 def job_dtype(name: str) -> npt.DTypeLike:
     """Return the type in which a column of jobs is collected: float64, str or, if that is unknown, ``object``."""
     note_column("job", name)
-    return _shown.job_dtype(name)
+    return _shown.value.job_dtype(name)
 
 
 def cells_key(pod: PodView, names: Iterable[str] | None = None) -> tuple[str, ...]:
     """Return a key that pods share if they agree in these columns; by default in all that were read so far."""
     if names is None:
-        names = sorted(_shown.read_of_jobs)
-    return tuple([column_text(_shown.of_pod(pod, name)) for name in names])
+        names = sorted(_shown.value.read_of_jobs)
+    return tuple([column_text(_shown.value.of_pod(pod, name)) for name in names])
 
 
 def node_cells(nodes: Sequence[Node], name: str) -> AnyArray:
-    """Return a column of some nodes: float64 or strings."""
+    """Return a column of some nodes for a plugin, which must not read one that they all lack."""
+    if nodes and all(node_cell(node, name) is None for node in nodes):
+        _shown.value.check_absent("node", name, node_column_names(nodes))
+    return node_column(nodes, name, _shown.value.node_dtype(name))
+
+
+def node_column(nodes: Sequence[Node], name: str, dtype: npt.DTypeLike) -> AnyArray:
+    """Collect a column of some nodes: float64 or strings. Those of a node group may have no cell."""
     cells = [node_cell(node, name) for node in nodes]
-    if nodes and cells.count(None) == len(cells):
-        _shown.check_absent("node", name, node_column_names(nodes))
-    return column_array([math.nan if cell is None else cell for cell in cells], _shown.node_dtype(name))
+    return column_array([math.nan if cell is None else cell for cell in cells], dtype)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ksched.objects import Node
 from ksched.objects.wellknown import SPEED_ANNOTATION
 from ksched.tables.arrays import FloatArray
+from ksched.tables.shown import Shown
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
@@ -39,29 +38,18 @@ class RunTimes(Protocol):
         """Return the time that passes on each node before its work begins, float64[n]."""
 
 
-_shown: RunTimes | None = None
-
-
-@contextmanager
-def showing_run_times(run_times: RunTimes | None) -> Iterator[None]:
-    """Let the views read this model within the context."""
-    global _shown
-    outer = _shown
-    _shown = run_times
-    try:
-        yield
-    finally:
-        _shown = outer
+_shown = Shown[RunTimes | None](None)
+showing_run_times = _shown.showing
 
 
 def shown_run_times() -> RunTimes | None:
     """Return the model of the present run; None if no run time depends on its node."""
-    return _shown
+    return _shown.value
 
 
 def pace_on(pod: PodView, node: Node) -> Pace:
     """Ask the present run's model about one node; without a model, read the node's annotation."""
-    return Pace(annotated_speed(node)) if _shown is None else _shown.pace(pod, node)
+    return Pace(annotated_speed(node)) if _shown.value is None else _shown.value.pace(pod, node)
 
 
 def annotated_speed(node: Node) -> float:

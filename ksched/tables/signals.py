@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from collections.abc import Collection
 from typing import TYPE_CHECKING, NoReturn
 
 import numpy as np
@@ -11,6 +10,7 @@ import numpy as np
 from ksched.common.nouns import did_you_mean
 from ksched.errors import PluginError
 from ksched.tables.arrays import FloatArray, IntArray
+from ksched.tables.shown import Shown
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
@@ -63,21 +63,10 @@ class Signals:
         raise PluginError(f'a plugin reads the signal "{name}", which the input does not have', hint=hint)
 
 
-_shown = Signals()
-
-
-@contextmanager
-def showing_signals(signals: Signals) -> Iterator[None]:
-    """Let the views read these signals within the context."""
-    global _shown
-    outer = _shown
-    _shown = signals
-    try:
-        yield
-    finally:
-        _shown = outer
+_shown = Shown(Signals())
+showing_signals = _shown.showing
 
 
 def shown_signals() -> Signals:
     """Return the signals of the present run."""
-    return _shown
+    return _shown.value

@@ -6,8 +6,6 @@ A pod's view knows no cluster, so a run shows its history for as long as it exec
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
-from contextlib import contextmanager
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, get_args
 
@@ -15,6 +13,7 @@ import numpy as np
 
 from ksched.objects.resources import CPU, MEMORY
 from ksched.tables.arrays import FloatArray, Int64Array
+from ksched.tables.shown import Shown
 from ksched.tables.unknown_names import note
 from ksched.units import HOUR, MINUTE
 
@@ -145,21 +144,10 @@ class NoHistory:
 
 
 _NONE = NoHistory()
-_shown: History = _NONE
+_shown = Shown[History](_NONE)
+showing = _shown.showing
 
 
 def history_of(resource: str) -> History:
     """Return the history that is being shown, if it covers a resource."""
-    return _shown if resource in (CPU, MEMORY) else _NONE
-
-
-@contextmanager
-def showing(history: History | None) -> Iterator[None]:
-    """Let the views read a history."""
-    global _shown
-    outer = _shown
-    _shown = history or _NONE
-    try:
-        yield
-    finally:
-        _shown = outer
+    return _shown.value if resource in (CPU, MEMORY) else _NONE

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -10,12 +9,11 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.features.columns.trace_columns import TraceColumns
-from ksched.objects.own_cells import node_cell
 from ksched.runs.feature import Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.recording_feature import RecordingFeature
 from ksched.runs.source import Source
-from ksched.tables.own_columns import column_array, showing_columns
+from ksched.tables.own_columns import node_column, showing_columns
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.own_columns import stored_name
 
@@ -49,10 +47,7 @@ class ColumnsFeature(RecordingFeature):
         if nodes := self.observed_nodes():
             columns = {"node": pa.array([node.name for node in nodes], pa.string())}
             for header in self._columns.of_nodes:
-                cells = [node_cell(node, header) for node in nodes]  # those of a node group may have none
-                values = column_array(
-                    [math.nan if cell is None else cell for cell in cells], self._columns.node_dtype(header)
-                )
+                values = node_column(nodes, header, self._columns.node_dtype(header))
                 columns[stored_name(header)] = pa.array(values, from_pandas=True)
             tables["node_columns"] = pa.table(columns)
         return tables
