@@ -83,8 +83,8 @@ class Signal:
     series: Mapping[str, Series]
 
 
-def signals_of(table: pa.Table | None, origin_us: int = 0) -> dict[str, Signal]:
-    """Read a table ``signals``, which has a row for each series, on a clock that starts at ``origin_us``."""
+def signals_of(table: pa.Table | None) -> dict[str, Signal]:
+    """Read a table ``signals``, which has a row for each series."""
     if table is None:
         return {}
     columns: dict[str, str] = {}
@@ -92,9 +92,8 @@ def signals_of(table: pa.Table | None, origin_us: int = 0) -> dict[str, Signal]:
     for row, facts in enumerate(table.select(["name", "column", "key", "t_end"]).to_pylist()):
         times_us = table["times"][row].values.to_numpy()
         values = table["values"][row].values.to_numpy()
-        stored = Series(times_us, values, facts["t_end"])
         columns[facts["name"]] = facts["column"] or ""
-        series.setdefault(facts["name"], {})[facts["key"] or ""] = stored.shifted(-origin_us) if origin_us else stored
+        series.setdefault(facts["name"], {})[facts["key"] or ""] = Series(times_us, values, facts["t_end"])
     return {name: Signal(columns[name], series[name]) for name in series}
 
 

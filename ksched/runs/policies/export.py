@@ -12,12 +12,10 @@ import zlib
 from collections.abc import Callable, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import yaml
 
-from ksched.common.documents import Document, validated
 from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import EVERYTHING
@@ -26,8 +24,7 @@ from ksched.framework.kubernetes.version import Version
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.policies.cluster_traits import ClusterTraits
 from ksched.runs.policies.completion import complete
-from ksched.runs.policies.fragment import PolicyFragment
-from ksched.runs.policies.reading import Policy, policy_of, read_policy
+from ksched.runs.policies.reading import Policy
 from ksched.runs.policies.upstream_limits import check_exportable, without_gpu_share
 
 _PERCENTAGE = "percentageOfNodesToScore"
@@ -55,34 +52,17 @@ class Export(NamedTuple):
         return "".join(f"# {line}\n" for line in lines) + yaml.safe_dump(self.configuration, sort_keys=False)
 
 
-def smallest_configuration(
-    fragment: PolicyFragment | Mapping[str, Any] | str | Path,
-    kubernetes: str | None = None,
-    *,
-    folder: Path = Path(),
-    where: str = "policy",
-    scheduler_name: str | None = None,
-) -> dict[str, Any]:
+def export_policy(policy: Policy, kubernetes: str | None = None, scheduler_name: str | None = None) -> Export:
     """Return a policy as a KubeSchedulerConfiguration with only what differs from kube-scheduler's defaults.
 
     Args:
-        fragment: The keys of a policy, names such as "MostAllocated", or a file.
+        policy: The policy to export.
         kubernetes: The version of kube-scheduler; by default the one that ksched models by default.
-        folder: What the paths in a fragment's keys are relative to.
-        where: The name of the keys in error messages.
         scheduler_name: The name of the profile and of its lease. Of several profiles, it selects one.
 
     Raises:
         InputError: The policy is invalid, or kube-scheduler of this version cannot act as it.
     """
-    if isinstance(fragment, Mapping):
-        fragment = validated(PolicyFragment, Document(dict(fragment), where))
-    policy = policy_of(fragment, folder, where) if isinstance(fragment, PolicyFragment) else read_policy(fragment)
-    return export_policy(policy, kubernetes, scheduler_name).configuration
-
-
-def export_policy(policy: Policy, kubernetes: str | None = None, scheduler_name: str | None = None) -> Export:
-    """Return the result of :func:`smallest_configuration` with its notes."""
     completed = complete(policy, ClusterTraits(), kubernetes)
     source = completed.source
     whole = completed.load_scheduler()

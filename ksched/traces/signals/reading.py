@@ -13,11 +13,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
-import pyarrow as pa
 
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import count, first_of
-from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal, signal_table
+from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal
 from ksched.common.warning_record import WarningRecord, inference
 from ksched.errors import InputError
 from ksched.traces.jobs.cells import Clock
@@ -64,34 +63,6 @@ class _Part:
     column: str | None
     key: str
     rows: Array = field(repr=False)
-
-
-def read_signals(
-    signals: Table | Sequence[Table],
-    *,
-    nodes: NodeValues | None = None,
-    time_format: str | None = None,
-    timezone: str | None = None,
-    decimal: str | None = None,
-) -> pa.Table:
-    """Read signals without a trace, as a table ``signals`` on Unix time.
-
-    Args:
-        signals: A file or a table in memory, or a list of these.
-        nodes: The values of the nodes' columns, which select the series. Without them, all series are kept, their
-            column is the header of the file's own, and a column for each place stands for a ``zone``.
-        time_format: The ``strptime`` format of dates.
-        timezone: The zone of dates without an offset.
-        decimal: The decimal mark.
-
-    Raises:
-        InputError: A table is invalid, or has no dates.
-    """
-    read = import_signals(signals, nodes, Clock(time_format, timezone), decimal)
-    if not read.is_dated:
-        where = ", ".join(source.name for source in read.sources) or "signals"
-        raise InputError("the times are not dates", where=where, hint="write dates, or Unix times")
-    return signal_table(read.signals)
 
 
 def import_signals(

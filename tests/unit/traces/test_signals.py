@@ -7,14 +7,15 @@ import re
 import pandas as pd
 import pytest
 
-from ksched.common.signals import signals_of
+from ksched.common.signals import signal_table, signals_of
 from ksched.errors import InputError
 from ksched.traces import from_jobs, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.jobs import table_files
+from ksched.traces.jobs.cells import Clock
 from ksched.traces.pools import NodePools
 from ksched.traces.replicates import suggest_replicates
-from ksched.traces.signals.reading import read_signals
+from ksched.traces.signals.reading import import_signals
 
 HOUR = 3_600_000_000
 JOB = {"submit": "2024-05-01 12:00", "run": 3600, "cpu": 1, "mem_gb": 1}
@@ -86,7 +87,8 @@ def test_the_repeated_hour_of_an_entso_e_export_is_two_hours(tmp_path):
     rows = [f'"30.10.2022 0{hour}:00 - 30.10.2022 0{hour + 1}:00","{hour}0","EUR"\n' for hour in (1, 2, 2, 3)]
     path = tmp_path / "export.csv"
     path.write_text('"MTU (CET/CEST)","Day-ahead Price [EUR/MWh]","Currency","BZN|PL"\n' + "".join(rows))
-    (row,) = read_signals(path).to_pylist()
+    read = import_signals(path, None, Clock(None, None), None)
+    (row,) = signal_table(read.signals).to_pylist()
     first = pd.Timestamp("2022-10-29 23:00Z").value // 1000
     assert [*row["times"], row["t_end"]] == [first + hours * HOUR for hours in range(5)]
 

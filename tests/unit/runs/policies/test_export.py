@@ -17,7 +17,7 @@ from ksched.framework import default_configuration, load_configuration
 from ksched.framework.configure.configuration import API_VERSION, KIND
 from ksched.framework.kubernetes.version import known_versions
 from ksched.runs.policies import Policy, PolicyFragment, read_policy
-from ksched.runs.policies.export import export_policy, smallest_configuration
+from ksched.runs.policies.export import export_policy
 from tests.policies import configuration_of
 
 VERSIONS = [version.name for version in known_versions()]
@@ -51,6 +51,14 @@ TOP = {
     "clientConnection": [{"qps": 50}, {"qps": 200, "burst": 100}],
     "extenders": [[{"urlPrefix": "http://127.0.0.1:1/", "filterVerb": "filter", "managedResources": MANAGED}]],
 }
+
+
+def smallest_configuration(keys, kubernetes=None, *, folder=Path(), scheduler_name=None):
+    if isinstance(keys, dict):
+        policy = Policy(PolicyFragment(**keys), folder, "policy")
+    else:
+        policy = read_policy(keys)
+    return export_policy(policy, kubernetes, scheduler_name).configuration
 
 
 def random_fragment(seed, version):
