@@ -24,7 +24,7 @@ from ksched.experiments.file import ExperimentKeys
 from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
-from ksched.play.keys import PlayKeys, StepKeys
+from ksched.play.file import PlayKeys, StepKeys
 from ksched.report.data.columns import ResultColumn
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics import registry as metrics

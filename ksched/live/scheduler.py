@@ -7,7 +7,8 @@ import gc
 import sys
 import time
 import traceback
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -30,7 +31,6 @@ from ksched.live.clock import RealKernel
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
-from ksched.live.expected_pods import expected_pods
 from ksched.live.inputs import Attach
 from ksched.live.leadership import Leadership, SideLoop
 from ksched.live.observer import Observer
@@ -43,9 +43,10 @@ from ksched.live.shadow import ShadowComparison
 from ksched.live.usage import LiveUsage
 from ksched.live.watchdog import Watchdog
 from ksched.objects import Pod
+from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
 from ksched.sim.kernel import Kernel
-from ksched.tables import PodView
+from ksched.tables import ExpectedPod, NodeTable, PodView, SpecInfo
 from ksched.tables.memo import clear_memos
 
 CLEAR_CACHES_S = 20
@@ -366,3 +367,17 @@ def first_error() -> Iterator[None]:
         while isinstance(error, BaseExceptionGroup):
             error = error.exceptions[0]
         raise error from (None if isinstance(error, KschedError) else group)
+
+
+def expected_pods(pods: Iterable[Pod], table: NodeTable) -> tuple[ExpectedPod, ...]:
+    """Group running and pending pods by what they request, for the plugins' hook ``expect``."""
+    examples: dict[Hashable, SpecInfo] = {}
+    counts: Counter[Hashable] = Counter()
+    for pod in pods:
+        view = PodView(pod)
+        if pod.spec.resource_claims and table.claims is not None:
+            table.claims.show(view, is_placed=True)
+        shape = (tuple(sorted(view.requests.items())), view.gpu, allowed_models(pod.spec), view.priority)
+        examples.setdefault(shape, view.info)
+        counts[shape] += 1
+    return tuple(ExpectedPod(examples[shape], count) for shape, count in counts.items())

@@ -28,27 +28,89 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
+from pydantic import AfterValidator, BeforeValidator, Field
+
+from ksched.common import limits
 from ksched.common.documents import Document, described, read_documents, validated
+from ksched.common.options import Options
 from ksched.errors import InputError, nearest
 from ksched.experiments.expand import Cell, expand
-from ksched.experiments.file import Experiment, check_place, read_axes
+from ksched.experiments.file import Experiment, ExperimentKeys, check_place, read_axes, with_feature_keys
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
 from ksched.features.autoscaling.descheduler.policy import is_policy, read_policy
 from ksched.objects import KubeObject, Node
 from ksched.objects.kinds import CUSTOM_KINDS, KINDS
+from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.manifests import check_replicas, objects_in
 from ksched.objects.node_labels import registered
 from ksched.objects.unsimulated import UNSIMULATED
 from ksched.play.addons import READ_BY_KUEUE, kueue_plugins
-from ksched.play.keys import NodeKeys, PlayKeys, StepKeys
+from ksched.sim import Duration
 from ksched.tables.factories import make_node
+from ksched.units import MINUTE
 
 USUAL_NODES = 3
 _OTHERS = [kind.model for kind in UNSIMULATED]
 """Kinds that scenarios support beyond those of traces: Services, autoscalers and quotas."""
 _KINDS = KINDS | {model.KIND: model for model in _OTHERS}
+
+
+def _checked(value: int | float | str) -> int | float | str:
+    Quantity.parse(value)
+    return value
+
+
+Amount = Annotated[int | float | str, AfterValidator(_checked)]
+
+
+class NodeKeys(Options):
+    """A node of the cluster."""
+
+    cpu: Amount = Field(4, description="cores, `4` or `500m`")
+    memory: Amount = Field("16Gi", description="node memory, such as `16Gi`")
+    resources: dict[str, Amount] = Field({}, description="other resources: `{nvidia.com/gpu: 2}`")
+    labels: dict[str, str] = Field({}, description="node labels")
+    taints: list[str] = Field([], description="as kubectl writes them: `key=value:NoSchedule`, `key:NoExecute`")
+
+
+def _named(nodes: Any) -> Any:
+    """Expand a node count to named nodes, and null to a node with default keys."""
+    if type(nodes) is int and nodes >= 0:
+        limits.NODES.check(nodes, "nodes")
+        return {f"n{i}": {} for i in range(nodes)}
+    return {name: keys or {} for name, keys in nodes.items()} if isinstance(nodes, dict) else nodes
+
+
+Nodes = Annotated[dict[str, NodeKeys], BeforeValidator(_named)]
+
+
+def _as_in_experiments(key: str) -> Any:
+    return Field(None, description=ExperimentKeys.model_fields[key].description)
+
+
+@with_feature_keys
+class PlayKeys(Options):
+    """The keys of the first document of a ``ksched play`` scenario."""
+
+    nodes: Nodes | None = Field(
+        None, description="a number of nodes with 4 cpu and 16Gi each (3), or name -> node settings"
+    )
+    span: Duration = Field(10 * MINUTE, alias="for", gt=0, description="duration of the scenario in virtual time")
+    axes: dict[str, Any] = Field({}, description="axis -> its values, as in an experiment file")
+    policy: Any = _as_in_experiments("policy")
+    cluster: Any = _as_in_experiments("cluster")
+    seed: Any = _as_in_experiments("seed")
+    kubernetes: Any = _as_in_experiments("kubernetes")
+
+
+class StepKeys(Options):
+    """The keys of a document between manifests."""
+
+    at: Duration = Field(description="time from the start at which the following manifests are applied")
+    delete: list[str] = Field([], description="objects to delete, as `KIND NAME` or `KIND NAMESPACE/NAME`")
+    nodes: Nodes = Field({}, description="nodes to add")
 
 
 @dataclass(frozen=True)

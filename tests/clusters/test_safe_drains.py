@@ -11,7 +11,7 @@ import pytest
 
 import ksched
 from ksched.cli.capacity import _write_plan
-from ksched.sizing.pools.crowding import Exclusion, Rivals, may_take_all
+from ksched.sizing.pools.worst_case import Exclusion, Rivals, may_take_all
 from tests.clusters.drain_explorer import DrainExplorer
 from tests.clusters.dumps import DRIVER, HOST, REQUIRED, ZONE, Dump, apart, container, spread, term
 

@@ -20,7 +20,7 @@ from ksched.framework import protocols
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import find, registered
 from ksched.live.extender import application
-from ksched.play.keys import PlayKeys, StepKeys
+from ksched.play.file import PlayKeys, StepKeys
 from ksched.report import statistics
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING
 from ksched.report.metrics.registry import all_metrics

@@ -2,20 +2,166 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Collection
 from contextlib import AbstractContextManager
+from functools import cached_property
 from typing import Any
 
+import numpy as np
+import numpy.typing as npt
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
-from ksched.features.columns.trace_columns import TraceColumns
+from ksched.errors import PluginError
+from ksched.objects import Pod
 from ksched.runs.feature import Setup
+from ksched.runs.input_names import dropped_columns, pod_keys
+from ksched.runs.pod_rows import PodRowIndex
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.recording_feature import RecordingFeature
 from ksched.runs.source import Source
-from ksched.tables.own_columns import node_column, showing_columns
-from ksched.tables.unknown_names import UnknownNames
-from ksched.traces.own_columns import stored_name
+from ksched.tables import PodView
+from ksched.tables.arrays import AnyArray
+from ksched.tables.known_names import DROPPED_COLUMN
+from ksched.tables.own_columns import (
+    Cell,
+    OwnColumns,
+    Subject,
+    node_column,
+    node_column_names,
+    refuse_column,
+    showing_columns,
+)
+from ksched.tables.unknown_names import UnknownNames, note
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.own_columns import columns_annotation, own_columns, stored_name
+from ksched.traces.replaying.pod_templates import with_annotations
+from ksched.traces.replaying.replay import Arrival
+
+_ESTIMATE = "pod.estimated_run_s, nodes.run_time(pod) or jobs.estimate_s, which follow the experiment's estimates"
+_ACCESSORS = {
+    **dict.fromkeys(("run", "end", "length"), _ESTIMATE),
+    **dict.fromkeys(("job", "task", "pod", "service"), "pod.job or jobs.name"),
+    **dict.fromkeys(("submit", "eligible"), "jobs.submit_s or cycle.queue.waited_s"),
+    **dict.fromkeys(("deadline", "relative_deadline"), "pod.deadline_s or jobs.deadline_s"),
+    **dict.fromkeys(("cpu_used", "cpu_peak", "memory_used", "memory_peak"), "pod.usage_history"),
+    **{name: f'pod.request("{name}") or jobs.request("{name}")' for name in ("cpu", "memory")},
+    **{f"{name}_limit": f'pod.limit("{name}")' for name in ("cpu", "memory")},
+    **{name: f"pod.{name} or jobs.{name}" for name in ("user", "tenant", "queue", "model", "priority")},
+    **{name: f"pod.{name}" for name in ("app", "gang_min", "labels", "tolerations", "prefers", "namespace")},
+    **dict.fromkeys(("gpu_model", "node_selector"), "pod.spec"),
+    "disk": 'pod.request("ephemeral-storage")',
+    "gpu": "pod.gpu or jobs.gpus",
+    "pods": "jobs.pods",
+    "time_limit": "pod.requested_run_s or jobs.requested_s",
+    "after": "jobs.successors",
+}
+"""What a plugin reads in place of a column, by the column's meaning."""
+
+
+class TraceColumns(OwnColumns):
+    """The own columns of a trace. ``of_jobs`` has a cell for each row of ``pods``."""
+
+    def __init__(self, setup: Setup) -> None:
+        super().__init__()
+        self._setup = setup
+        self._trace = setup.trace()
+        self.of_jobs = own_columns(self._trace.pods)
+        self.of_nodes = own_columns(self._trace.nodes)
+        self._arrays: dict[str, AnyArray] = {}
+        self.pods = PodRowIndex()
+
+    def annotated(self, arrival: Arrival) -> Arrival:
+        """Write the cells into the pods, for clients of the api-server. A template gets those of its first pod."""
+        objects = []
+        for obj, row in zip(arrival.objects, arrival.pod_rows, strict=type(arrival.objects[0]) is Pod):
+            cells = {stored_name(header): column[row].as_py() for header, column in self.of_jobs.items()}
+            objects.append(with_annotations(obj, columns_annotation(cells)))
+        return arrival.with_objects(tuple(objects))
+
+    def of_pod(self, pod: PodView, name: str) -> Cell:
+        if name not in self.of_jobs:
+            return super().of_pod(pod, name)
+        values = self._arrays.get(name)
+        if values is None:
+            self._note_if_empty("job", name, self.of_jobs[name])
+            values = self._arrays[name] = self.of_jobs[name].to_numpy()
+        row = self.pods.row_of(pod)
+        cell: Cell | None = None if row is None else values.item(row)
+        if cell is None:  # a DaemonSet's pod has no row
+            return "" if values.dtype == object else math.nan
+        return cell
+
+    def job_dtype(self, name: str) -> npt.DTypeLike:
+        if name not in self.of_jobs:
+            self.check_absent("job", name, ())
+        return _dtype(self.of_jobs.get(name))
+
+    def node_dtype(self, name: str) -> npt.DTypeLike:
+        if name in self.of_nodes:
+            self._note_if_empty("node", name, self.of_nodes[name])
+        return _dtype(self.of_nodes.get(name))
+
+    def _note_if_empty(self, subject: Subject, name: str, cells: pa.ChunkedArray) -> None:
+        if cells.null_count == len(cells):
+            note("empty column", f"{subject} {name}")
+
+    def check_absent(self, subject: Subject, name: str, present: Collection[str]) -> None:
+        known = self._job_names if subject == "job" else self._node_names
+        if name in known:
+            return
+        if subject == "job" and (meaning := self._meanings.get(name.casefold())):
+            accessor = _ACCESSORS.get(meaning)
+            hint = f"read {accessor}" if accessor else "no policy could know it when it decides"
+            text = f'a plugin reads the column "{name}", which ksched itself reads as {meaning}'
+            raise PluginError(text, hint=f"{hint}; to keep it as a column of your own, give --column {meaning}=")
+        remedy = ""
+        if name in dropped_columns(self._trace, f"{subject}s"):
+            remedy = DROPPED_COLUMN
+        elif subject == "job" and name in self._node_names:
+            remedy = "the nodes have it: write nodes.column"
+        elif subject == "node" and name in self._job_names:
+            remedy = "the jobs have it: write pod.column"
+        elif is_cluster(self._trace):
+            command = f"ksched traces import FILE --keep-annotation {name} -o TRACE"
+            remedy = f"if it is an annotation, keep it with `{command}`, and give TRACE in place of FILE"
+        refuse_column(subject, name, known, remedy)
+
+    @cached_property
+    def _job_names(self) -> set[str]:
+        assert self._setup.replay is not None
+        labels, annotations = pod_keys(self._trace, self._setup.replay["mode"])
+        return {*self.of_jobs, *(key for key in labels | annotations if not key.startswith("ksched.dev/"))}
+
+    @cached_property
+    def _node_names(self) -> set[str]:
+        return node_column_names(self._setup.possible_nodes())
+
+    @cached_property
+    def _meanings(self) -> dict[str, str]:
+        """The meaning of each column of the job table that ksched reads, by its header in lower case."""
+        manifest = self._trace.manifest
+        return {manifest.source_column(field).casefold(): field for field in manifest.columns if "." not in field}
+
+    def job_table(self) -> pa.Table:
+        """Build the table ``job_columns``, with a row for each replica."""
+        keys: dict[str, Any] = {"workload": pa.array(self.pods.workloads, pa.string())}
+        keys["replica"] = pa.array(self.pods.indexes, pa.int64())
+        arrived = pa.table({**keys, "row": pa.array(self.pods.rows, pa.int64())})
+        if len(arrived["row"].unique()) < len(arrived):  # a feature may have gone through the arrivals before
+            arrived = arrived.group_by(list(keys), use_threads=False).aggregate([("row", "min")])
+            arrived = arrived.rename_columns({"row_min": "row"})
+        table = arrived.select(list(keys))
+        for header, cells in self.of_jobs.items():
+            table = table.append_column(stored_name(header), cells.take(arrived["row"]))
+        return table
+
+
+def _dtype(cells: pa.ChunkedArray | None) -> npt.DTypeLike:
+    if cells is None:
+        return object
+    return np.float64 if pa.types.is_floating(cells.type) else np.str_
 
 
 class ColumnsFeature(RecordingFeature):

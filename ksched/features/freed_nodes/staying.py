@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
-from ksched.features.freed_nodes.conflicts import conflicts
 from ksched.features.freed_nodes.reasons import (
     CONTROL_PLANE,
     DAEMON_SET,
@@ -26,13 +25,17 @@ from ksched.features.freed_nodes.reasons import (
     Reason,
 )
 from ksched.features.freed_nodes.replacements import replacements_of
-from ksched.objects import Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
+from ksched.objects import KubeObject, Namespace, Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
+from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.daemons import DaemonNodes
 from ksched.objects.machinery.selectors import node_selector_matches
 from ksched.objects.protection import DO_NOT_DISRUPT, Protection, blocking_volumes, protecting_annotation, protections
 from ksched.objects.resources import PODS
+from ksched.tables import PodView
+from ksched.tables.affinity_terms import Namespaces, terms_of
+from ksched.tables.ports import PortColumns
 from ksched.traces.kubernetes import vendor_labels
 from ksched.traces.kubernetes.machines import is_virtual
 from ksched.traces.kubernetes.recorded import (
@@ -50,6 +53,8 @@ from ksched.traces.trace import Trace
 _WIDE_DOMAINS = ("/zone", "/region")
 _HONOURED = (Protection.ANNOTATED, Protection.NO_CONTROLLER, Protection.CUSTOM_CONTROLLER, Protection.LOCAL_DATA)
 _MANY_NODES = frozenset(["ReadWriteMany", "ReadOnlyMany"])
+_Domains = dict[str, dict[str, list[PodView]]]
+"""Pods by the value of one node label, and by namespace."""
 
 
 class StayRules:
@@ -294,3 +299,57 @@ def _protected(pod: Pod, protection: Protection) -> Reason:
 def _unexplained(pod: Pod, rejection: str) -> Reason:
     """Describe a running pod that the scheduler would reject on its own node: some unknown rule has put it there."""
     return Reason(UNEXPLAINED, f"pod {pod.key}, which runs here although it {rejection}", pod.key)
+
+
+def conflicts(
+    nodes: Mapping[str, Node], pods: Mapping[str, Sequence[Pod]], objects: Iterable[KubeObject]
+) -> Iterator[tuple[str, Pod, str]]:
+    """Yield the node, the pod and a phrase for each conflict of host ports or anti-affinity. ``pods`` are by node.
+
+    These are running pods that the scheduler would not have put beside each other.
+    """
+    views = {name: list(map(PodView, own)) for name, own in pods.items()}
+    yield from _of_host_ports(views)
+    namespaces = Namespaces()
+    for obj in objects:
+        if isinstance(obj, Namespace):
+            namespaces.put(obj.name, {**obj.metadata.labels, NAMESPACE_NAME_LABEL: obj.name})
+    yield from _of_anti_affinity(nodes, views, namespaces)
+
+
+def _of_host_ports(pods: Mapping[str, Sequence[PodView]]) -> Iterator[tuple[str, Pod, str]]:
+    for name, own in pods.items():
+        users = [pod for pod in own if pod.host_ports]
+        ports = PortColumns()
+        for row, pod in enumerate(users):
+            ports.hold(row, pod.host_ports, 1)
+        for pod in users:
+            if ports.conflicts(pod.host_ports, None, len(users)).sum() > 1:
+                yield name, pod.pod, "shares a host port"
+
+
+def _of_anti_affinity(
+    nodes: Mapping[str, Node], pods: Mapping[str, Sequence[PodView]], namespaces: Namespaces
+) -> Iterator[tuple[str, Pod, str]]:
+    terms = [(name, pod, term) for name, own in pods.items() for pod in own for term in terms_of(pod).required_anti]
+    domains = {key: _domains(nodes, pods, key) for key in {term.topology_key for _, _, term in terms}}
+    for name, pod, term in terms:
+        domain = nodes[name].metadata.labels.get(term.topology_key)
+        if domain is None:
+            continue
+        by_namespace = domains[term.topology_key][domain]
+        scope = term.selected_namespaces(namespaces)
+        neighbours = (other for key, own in by_namespace.items() if scope is None or key in scope for other in own)
+        for other in neighbours:
+            if other is not pod and term.matcher.matches(other.labels):
+                yield name, pod.pod, f"has anti-affinity to pod {other.key}"
+                break
+
+
+def _domains(nodes: Mapping[str, Node], pods: Mapping[str, Sequence[PodView]], key: str) -> _Domains:
+    domains: _Domains = defaultdict(lambda: defaultdict(list))
+    for name, node in nodes.items():
+        if key in node.metadata.labels:
+            for pod in pods[name]:
+                domains[node.metadata.labels[key]][pod.namespace].append(pod)
+    return domains

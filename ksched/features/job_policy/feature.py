@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
@@ -12,18 +12,21 @@ import pyarrow as pa
 from pydantic import Field
 
 from ksched.cluster.cluster import Cluster
+from ksched.cluster.controllers.jobs.failures import is_suspended
 from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.job_reports import JobEvent
+from ksched.cluster.scheduler.workloads import LostPods
 from ksched.common.options import Options
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError, nearest
-from ksched.features.job_policy.lost_pods import LedgerLostPods
 from ksched.framework.jobs.store import Job, JobStore, Successor
 from ksched.framework.plugin_record import PluginRecord
-from ksched.objects import ObjectMeta, Pod
+from ksched.objects import Deployment, ObjectMeta, Pod
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, WORKER_SUFFIX
 from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
 from ksched.runs.feature import Feature
+from ksched.runs.jobs.interruptions import Interruption
+from ksched.runs.jobs.ledger import Attempt, JobLedger, Replica
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.delays import Duration
@@ -52,6 +55,53 @@ class JobOverheads(Options):
     suspend: Duration = Field(0, description="overhead when a suspended or preempted job resumes")
     migrate: Duration = Field(0, description="overhead when a job moves to other nodes")
     resize: Duration = Field(0, description="overhead when a job restarts at another size")
+
+
+class LedgerLostPods(LostPods):
+    """The lost pods of a ledger's open replicas. ``replan`` is called when such a replica ends.
+
+    It tells job policies which of them will be replaced. In a cluster, they would read that from the Jobs.
+    """
+
+    def __init__(self, ledger: JobLedger, replan: Callable[[], object]) -> None:
+        self._ledger = ledger
+        self._replan = replan
+        self._uids: set[str] = set()
+        self._by_workload: dict[int, dict[Replica, list[str]]] = {}
+        ledger.on_interrupted.append(self._interrupted)
+        ledger.on_closed.append(self._closed)
+
+    def will_be_replaced(self, uid: str) -> bool:
+        return uid in self._uids
+
+    def predecessors(self, uid: str) -> Sequence[str]:
+        attempt = self._ledger.attempts.get(uid)
+        if attempt is None or attempt.replica is None:
+            return ()
+        lost = self._by_workload.get(attempt.replica.arrival.workload_id, {}).get(attempt.replica, [])
+        # A scheduler may hear of a pod only after it was lost too.
+        return lost[: lost.index(uid)] if uid in lost else lost
+
+    def _interrupted(self, replica: Replica, attempt: Attempt, cause: Interruption) -> None:
+        if is_suspended(attempt.pod) or not replica.is_open:
+            return
+        if type(replica.arrival.objects[0]) is Deployment:  # its pods have no identity to pass on
+            return
+        if attempt.pod.metadata.controller is None and replica.gang is None:  # its user submits a new one
+            return
+        self._uids.add(attempt.uid)
+        replicas = self._by_workload.setdefault(replica.arrival.workload_id, {})
+        replicas.setdefault(replica, []).append(attempt.uid)
+
+    def _closed(self, arrival: Arrival) -> None:
+        replicas = self._by_workload.get(arrival.workload_id)
+        if replicas is None:
+            return
+        for replica in [replica for replica in replicas if not replica.is_open]:
+            self._uids.difference_update(replicas.pop(replica))
+            self._replan()
+        if not replicas:
+            del self._by_workload[arrival.workload_id]
 
 
 class JobPolicyFeature(Feature[JobOverheads | None]):

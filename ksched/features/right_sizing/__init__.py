@@ -11,7 +11,7 @@ In a run:
 - ``rehearsal.py`` applies the patches to the end of the history in the cluster model (``snapshot_model.py``).
 
 After the runs, ``stored_advice.py`` reads that table, ``review.py`` has the patches replayed in rounds, and
-``withholding.py`` takes out what did harm. ``patches.py`` writes them, and ``report.py`` shows them.
+``withholding.py`` takes out what did harm. ``report.py`` writes and shows the patches.
 """
 
 TABLES = ("requests",)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import math
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from functools import partial
-from statistics import NormalDist
+from statistics import NormalDist, median_low
 from typing import NamedTuple
 
 import numpy as np
@@ -13,7 +15,6 @@ import numpy as np
 from ksched.cluster.kubelet.execution.series import NEVER, Series, SeriesTable
 from ksched.cluster.kubelet.execution.usage import Demand, Replica, memory_limit
 from ksched.common.randomness import keyed_uniform
-from ksched.features.usage.daemons import DaemonUsage
 from ksched.features.usage.options import Drawn, UsageOptions
 from ksched.features.usage.recorded import Bursts, Recorded, Span, measured_pods, recorded_series
 from ksched.objects import CPU, MEMORY, Container, PodSpec
@@ -22,12 +23,13 @@ from ksched.objects.wellknown import WORKLOAD_ANNOTATION
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.tables import PodView
-from ksched.traces.kubernetes.recorded import daemons
+from ksched.traces.kubernetes.measurements import NODE_MEMORY, WHOLE_POD
+from ksched.traces.kubernetes.recorded import Daemon, daemons
 from ksched.traces.recorded.recorded_sizing import recorded_owners
 from ksched.traces.replaying.replay import Arrival
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import first_submission, starts_late
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Trace, workload_rows
 from ksched.units import HOUR
 
 POD_TOTAL = "*"
@@ -40,11 +42,59 @@ _LONGEST_PIECE = 256
 """A drawn series has no end, so it is made in pieces, each as long as all before it."""
 _FLOAT32_ERROR = 2**-23
 """A trace stores usage with this precision, so a value at the limit may seem to exceed it."""
+_SAME_SIZE = 0.9
+"""Machines of one type differ a little in their memory."""
 
 
 def is_service(spec: PodSpec) -> bool:
     """Return whether a pod runs until it is deleted."""
     return spec.restart_policy == "Always"
+
+
+class DaemonUsage:
+    """What was measured of one template of a DaemonSet. The size of a node is its allocatable memory.
+
+    Its pods use the recorded series of each node, and a typical amount on any other node.
+    """
+
+    def __init__(self, trace: Trace, daemon: Daemon, series: Mapping[str, Recorded]) -> None:
+        self.row = daemon.row
+        self._requests = container_requests(daemon.daemon_set.spec.template.spec)
+        facts = trace.workloads["source_meta"][workload_rows(trace)[daemon.row]].as_py()
+        self._sizes: dict[str, int] = json.loads(facts or "{}").get(NODE_MEMORY, {})
+        self._means: defaultdict[tuple[str, str], list[tuple[int, float]]] = defaultdict(list)
+        """By resource and container, the size of each node and the mean usage there."""
+        for resource, recorded in series.items():
+            for container, node, span in recorded.of_row(daemon.row):
+                if node in self._sizes:
+                    mean = float(recorded.values[span.first : span.last + 1].mean())
+                    self._means[resource, container].append((self._sizes[node], mean))
+
+    def was_measured_on(self, node: str, size: int) -> bool:
+        """Return whether a node has series of its own. An edit may have given its name to a smaller machine."""
+        return node in self._sizes and size >= _SAME_SIZE * self._sizes[node]
+
+    def typical(self, resource: str, container: str, size: int) -> int | None:
+        """Return a container's demand on a node without a series; None if no node has one."""
+        requests = {name: amounts.get(resource, 0) for name, amounts in self._requests.items()}
+        if container not in requests:  # an init container
+            return None
+        if means := self._means.get((resource, container)):
+            return _typical(means, size, requests[container])
+        if means := self._means.get((resource, WHOLE_POD)):
+            return _typical(means, size, sum(requests.values())) // len(requests)
+        return None
+
+
+def _typical(means: list[tuple[int, float]], size: int, request: int) -> int:
+    """Take the median among the largest nodes that are no larger than ``size``, or else among the smallest."""
+    smallest = min(own for own, _ in means)
+    nearest = max((own for own, _ in means if _SAME_SIZE * own <= size), default=smallest)
+    used = median_low(mean for own, mean in means if _SAME_SIZE * nearest <= own <= nearest / _SAME_SIZE)
+    if size < _SAME_SIZE * nearest:
+        # Nothing shows that it would take a larger share of a smaller node, beyond what it has reserved.
+        used = min(used, max(request, used * size / nearest))
+    return round(used)
 
 
 class Demands:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from statistics import fmean
 from typing import Any
+
+import numpy as np
 
 from ksched.common import features
 from ksched.common.result_directory.layout import CELL
@@ -16,16 +18,18 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
 from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
-from ksched.report.answer.guessed_bounds import binding_bounds
-from ksched.report.answer.record import Assumptions, Finding, MetricColumn, Mismatch, Rollout
+from ksched.report.answer.record import Assumptions, Finding, GuessedBound, MetricColumn, Mismatch, Rollout
 from ksched.report.data.batches import planned_end_us
+from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.nodes_in_use import window_end_us
-from ksched.report.data.results import Run
-from ksched.report.data.weighed_nodes import recorded
+from ksched.report.data.results import Run, RunTables
+from ksched.report.data.weighed_nodes import described_nodes, recorded
 from ksched.units import SECOND, US_PER_HOUR
 
 _NOTICEABLE_SHARE = 0.1
 """Of a run, after its last arrival."""
+_REACTION_US = 60_000_000
+"""An autoscaler takes a few scans to act, so a shorter wait shows no limit."""
 
 
 def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Sequence[Finding]) -> Assumptions:
@@ -278,3 +282,42 @@ def _in_own_metric(comparison: Comparison, finding: Finding) -> list[Mismatch]:
         shares = (change / result.other_value, error / result.other_value) if result.other_value else None
         return [Mismatch(result.workload, (result.metric.noun(result.part),), result.policy, shares)]
     return []
+
+
+def binding_bounds(replays: Iterable[RunTables]) -> tuple[GuessedBound, ...]:
+    """List each guessed bound of a node group that kept a node or delayed a pod in some replay."""
+    bounds: set[GuessedBound] = set()
+    for replay in replays:
+        groups = replay.optional("recorded_groups")
+        if groups is None or "kept_nodes" not in groups:  # earlier releases did not store which bounds were guessed
+            continue
+        for row in groups.to_dict("records"):
+            if row["kept_nodes"]:
+                bounds.add(GuessedBound(row["group"], "min", row["min"]))
+            maximum = GuessedBound(row["group"], "max", row["max"])
+            if row["is_max_guessed"] and maximum not in bounds and _delayed_a_pod(replay, row["group"], row["max"]):
+                bounds.add(maximum)
+    return tuple(sorted(bounds))
+
+
+def _delayed_a_pod(replay: RunTables, group: str, most: int) -> bool:
+    """Return whether a pod that suits a group waited while all of the group's nodes had joined."""
+    nodes = described_nodes(replay)
+    nodes = nodes[is_bought(replay) & (nodes["pool"] == group)]
+    if len(nodes) < most:
+        return False
+    end_us = replay.run.t_end_us
+    times = np.concatenate([nodes["t_add_us"].fillna(0), nodes["t_remove_us"].fillna(end_us)]).astype(np.int64)
+    order = np.argsort(times, kind="stable")
+    is_full = np.cumsum(np.repeat([1, -1], len(nodes))[order]) >= most
+    times = times[order]
+    full_us = np.concatenate([[0], np.cumsum(np.diff(times) * is_full[:-1])])
+
+    pods = replay.pods
+    # Of a pod that never got a node, only the requests tell whether it suits the group.
+    is_small = (pods["cpu_milli"] <= nodes["cpu_milli"].max()) & (pods["memory_b"] <= nodes["memory_b"].max())
+    is_small &= pods["gpu_milli"] <= 1000 * nodes["gpu_count"].max()
+    pods = pods[pods["node"].isin(nodes["node"]) | (pods["node"].isna() & is_small)]
+    begins = pods["t_create_us"].to_numpy(np.int64)
+    ends = pods["t_scheduled_us"].fillna(pods["t_end_us"]).fillna(end_us).to_numpy(np.int64)
+    return bool((np.interp(ends, times, full_us) - np.interp(begins, times, full_us) > _REACTION_US).any())

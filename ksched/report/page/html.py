@@ -10,6 +10,8 @@ from functools import cache
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from markupsafe import Markup, escape
+
 from ksched._compat import renamed_argument
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.report import charts
@@ -22,7 +24,7 @@ from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
-from ksched.report.page import markup, validity
+from ksched.report.page import validity
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import (
     describe_workload,
@@ -60,6 +62,8 @@ SPEC_BUDGET = 2_500_000
 MOST_CARDS = 12
 """Maximum number of policies described individually."""
 STATISTICS_PAGE = "docs/background/statistics.md"
+_CODE = re.compile(r"(?<![\w`])(?::[a-z]+:(?=`))?(?P<marks>``?)(?P<code>[^`\n]+)(?P=marks)(?![\w`])")
+"""Text in one or two backticks, after a Sphinx role if there is one. A backtick within a word is not a mark."""
 
 
 @renamed_argument("departed", "divergences")
@@ -334,10 +338,25 @@ def _template(name: str) -> Template:
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("ksched.report"),
         autoescape=True,
-        finalize=markup.with_code,
+        finalize=with_code,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"unbroken": _unbroken, "plain": markup.plain}
+    environment.filters |= {"unbroken": _unbroken, "plain": plain}
     return environment.get_template(name)
+
+
+def with_code(value: object) -> object:
+    """Escape a text, and turn its code spans into ``code`` elements. HTML and other values stay as they are.
+
+    Messages are written for a terminal, with backticks.
+    """
+    if not isinstance(value, str) or isinstance(value, Markup):
+        return value
+    return Markup(_CODE.sub(r"<code>\g<code></code>", str(escape(value))))
+
+
+def plain(text: str) -> Markup:
+    """Escape a text, and drop the marks of its code spans: an attribute or a title cannot hold elements."""
+    return escape(_CODE.sub(r"\g<code>", text))

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from ksched.common.nouns import count
+from ksched.common.nouns import count, first_of
 from ksched.common.plugin_warnings import not_printed
-from ksched.common.warning_record import Rank
+from ksched.common.stored_notes import import_records
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cells_of, column_name
 from ksched.report.answer.differences import from_baseline, gap_closed, shown_bound
@@ -18,7 +20,7 @@ from ksched.report.answer.leaders import standings
 from ksched.report.answer.record import Significance
 from ksched.report.answer.selection import by_swept_policy, costs_against
 from ksched.report.answer.sentences import MAX_WORDS, Background, caveat, headline, limits
-from ksched.report.page import import_warnings, validity
+from ksched.report.page import validity
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.sections.explanation import explanation
@@ -33,6 +35,8 @@ _MAX_FULL_TABLES = 3
 _MAX_WORKLOADS = 20
 _MAX_WARNINGS = 6
 """Decisive warnings are all shown, however many there are."""
+_WITHOUT_EFFECT = ("kubelet-field", "unmodelled-kind")
+"""A packing does not depend on pod fields that only a kubelet reads, or on custom resources, whose pods are listed."""
 
 
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
@@ -102,8 +106,8 @@ def _variants(comparison: Comparison) -> list[str]:
 def _warnings(comparison: Comparison) -> Iterator[str]:
     warnings = validity.ranked_warnings(comparison, not_printed)
     total = len(warnings)
-    if import_warnings.is_of_dumps(comparison):
-        warnings = validity.ranked_warnings(comparison, lambda own: import_warnings.shortened(not_printed(own)))
+    if is_of_dumps(comparison):
+        warnings = validity.ranked_warnings(comparison, lambda own: shortened(not_printed(own)))
     if len(comparison.seeds) <= 1:  # the prose and the footnote say that there is no verdict
         total -= sum(warning.kind == "no-verdict" for warning in warnings)
         warnings = [warning for warning in warnings if warning.kind != "no-verdict"]
@@ -111,7 +115,7 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
     shown = warnings[: max(decisive, _MAX_WARNINGS)]
     for warning in shown:
         yield warning.text
-    losses = import_warnings.history_losses(comparison)
+    losses = history_losses(comparison)
     if losses and len(shown) < len(warnings):
         yield f"The history is incomplete: {listed(losses)}."
     if total > len(shown):
@@ -166,3 +170,45 @@ def _objections(comparison: Comparison) -> Iterator[str]:
     for reason, names in names_by_reason.items():
         if reason not in stated:
             yield f"{listed(names)}: {reason}."
+
+
+def is_of_dumps(comparison: Comparison) -> bool:
+    """Return whether the imported traces are all cluster dumps, and there is one."""
+    imports = comparison.results.plan.get("imports", {}).values()
+    return bool(imports) and all(one.get("is_dump") for one in imports)
+
+
+def shortened(warnings: Iterable[WarningRecord]) -> Iterator[WarningRecord]:
+    """Shorten a run's warnings about a dump, and drop those on which a packing does not depend.
+
+    Only the first says how to export a complete dump. Those that an earlier release stored without a kind stay whole.
+    The report keeps them all whole.
+    """
+    advice = "`ksched snapshot` exports everything"
+    for warning in warnings:
+        if not warning.about or warning.kind == "unknown":
+            yield warning
+        elif warning.kind not in _WITHOUT_EFFECT:
+            yield replace(warning, about="", text=f"in the dump, {warning.text}", hint=warning.hint and advice)
+            if warning.hint:
+                advice = ""
+
+
+def history_losses(comparison: Comparison) -> list[str]:
+    """Name what is missing from a history in a few words each. The summary never leaves these out."""
+    losses = []
+    for _, warning in import_records(comparison.results.plan):
+        number = warning.count or 0
+        phrases = {
+            "no-initial-state": "no snapshot",
+            "unmatched-pods": f"{count(number, 'pod', ',')} without a match",
+            "unmatched-nodes": f"{count(number, 'node', ',')} without a match",
+            "guessed-instance-types": f"{count(number, 'node', ',')} of a guessed or unknown type",
+            "missing-metrics": f"{count(number, 'missing metric')} ({first_of(warning.names, 2)})",
+            "missing-usage": f"{count(number, 'pod', ',')} without usage",
+            "usage-gaps": "gaps in usage",
+            "recording-gaps": count(number, "gap", ","),
+        }
+        if warning.kind in phrases:
+            losses.append(phrases[warning.kind])
+    return list(dict.fromkeys(losses))

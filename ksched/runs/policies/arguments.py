@@ -13,13 +13,15 @@ from ksched.common.documents import Document, load_documents, validated
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.errors import InputError
+from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.configure.registry import SCORING_STRATEGIES
 from ksched.runs.policies.completion import as_written
 from ksched.runs.policies.fragment import PolicyFragment
+from ksched.runs.policies.names import expand_profile_name
 from ksched.runs.policies.reading import Policy, read_policy
 from ksched.runs.policies.recorded_queues import names_under
-from ksched.runs.policies.score_weights import scores_of
 from ksched.runs.scaler_options.karpenter import NodePool
 from ksched.runs.scaler_options.settings import MODELS
 
@@ -29,6 +31,45 @@ _WEIGHTS = ("weight", "score_weight")
 """The second name reaches the weight in the profile if a plugin has an argument with the first."""
 _NO_SETTINGS = ("kind", "pools", "groups", "is_manifest", "unmodelled")
 _EXAMPLE = "write one value or several, as in memory=0.3 or memory=0,0.3,3"
+
+
+class Scores(NamedTuple):
+    """The scores of a policy.
+
+    Attributes:
+        weights: The value of its key ``score`` that changes nothing.
+        references: The key in ``score`` for each score's name, including the default scores if it keeps them.
+        named: The names of the scores that the policy names itself.
+    """
+
+    weights: dict[str, int]
+    references: dict[str, str]
+    named: list[str]
+
+
+def scores_of(policy: Policy) -> Scores:
+    """List the scores of a policy that is given by names or in the short form."""
+    keys = expand_profile_name(policy.fragment.model_dump(exclude_unset=True), policy.folder, policy.where)
+    plugins = keys.get("plugins") or []
+    written = [*plugins, *(policy.fragment.score or ())]
+    weights = keys.get("score")
+    if weights is None:  # a strategy stands for all default scores
+        strategy = next((name for name in plugins if name in SCORING_STRATEGIES), "LeastAllocated")
+        weights = {strategy: 1}
+
+    references = {}
+    for reference in (*plugins, *weights):
+        if reference in SCORING_STRATEGIES:
+            references[reference] = reference
+            continue
+        plugin = registry.find(reference, base=policy.folder, where=policy.where)
+        if plugin.record.implements("score"):
+            references[plugin.name] = reference
+    named = [name for name, reference in references.items() if reference in written]
+    if references.keys() & SCORING_STRATEGIES:
+        for entry in default_configuration().profiles[0].listed["score"]:
+            references.setdefault(entry.plugin.name, entry.plugin.name)
+    return Scores(weights, references, named)
 
 
 class Argument(NamedTuple):

@@ -5,8 +5,7 @@
 1. ``cluster.py`` reads the pools and replicas, with their ``budgets.py``, ``claims.py`` and ``platforms.py``.
 2. ``search.py`` tries sizes above the bounds of ``limits.py``. ``packing.py`` schedules the replicas at each size,
    and ``plan_checks.py`` improves the result across pools.
-3. ``drain_order.py`` orders the evictions. ``movers.py``, ``worst_case.py`` and ``crowding.py`` show that each evicted
-   pod finds a node.
+3. ``drain_order.py`` orders the evictions. ``movers.py`` and ``worst_case.py`` show that each evicted pod finds a node.
 4. ``rehearsal.py`` carries out the drains in the cluster model, which starts from ``model_objects.py``.
    ``plan.py`` repeats the search if a pod does not come back.
 5. ``result.py`` holds the answer, and ``drain_script.py`` writes it as kubectl commands.

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import io
 import sys
+import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass
@@ -26,15 +27,16 @@ from ksched.framework.diagnostics.mistakes import check_methods, definition, lin
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import POINTS
 from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undeclared_filter
-from ksched.tables import NodeView, PodView
+from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
-from ksched.tables.network import showing_network
+from ksched.tables.network import Distances, JobKey, Link, Network, showing_network
 from ksched.tables.own_columns import OwnColumns, showing_columns
 from ksched.tables.signals import Signals, showing_signals
 from ksched.testing.contract.clauses import CLAUSES, Clause, Subject
 from ksched.testing.contract.clusters import complete_node
-from ksched.testing.contract.network import InventedNetwork
 from ksched.testing.contract.snapshots import kept_state
+
+_WANTED_REPLICAS = 3
 
 
 class PluginContractError(InputError):
@@ -101,6 +103,26 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
 
 class _InputNeeded(BaseException):
     """Ends a check that reads a user's column or signal, which cannot be invented. No plugin should catch it."""
+
+
+class InventedNetwork(Network):
+    """A pod calls some of the jobs that are placed, and is called by others. About one in four has no peers."""
+
+    def __init__(self) -> None:
+        super().__init__(lambda pod: ([(pod.namespace, pod.job)], ()), lambda jobs: _WANTED_REPLICAS, Distances())
+
+    def links(self, table: NodeTable, pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:
+        own, _ = super().links(table, pod)
+        if zlib.crc32(pod.job.encode()) % 4 == 0:
+            return own, ()
+        links = [Link("unplaced", (), 1.0, 1.0, 0.0)]
+        for job in table._replica_counts().jobs():
+            draw = zlib.crc32(f"{pod.job} {job}".encode())
+            outgoing = 10.0 * (draw % 2)
+            incoming = 25.0 * (draw % 3 == 0)
+            if outgoing or incoming:
+                links.append(Link(job[1], [job], outgoing + incoming, outgoing, incoming))
+        return own, links
 
 
 class _NoColumns(OwnColumns):

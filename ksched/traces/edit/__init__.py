@@ -3,7 +3,7 @@
 Where to change what:
 
 - To change how a recorded trace is resampled: ``resampling.py``; for invented rollouts, ``rollouts.py``.
-- To change what a cut in time does to usage: ``usage_cuts.py``.
+- To change what a cut in time does to usage: ``with_inherited_past`` and ``resumed`` in ``tables.py``.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ Where to change what:
 - To read another batch system's log: its meanings in ``batch_systems.yaml``; a parser in ``batch_logs.py``, and its
   pattern in ``ksched/traces/known_files.py``.
 - To recognize another word in headers: ``header_words.py``. Another phrase, state or event: ``vocabulary.py``.
-  ``lifetimes.py`` tests columns of times against each other, and ``arrivals.py`` serves tables without any.
+  ``lifetimes.py`` tests columns of times against each other, and ``row_kinds.py`` serves tables without any.
   ``optional_columns.py`` leaves out a column that was found by its words and cannot be read.
 - To recognize another header of usage or limits: ``usage_headers.py``, and ``usage_amounts.py`` for its unit.
   ``usage_files.py`` matches a separate table to the pods, and ``usage_windows.py`` builds the trace's table.

@@ -7,13 +7,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import reduce
 from typing import Any
 
+from ksched.errors import InputError
 from ksched.objects import PriorityClass
 from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.wellknown import RECORDED, STATEFUL_POD_NAME_LABEL, TEMPLATE_HASH_LABEL
-from ksched.traces.kubernetes.node_pool_history import NodePoolHistory
 from ksched.traces.kubernetes.queue_configuration import QueueConfiguration
+from ksched.traces.kubernetes.queue_structure import check_structure
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, NODE_POOL, GroupKind
-from ksched.traces.kubernetes.reduction import KINDS, Json, at, controller_of, namespace_of, reduced_object
+from ksched.traces.kubernetes.reduction import KINDS, Json, at, controller_of, namespace_of, picked, reduced_object
 
 SERVICE_OWNERS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "ReplicationController": "v1"}
 """The controllers whose pods run until they are deleted and are spread by default, with their API versions."""
@@ -25,6 +26,14 @@ EXPORT = (
     "horizontalpodautoscalers,jobs,limitranges,resourcequotas,runtimeclasses -A -o json > cluster.json"
 )
 """How to get a whole dump. It names every kind, since the new file replaces the old one."""
+_SPEC = {
+    "limits": dict,
+    "disruption": {"budgets": [dict]},
+    "template": {
+        "metadata": {"labels": dict},
+        "spec": {"requirements": [{"key": str, "values": list}], "taints": [dict], "startupTaints": [dict]},
+    },
+}
 
 
 def recorded_uid(kind: str, namespace: str, name: str) -> str:
@@ -57,6 +66,59 @@ def is_needed(manifest: Mapping[str, Any]) -> bool:
 def _key(manifest: Mapping[str, Any]) -> tuple[str, str]:
     namespace = "" if manifest["kind"] in _CLUSTER_SCOPED else namespace_of(manifest)
     return namespace, at(manifest, "metadata.name") or ""
+
+
+class NodePoolHistory:
+    """Collects the last state of each of Karpenter's NodePools, and which of them changed. Times are Unix seconds."""
+
+    def __init__(self) -> None:
+        self._pools: dict[str, Json] = {}
+        self._created: dict[str, float] = {}
+        self._changed: set[str] = set()
+
+    def add(self, manifest: Mapping[str, Any]) -> None:
+        """Add or replace a NodePool. Raise InputError if it is malformed."""
+        name = at(manifest, "metadata.name")
+        if not name or not isinstance(name, str):
+            raise InputError("a NodePool has no metadata.name", hint="correct this object, or remove it from the input")
+        check_structure(manifest, f"NodePool {name}", _SPEC)
+        if at(manifest, "metadata.deletionTimestamp"):  # Karpenter launches no more nodes for it
+            self.delete(manifest)
+            return
+        pool = picked(reduced_object(manifest), ("apiVersion", "kind", "spec")) | {"metadata": {"name": name}}
+        if self._pools.get(name, pool).get("spec") != pool.get("spec"):
+            self._changed.add(name)
+        self._pools[name] = pool
+
+    def create(self, time: float, manifest: Mapping[str, Any]) -> None:
+        """Note when a NodePool that was added came to exist; NaN if that is unknown."""
+        name = str(at(manifest, "metadata.name"))
+        if name in self._pools:
+            self._created.setdefault(name, time)
+
+    def delete(self, manifest: Mapping[str, Any]) -> None:
+        """Remove a NodePool. Only its name is read."""
+        name = at(manifest, "metadata.name")
+        if self._pools.pop(name, None):
+            self._changed.add(name)
+            self._created.pop(name, None)
+
+    def changed_since(self, begin: float) -> set[str]:
+        """Name the NodePools that got another spec, were deleted, or were created after ``begin``."""
+        return self._changed | {name for name, time in self._created.items() if time > begin}
+
+    def existing(self, end: float | None) -> list[Json]:
+        """List the NodePools at the ``end`` of a history, whose snapshot may have newer ones. A dump has no end."""
+        newer = {name for name, time in self._created.items() if end is not None and time > end}
+        return [self._pools[name] for name in sorted(self._pools.keys() - newer)]
+
+    def label_keys(self) -> Iterator[str]:
+        """Yield the node labels that the NodePools set or require."""
+        for pool in self._pools.values():
+            yield from at(pool, "spec.template.metadata.labels") or ()
+            for requirement in at(pool, "spec.template.spec.requirements") or ():
+                if "key" in requirement:
+                    yield requirement["key"]
 
 
 class Inventory:

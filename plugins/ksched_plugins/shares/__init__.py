@@ -3,6 +3,6 @@
 Where to change what:
 
 - To change quotas or flavors: this package; a flavor restricts nodes through ``plan.require_labels``, and
-  ``ksched/features/job_policy/lost_pods.py`` says which pods keep their quota (``pod_groups.py`` in ``shares``, for
-  plain pods).
+  ``LedgerLostPods`` in ``ksched/features/job_policy/feature.py`` says which pods keep their quota (``PodGroups`` in
+  ``kueue_submissions.py``, for plain pods).
 """

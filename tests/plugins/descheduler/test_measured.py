@@ -8,8 +8,7 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.features.autoscaling.descheduler.policy import DeschedulerPolicy
-from ksched_plugins.descheduler.low_node_utilization import LowNodeUtilization
-from ksched_plugins.descheduler.measured import smoothed
+from ksched_plugins.descheduler.low_node_utilization import LowNodeUtilization, smoothed
 from tests.unit.features.usage.traces import Replica, replay, trace_of
 
 SOURCE = {"source": "KubernetesMetrics"}

@@ -8,7 +8,7 @@ import pytest
 import ksched
 from ksched.report.metrics.bounds import MAKESPAN, MEAN_JCT
 from ksched.report.page.sections.explanation import cause
-from ksched.runs.jobs.critical_path import critical_path_us
+from ksched.runs.disclosures import critical_path_us
 
 NODES = pd.DataFrame({"name": ["slow", "fast"], "cpu": 1, "speed": [0.5, 4]})
 

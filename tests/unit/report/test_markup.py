@@ -9,7 +9,7 @@ from ksched.framework.configure import registry
 from ksched.framework.configure.about import about
 from ksched.report.metrics.registry import all_metrics
 from ksched.report.page import html
-from ksched.report.page.markup import plain, with_code
+from ksched.report.page.html import plain, with_code
 from tests.clusters.dumps import Dump
 
 MARKS = r"`|\*\*|\]\(|:[a-z]+:<code>"

@@ -14,10 +14,10 @@ from ksched.errors import PluginError
 from ksched.framework.configure.private_copy import without_isolation
 from ksched.framework.cycle import NodeLocalPod
 from ksched.objects import Deployment, Job, Pod
+from ksched.runs.estimates import RunTimeHistory
 from ksched.runs.replay_options import ReplayOptions, make_replay
 from ksched.tables import PodView
 from ksched.traces import write_trace
-from ksched.traces.replaying.run_time_history import RunTimeHistory
 from ksched.traces.schema import WorkloadKind
 from ksched.units import SECOND
 from ksched_plugins.backfilling.backfill import Backfill

@@ -6,17 +6,18 @@ One command is validated at a time, but any number may be under way within the b
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from datetime import datetime, timedelta
 from functools import partial
 
 from ksched.cluster.clock import Clock
+from ksched.cluster.controllers.jobs.cronjob import parse_timetable
 from ksched.cluster.priorities import PERIODIC
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import needs_a_node
 from ksched.features.autoscaling.fleet import Fleet
-from ksched.features.autoscaling.karpenter.budgets import Budgets
 from ksched.features.autoscaling.karpenter.claim_nodes import ClaimNodes
 from ksched.features.autoscaling.karpenter.consolidation import (
     Allowance,
@@ -34,7 +35,7 @@ from ksched.features.autoscaling.plugins import ScalingPlugins
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.framework.plugin_record import PluginRecord
-from ksched.runs.scaler_options.karpenter import KarpenterOptions, NodePool, Reason
+from ksched.runs.scaler_options.karpenter import Budget, KarpenterOptions, NodePool, Reason
 from ksched.sim.kernel import SECOND, Timer
 from ksched.tables import PodView
 
@@ -43,6 +44,45 @@ VALIDATION = 15 * SECOND
 """Time for which a command must stay valid before it is executed."""
 _RECHECK = 300 * SECOND
 """Upstream searches an unchanged cluster again after this time. Only a plugin's answer can differ then."""
+_MICROSECOND = timedelta(microseconds=1)
+_NEVER = 1 << 62
+
+
+class Budgets:
+    """The disruption budgets of some pools. Their schedules are in UTC, and virtual time starts at ``origin``.
+
+    They limit how many nodes of a NodePool may be disrupted at a time (pkg/apis/v1/nodepool.go).
+    """
+
+    def __init__(self, pools: Iterable[NodePool], origin: datetime) -> None:
+        self._origin = origin
+        self._windows = {budget: (-1, -1) for pool in pools for budget in pool.budgets if budget.schedule}
+
+    def allowed(self, pool: NodePool, nodes: int, reason: Reason, now: int) -> int:
+        """Return how many of a pool's ``nodes`` may go for a reason. The smallest active budget applies."""
+        most = nodes
+        for budget in pool.budgets:
+            if budget.reasons and reason not in budget.reasons:
+                continue
+            if budget.schedule and now < self._window(budget, now)[0]:
+                continue
+            most = min(most, budget.of(nodes))
+        return most
+
+    def next_end(self, now: int) -> int | None:
+        """Return when a scheduled budget next stops applying."""
+        ends = (self._window(budget, now)[1] for budget in self._windows)
+        return min((end for end in ends if end < _NEVER), default=None)
+
+    def _window(self, budget: Budget, now: int) -> tuple[int, int]:
+        """Return the present or next period in which a budget applies."""
+        assert budget.schedule and budget.duration
+        if self._windows[budget][1] <= now:
+            earliest = self._origin + (now - budget.duration) // 1000 * _MICROSECOND
+            due = parse_timetable(budget.schedule).after(earliest)
+            begin = _NEVER if due is None else (due - self._origin) // _MICROSECOND * 1000
+            self._windows[budget] = (begin, begin + budget.duration)
+        return self._windows[budget]
 
 
 class Karpenter:

@@ -7,8 +7,7 @@ import yaml
 
 import ksched
 from ksched.common.result_directory.layout import FOLLOW_UPS
-from ksched.features.right_sizing.patches import patch_text, undo_text
-from ksched.features.right_sizing.report import section
+from ksched.features.right_sizing.report import patch_text, section, undo_text
 from ksched.features.right_sizing.review import review
 from ksched.features.right_sizing.stored_advice import Advice
 from ksched.features.right_sizing.withholding import Trial, withhold_below_peak, withhold_overloads
