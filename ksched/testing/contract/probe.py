@@ -179,7 +179,6 @@ class CachedColumns:
     """A node-local plugin's cached columns for one pod, refreshed as the framework refreshes them."""
 
     def __init__(self, probe: Probe, table: NodeTable, pod: PodView) -> None:
-        self._probe = probe
         self._table = table
         args = probe.args(table, pod)
         assert isinstance(args.cycle, NodeLocalCycle) and isinstance(args.pod, NodeLocalPod)
