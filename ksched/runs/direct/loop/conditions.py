@@ -31,7 +31,7 @@ def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> Ta
     _require(_policy_reasons(cluster.scheduler))
     plain = source.replay.plain_jobs()
     if plain is None or any(POD_GROUP_LABEL in labels for labels in plain.label_sets):
-        raise LeavesTableLoop("not every job is one pod with a run time, a name of its own and no dependency")
+        raise LeavesTableLoop("not every job is one pod with a run time and a name, and without dependency or image")
     jobs = TableJobs(cluster, source.replay, plain)
     _require(_job_reasons(cluster, jobs))
     return jobs
