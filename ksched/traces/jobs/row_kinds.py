@@ -30,7 +30,7 @@ from ksched.traces.jobs.services import find_service
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_headers import find_usage
 from ksched.traces.jobs.usual_columns import Taken, column_option, is_alias
-from ksched.traces.jobs.vocabulary import AT_ONCE, ID_HEADER, MEANINGS, NAMING, SCRAPE_LABELS, UNITS, USED, suggests
+from ksched.traces.jobs.vocabulary import AT_ONCE, ID_HEADER, MEANINGS, SCRAPE_LABELS, UNITS, USED, suggests
 from ksched.traces.rows import Array, Rows, matches, translated
 
 _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster")
@@ -55,7 +55,7 @@ def settle_columns(table: InputTable, taken: dict[str, Taken], *, has_usage_tabl
     find_usage(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     add_times(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     find_service(table, taken, ignored_columns(table, taken), has_usage_table=has_usage_table)
-    if has_usage_table and taken.keys().isdisjoint(NAMING):  # its series find their pods by name
+    if has_usage_table and "pod" not in taken:  # its series find their pods by name
         _name_rows(table, taken)
 
 

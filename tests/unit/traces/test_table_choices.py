@@ -69,9 +69,14 @@ def test_a_name_goes_before_an_id_unless_dependencies_need_that():
     assert [len(deps or ()) for deps in trace.workloads["deps"].to_pylist()] == [0, 1]
 
 
-def test_a_usage_table_finds_the_rows_by_their_id():
-    usage = {"vm_id": ["b", "b"], "time": [1, 3], "cpu_used": [0.5, 0.5]}
-    trace = from_jobs({"vm_id": ["a", "b"], **TWO_JOBS}, usage=usage)
+@pytest.mark.parametrize(
+    ("header", "others"), [("vm_id", {}), ("task_id", {}), ("vm_id", {"namespace": "shop"}), ("pod", {"vm_id": [7, 8]})]
+)
+def test_a_usage_table_finds_the_rows_by_their_id(header, others):
+    usage = {header: ["b", "b"], "time": [1, 3], "cpu_used": [0.5, 0.5]}
+    jobs = {header: ["a", "b"], **TWO_JOBS, **others}
+    trace = from_jobs(jobs, usage=usage)
+    assert names(trace) == names(from_jobs(jobs)) == ["a", "b"]
     assert set(trace.tables()["usage"]["subject_id"].to_pylist()) == {1}
 
 
