@@ -13,6 +13,7 @@ from ksched.experiments.plan import make_plan
 from ksched.runs import drivers
 from ksched.runs.direct.loop import table_jobs
 
+from .features import draw_scenario
 from .paths import differences, run
 
 LOOPED = "the table loop covers the run"
@@ -261,4 +262,15 @@ def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, key
     output = run(spec)
     assert output.path == "direct" and output.path_reason.startswith("not in the table loop")
     assert reason in output.path_reason
+    assert list(differences(spec, output)) == []
+
+
+@pytest.mark.slow
+def test_pods_that_exclude_each_other_stay_out_of_the_loop(tmp_path):
+    apart = {"labelSelector": {}, "topologyKey": "kubernetes.io/hostname"}
+    scenario = draw_scenario(0, ["no_decisions"])
+    scenario.template = {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}}
+    (spec,) = make_plan(load_experiment(scenario.write(tmp_path))).selected
+    output = run(spec)
+    assert "rules about other pods" in output.path_reason
     assert list(differences(spec, output)) == []

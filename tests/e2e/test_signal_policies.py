@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.errors import InputError
 
 pytestmark = pytest.mark.slow
 
@@ -86,6 +87,11 @@ def test_a_change_retries_a_waiting_pod_and_calls_a_job_policy(policy):
     # The clean step begins between two periodic retries of unschedulable pods.
     signals = pd.DataFrame({"time_s": [0, 3600, 7210, 10800], "carbon": [300, 250, 100, 300]})
     assert starts_s(replay(policy, signals)) == [7210]
+
+
+def test_a_pod_that_waits_beyond_the_end_of_a_signal_stops_the_run():
+    with pytest.raises(InputError, match=r'"carbon" covers 0 s to 7,200 s, but is read at 7,200 s'):
+        replay(CleanEnough, hourly(carbon=[300, 250]))
 
 
 def test_an_exact_forecast_runs_from_now_to_the_end_of_the_signal(monkeypatch):

@@ -60,6 +60,13 @@ def test_each_job_of_a_batch_ends_as_the_rule_says(slots):
 
 
 @pytest.mark.slow
+def test_lp_rounding_leaves_the_fast_node_to_the_longer_of_two_jobs():
+    pods = replay(["min-min", "lp-rounding"], np.array([[1, 2], [10, 100]], dtype=float))
+    assert ends_of(pods["min-min"]) == pytest.approx([1, 1 + 10])
+    assert ends_of(pods["lp-rounding"]) == pytest.approx([2, 10])
+
+
+@pytest.mark.slow
 def test_an_arrival_waits_for_a_busy_fast_node_and_may_pass_the_mapped_jobs():
     """The second job would end at 100 + 50 on the busy node. The third, at 100 + 10, makes that 160, against 155."""
     times = np.array([[100, 900], [50, 153], [10, 900]], dtype=float)

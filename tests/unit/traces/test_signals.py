@@ -78,6 +78,20 @@ def test_headers_give_the_quantity_and_its_unit(imported, header, name, value):
     assert hourly(imported(f"time,{header}\n@12:00,80\n"), name) == ("", {"": {0: pytest.approx(value)}})
 
 
+@pytest.mark.parametrize(
+    ("cells", "places", "column"),
+    [
+        ({"name": ["a", "b"], "hall": ["1", "east"]}, ["1", "east"], "hall"),
+        ({"name": ["1", "2"], "floor": [2, 1]}, ["1", "2"], "node"),
+    ],
+)
+def test_places_that_are_all_numbers_match_only_the_names_of_nodes(imported, cells, places, column):
+    first, second = places
+    text = f"time,zone,carbon\n@12:00,{first},400\n@12:00,{second},50\n@13:00,{first},300\n@13:00,{second},60\n"
+    trace = imported(text, nodes=pd.DataFrame(cells).assign(cpu=4, mem_gb=8))
+    assert hourly(trace) == (column, {first: {0: 400, 1: 300}, second: {0: 50, 1: 60}})
+
+
 def test_a_price_may_be_negative_and_the_file_may_name_it(imported):
     trace = imported("time,DE,FR\n@12:00,-20,90\n", name="prices")
     assert hourly(trace, "price") == ("site", {"DE": {0: -0.02}, "FR": {0: 0.09}})

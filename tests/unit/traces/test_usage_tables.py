@@ -288,16 +288,29 @@ def test_percentages_are_found_in_an_open_document(tmp_path):
     assert [percent_columns(tmp_path / "a.ods", sheet) for sheet in "ab"] == [{2}, set()]
 
 
-def test_a_percentage_in_a_workbook_is_not_read_as_cores(tmp_path):
-    plain = workbook(tmp_path / "plain.xlsx", ["submit", "run", "cpu", "cpu_usage"], [0, 60, 4, 0.45])
-    with zipfile.ZipFile(plain) as source, zipfile.ZipFile(tmp_path / "shown.xlsx", "w") as book:
+def shown_as_percentage(plain):
+    """Copy a workbook, with the format of a percentage for the 0.45 in its fourth column."""
+    shown = plain.with_name("shown.xlsx")
+    with zipfile.ZipFile(plain) as source, zipfile.ZipFile(shown, "w") as book:
         for name in source.namelist():
             book.writestr(name, source.read(name).replace(b"<c><v>0.45", b'<c r="D2" s="1"><v>0.45'))
         book.writestr(
             "xl/styles.xml", '<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="9"/></cellXfs></styleSheet>'
         )
+    return shown
+
+
+def test_a_percentage_in_a_workbook_is_not_read_as_cores(tmp_path):
+    plain = workbook(tmp_path / "plain.xlsx", ["submit", "run", "cpu", "cpu_usage"], [0, 60, 4, 0.45])
     assert series(from_jobs(plain)) == {0: [(0, 450)]}
-    assert series(from_jobs(tmp_path / "shown.xlsx")) == {0: [(0, 1800)]}
+    assert series(from_jobs(shown_as_percentage(plain))) == {0: [(0, 1800)]}
+
+
+def test_a_percentage_under_a_plain_header_is_a_share_only_in_a_usage_table(tmp_path):
+    usage = workbook(tmp_path / "usage.xlsx", ["time", "job", "mem_gb", "cpu"], [100, "a", 1, 0.45])
+    assert series(from_jobs(table(JOBS), usage=shown_as_percentage(usage))) == {0: [(0, 0.45 * 4000)]}
+    jobs = workbook(tmp_path / "jobs.xlsx", ["submit", "run", "cpu", "discount"], [0, 60, 4, 0.45])
+    assert column(from_jobs(shown_as_percentage(jobs)).pods, "x_discount") == [0.45]
 
 
 def warned(trace):

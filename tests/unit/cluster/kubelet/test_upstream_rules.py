@@ -5,8 +5,10 @@ import json
 import pyarrow as pa
 import pytest
 
+from ksched.cluster.kubelet.node.volumes import unbound_claim
 from ksched.objects import ManifestWarning, Pod
 from ksched.objects.core.pod import EphemeralContainer
+from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from ksched.traces import load_trace, write_trace
@@ -204,3 +206,22 @@ def test_an_ignored_restart_action_and_an_ephemeral_container_get_warnings():
     action, ephemeral = cluster.kubelets.warnings
     assert "RestartAllContainers" in action
     assert "ephemeral" in ephemeral
+
+
+@pytest.mark.parametrize(
+    ("phase", "annotations", "awaited"),
+    [
+        ("Bound", {}, None),
+        ("Pending", {"pv.kubernetes.io/bind-completed": "yes"}, None),
+        ("Pending", {}, "data"),
+        ("Lost", {"pv.kubernetes.io/bind-completed": "yes"}, "data"),
+    ],
+)
+def test_a_claim_is_bound_if_its_phase_or_its_annotation_says_so(phase, annotations, awaited):
+    metadata = {"name": "data", "namespace": "default", "annotations": annotations}
+    claim = {"metadata": metadata, "spec": {"volumeName": "disk"}, "status": {"phase": phase}}
+    spec = {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]}
+    pod = Pod.model_validate({"metadata": {"name": "p", "namespace": "default"}, "spec": spec})
+    api = Cluster().api
+    api.restore(PersistentVolumeClaim.model_validate(claim))
+    assert unbound_claim(api, pod) == awaited

@@ -129,3 +129,11 @@ def test_a_packing_problem_is_judged_by_its_power(tmp_path):
     assert watts == [600, 400]
     assert "PowerAware decided without the report's `switch_off_empty`" in str(comparison.answer)
     assert ("energy", "") not in comparison.defined
+
+
+def test_a_power_model_is_not_said_to_be_hidden_from_a_plugin_that_no_policy_has(tmp_path):
+    nodes = [NODE | {"name": name, "idle_watts": 100, "max_watts": 500} for name in "ab"]
+    policies = {"default": {}, "packed": "MostAllocated"}
+    keys = {"energy": {"switch_off_empty": True}, "seed": 1}
+    sweep = run(tmp_path, [{"name": "x", "cpu": 1, "mem_gb": 1}], nodes, None, policies, **keys)
+    assert "PowerAware" not in str(ksched.compare(sweep.results).answer)
