@@ -1,4 +1,4 @@
-"""Compare Kubernetes scheduling policies with :func:`evaluate`, which replays jobs through a model of a cluster::
+"""Compare Kubernetes scheduling policies with ``evaluate``, which replays jobs through a model of a cluster::
 
     import ksched
 

@@ -795,7 +795,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.rollout:
         yield from _rollout(answer, assumptions.rollout)
     elif assumptions.counts_removable:
-        text = "Empty nodes count as saved, since they could be removed"
+        text = "Empty nodes count as saved capacity, since they could be removed"
         yield Advised(text, "`--autoscale` simulates that") if assumptions.can_autoscale else f"{text}."
     has_patches = any(finding.patches and finding.patches.offered for finding in answer.findings)
     if assumptions.unscaled_s and not has_patches:  # their replay may have removed nodes

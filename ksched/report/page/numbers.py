@@ -15,6 +15,7 @@ FEW = 0.01
 """Changes below this many percent are reported only as being below it."""
 LEAST_P = 0.001
 _TIME_UNITS = ((86_400.0 * 2, 86_400.0, "d"), (7_200.0, 3_600.0, "h"), (120.0, 60.0, "min"), (1.0, 1.0, "s"))
+_THOUSANDTHS = {"kWh": "Wh", "kg": "g"}
 
 
 @dataclass(frozen=True)
@@ -67,6 +68,8 @@ def scale(unit: str, *magnitudes: float) -> Scale:
             return Scale(0.001, _digits(size / 0.001), " ms")
         factor, suffix = next(((f, s) for least, f, s in _TIME_UNITS if size >= least), (1.0, "s"))
         return Scale(factor, _digits(size / factor), f" {suffix}")
+    if unit in _THOUSANDTHS and 0 < size < 0.1:
+        return Scale(0.001, _digits(size / 0.001), f" {_THOUSANDTHS[unit]}")
     if unit == "%":
         return Scale(1.0, 2 if size < 1 else 1, "%")
     if unit in COUNTED:
