@@ -28,6 +28,7 @@ ALSO_TESTED_IN = {
     "ksched/runs/direct/loop": ["tests/combinations/test_table_loop.py"],
     "ksched/runs/input_names.py": ["tests/unit/features/columns/test_report.py"],
     "ksched/cli/compare_input.py": ["tests/e2e/test_table_experiments.py"],
+    "ksched/experiments/study/request.py": ["tests/e2e/test_goals.py"],
     "ksched/framework/jobs/extra_observations.py": ["tests/unit/gym/test_job_nodes.py"],
     "ksched/framework/jobs/owners.py": ["tests/unit/live/test_disruptions.py"],
     "ksched/framework/jobs/staged_moves.py": ["tests/unit/live/test_disruptions.py"],
