@@ -154,7 +154,7 @@ def test_a_comparison_assumes_a_bandwidth_and_says_so(tmp_path, monkeypatch, cap
     [([{}, {"images": {"node_bandwidth": "50M"}}], True), ([{}, {"images": None}], False)],
 )
 def test_start_up_is_the_primary_metric_only_if_every_cluster_pulls(clusters, asks_about_start_up):
-    traits = question_traits(from_jobs(table([0, 30], "a:1", image_mb=800), NODE))
+    traits = question_traits(with_sizes(table([0, 30], "a:1", image_mb=800), NODE))
     configs = [{"replay": {"mode": "timestamp"}, "cluster": cluster} for cluster in clusters]
     assert ("startup_mean" in control_plane.question(workload_of(traits, configs, {}))) == asks_about_start_up
 
