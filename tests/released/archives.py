@@ -41,5 +41,11 @@ def unpacked(version, root=_HERE):
     """Return a copy of a release's folder, with the results beside their inputs. Tests share it, and only read it."""
     folder = shutil.copytree(root / version, scratch_folder() / version, ignore=shutil.ignore_patterns(ARCHIVE))
     with tarfile.open(root / version / ARCHIVE) as archive:
-        archive.extractall(folder, filter="data")
+        extract(archive, folder)
     return folder
+
+
+def extract(archive, folder, members=None):
+    """Extract with the filter for data, which Python has from 3.11.4 on."""
+    archive.extraction_filter = getattr(tarfile, "data_filter", None)
+    archive.extractall(folder, members)

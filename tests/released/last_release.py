@@ -16,6 +16,7 @@ import tomllib
 from collections import Counter
 from pathlib import Path
 
+from tests.released.archives import extract
 from tests.released.missing_names import isolate_missing_names
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -54,7 +55,7 @@ def unpack(root, commit, folder):
         sys.exit(f"git cannot read the commit {commit}; in a shallow clone, run: git fetch --unshallow")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         members = [member for member in archive if not f"{member.name}/".startswith(SOURCE)]
-        archive.extractall(folder, members, filter="data")
+        extract(archive, folder, members)
 
 
 def functions_in(root):
