@@ -238,11 +238,13 @@ def test_the_real_controllers_agree(name, control_plane):
         control_plane.add_node(node, {"cpu": "8", "memory": "32Gi", "pods": "110"})
     control_plane.start_scheduler()
     control_plane.start_controller_manager(["deployment", "replicaset", "statefulset", "resourcequota"])
-    for manifest in Case(*case)._replace(unready=None).history().record.controllers:
+    manifests = Case(*case)._replace(unready=None).history().record.controllers
+    # A quota comes last: its controller would miss pods that are created while it first counts them.
+    for manifest in sorted(manifests, key=lambda manifest: manifest["kind"] == "ResourceQuota"):
         manifest["metadata"] = {"name": manifest["metadata"]["name"]}
         group = "api/v1" if manifest["kind"] == "ResourceQuota" else "apis/apps/v1"
         control_plane.request("POST", f"/{group}/namespaces/default/{manifest['kind'].lower()}s", manifest)
-    pods, _ = act_as_kubelets(control_plane, case)
+        pods, _ = act_as_kubelets(control_plane, case)
     assert sum(map(is_ready, pods)) == 3
     if case.unready:
         set_ready(control_plane, case.unready, False)
