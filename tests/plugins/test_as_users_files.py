@@ -60,6 +60,7 @@ JOBS = [
     }
     for number in range(30)
 ]
+SIGNALS = {"time": [0, 0, 7200, 7200], "zone": list("abab"), "carbon": [400, 100, 100, 400]}
 
 
 @pytest.fixture(scope="module")
@@ -67,6 +68,8 @@ def traces(tmp_path_factory):
     """A queue of jobs with gangs and GPUs, and a cluster with the constraints that Kubernetes' plugins read."""
     folder = tmp_path_factory.mktemp("traces")
     write_trace(from_jobs(pd.DataFrame(JOBS), nodes=pd.DataFrame(NODES)), folder / "jobs")
+    with_signals = from_jobs(pd.DataFrame(JOBS), nodes=pd.DataFrame(NODES), signals=pd.DataFrame(SIGNALS))
+    write_trace(with_signals, folder / "signals")
     write_trace(ksched.load_trace(random_dump(1).write(folder)), folder / "cluster")
     return folder
 
@@ -74,6 +77,8 @@ def traces(tmp_path_factory):
 def experiment(name, reference, traces):
     """Return the keys of an experiment that uses the plugin ``name`` through a ``reference`` to its class."""
     jobs = {"path": str(traces / "jobs"), "replay": {"mode": "timestamp", "horizon": "1h", "decisions": "all"}}
+    if name == "CleanestNode":
+        jobs["path"] = str(traces / "signals")
     if name in DESCHEDULING:
         descheduler = {"interval": "2m", "strategies": {reference: STRATEGY_ARGS.get(name)}}
         return {"trace": jobs, "autoscaling": {"descheduler": descheduler}}
