@@ -53,6 +53,11 @@ _CALLING = {
     "nodes": None,
     "traffic": {"calls": str(_SERVICES / "calls.csv"), "round_trips": str(_SERVICES / "round_trips.csv")},
 }
+_WITH_SIGNALS = {"trace": Path(__file__).parent / "0.14.0/signals/trace", "nodes": None} | _ESTIMATES
+_WITH_DISKS = {
+    "trace": pd.DataFrame(JOBS).assign(prefers=["disk=ssd", "", ""] * 8),
+    "nodes": pd.DataFrame(NODES).assign(disk=["hdd", "ssd", "hdd"]),
+}
 
 
 def replayed(path):
@@ -65,6 +70,8 @@ def replayed(path):
         "MicroVm": ("default", {"cluster": {"runtime": {"name": reference}}}),
         "Fast": (reference, _CALLING),
         "Near": (reference, _CALLING),
+        "LeastCarbon": (reference, _WITH_SIGNALS),
+        "SsdFirst": (reference, _WITH_DISKS),
         "PodCap": ({"filter": [reference], "args": {"PodCap": {"pods": 3}}}, {}),
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
         "Roomy": (reference, _KARPENTER),
@@ -87,6 +94,8 @@ def replayed(path):
 def placed(path):
     """Schedule pods and nodes with the labels, limits, prices and taints that the examples read. Return their nodes."""
     if not re.search(rf"def ({'|'.join(_POD_LEVEL)})\(", path.read_text(encoding="utf-8")):
+        return []
+    if path.stem.endswith(("-LeastCarbon", "-SsdFirst")):  # this cluster lacks their columns and signals
         return []
     nodes = [
         make_node("ssd", cpu=8, memory="16Gi", labels={"disktype": "ssd"}),

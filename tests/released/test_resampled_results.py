@@ -28,6 +28,16 @@ RIGHT_SIZING = "0.12.0/right_sizing"
 DECISION_TIME = "0.13.0/decision_time"
 SERVICES = "0.13.0/services"
 KARPENTER = "0.13.0/node_pools"
+COLUMNS = "0.14.0/columns"
+SPEEDS = "0.14.0/speeds"
+MATRIX = "0.14.0/matrix"
+SIGNALS = "0.14.0/signals"
+TRACE_HASHES = {
+    "columns": "d7fd0e837de50fa64967ce2bd7f29d401cde4603ad657e9f0e4902a39fab5c22",
+    "speeds": "a3e30168836dedf6e68eaef073ad55399e536d3cc35be8ddb2118c898823df6c",
+    "matrix": "784ee60740f874c50653acf1aec5d81fade437afa302841eeecd639580653a63",
+    "signals": "82e9efc8a967040d517f943f69a033506a7630e180f258b3729e4ec4394682dd",
+}
 
 pytestmark = pytest.mark.slow
 
@@ -212,3 +222,68 @@ def test_explain_life_and_diff_simulate_a_drawn_order_again(folder):
 @samples(KARPENTER)
 def test_explain_life_and_diff_simulate_a_consolidation_again(folder):
     assert_simulated_again(run_of(folder, "eager", 1), run_of(folder, "current", 1))
+
+
+@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS)
+def test_the_report_needs_only_the_stored_tables(folder, tmp_path):
+    results = shutil.copytree(folder / "results", tmp_path / "results")
+    command("report", results, "--no-figures")
+    assert_same_figures(folder, results)
+
+
+@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS)
+def test_a_stored_trace_keeps_its_own_columns_speeds_and_signals(folder):
+    assert ksched.load_trace(folder / "trace").content_hash == TRACE_HASHES[folder.name]
+
+
+@pytest.mark.parametrize(
+    ("folder", "policy"),
+    [(COLUMNS, "private"), (SPEEDS, "min-min"), (MATRIX, "mct"), (SIGNALS, "cleanest")],
+    indirect=["folder"],
+)
+def test_explain_life_and_diff_simulate_unequal_nodes_again(folder, policy):
+    assert_simulated_again(run_of(folder, policy, 1), run_of(folder, "default", 1))
+
+
+@samples(COLUMNS)
+def test_stored_results_keep_own_columns(folder):
+    results = ksched.open_results(folder / "results")
+    for table, key, columns in [("jobs", "job", ["data", "weight"]), ("nodes", "node", ["owner", "trust"])]:
+        given = pd.read_csv(folder / f"{table}.csv", index_col=0)
+        stored = results.table(table, policy="private").set_index(key).loc[given.index]
+        for column in columns:
+            assert stored[column].tolist() == pytest.approx(given[column].tolist(), nan_ok=True)
+    pods = results.table("pods", policy="private")
+    assert pods["node"][pods["data"] == "private"].tolist() == ["ours"] * 3
+
+
+def stored_run_times(folder):
+    """Return the job, node and seconds of each pod of all runs."""
+    pods = ksched.open_results(folder / "results").table("pods")
+    seconds = (pods["t_end_us"] - pods["t_scheduled_us"]) / 1e6
+    assert len(pods) == 8
+    return zip(pods["workload"], pods["node"], seconds, strict=True)
+
+
+@samples(SPEEDS)
+def test_stored_run_times_are_lengths_over_mips(folder):
+    lengths = pd.read_csv(folder / "jobs.csv", index_col="job")["length"]
+    mips = pd.read_csv(folder / "nodes.csv", index_col="name")["mips"]
+    for job, node, seconds in stored_run_times(folder):
+        assert seconds == pytest.approx(lengths[job] / mips[node])
+
+
+@samples(MATRIX)
+def test_stored_run_times_are_those_of_the_matrix(folder):
+    matrix = pd.read_csv(folder / "run_times.csv", index_col="job")
+    for job, node, seconds in stored_run_times(folder):
+        assert seconds == pytest.approx(matrix.loc[job, node])
+
+
+@samples(SIGNALS)
+def test_stored_signals_give_the_emissions_of_the_jobs(folder):
+    """Each job adds a quarter of 400 W at a PUE of 1.2 for an hour, at a mean of 100, 150 or 200 g per kWh."""
+    per_run = ksched.compare(ksched.open_results(folder / "results")).per_run
+    values = per_run.query("policy == 'cleanest'").set_index("metric")["value"]
+    assert values["job_energy"] == pytest.approx(3 * 0.12)
+    assert values["job_carbon"] == pytest.approx(0.12 * (100 + 150 + 200) / 1000)
