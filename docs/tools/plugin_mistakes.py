@@ -165,7 +165,8 @@ class Dice:
 class FirstRow:
     """permutation: when the nodes come in another order
 
-    Row order is arbitrary. Break ties by a node property, such as `nodes.name_ranks`.
+    Break ties by a node property, such as `nodes.name_ranks`. If the order of the node table is meant, set
+    `follows_node_order = True`.
     """
 
     name = "FirstRow"

@@ -110,6 +110,8 @@ class PluginRecord:
     """A node's result depends only on that node and the pod's signature. It is inherited, since runs check it."""
     normalizer: Normalizer | None = _setting(None, _normalizer, hook="score")  # noqa: RUF009  # it returns a field
     """Turns raw scores into 0..100, in place of ``normalize_score``."""
+    follows_node_order: bool = _setting()
+    """It depends on the order of the node table on purpose, so the contract does not permute the nodes."""
     order_changes: bool = _setting(hook="queue_sort_key")
     """Sort keys may change while pods wait."""
     skips_hopeless_groups: bool = _setting(hook="post_filter")

@@ -554,7 +554,7 @@ def backfill(s, rng):
 
 @feature(0.08, group="placement")
 def batches(s, rng):
-    s.policy["place"] = rng.choice(["BestFitDecreasing", "BestFitDecreasing", "BatchAssignment"])
+    s.policy["place"] = rng.choice(["BestFitDecreasing", "FirstFitDecreasing", "BatchAssignment"])
 
 
 @feature(0.15, group="placement")
@@ -1402,6 +1402,14 @@ def expected_waste(s, rng):
 @feature(0.04, group="placement")
 def vector_packing(s, rng):
     s.policy["score"] = {rng.choice(["DotProduct", "L2Norm", "CheapestFit"]): 1}
+
+
+@feature(0.04, group="placement")
+def study_baselines(s, rng):
+    name = rng.choice(["RoundRobin", "TwoChoices", "FirstFit"])
+    s.policy["score"] = {name: 1}
+    if name == "FirstFit":
+        s.enable(name, order="table")
 
 
 @feature(0.1)

@@ -41,6 +41,7 @@ VARIANTS: list[tuple[str, dict[str, Any]]] = [
             ],
         },
     ),
+    ("FirstFit", {"order": "table"}),
     ("GpuShare", {"deviceSelection": "worst_fit"}),
     ("RequireLabel", {"key": "pool", "value": None}),
     ("BestFit", {"resources": {"gpu": 2, "memory": 1}}),

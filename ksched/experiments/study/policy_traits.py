@@ -227,5 +227,5 @@ def with_preferences(fragment: dict[str, Any], scores: Collection[str]) -> dict[
     extended = fragment | {"score": own | added}
     if "FirstFit" in own:
         # Otherwise all other nodes would tie whenever the first one goes against a preference.
-        extended["args"] = fragment.get("args", {}) | {"FirstFit": {"graded": True}}
+        extended["args"] = dict(merge(fragment.get("args", {}), {"FirstFit": {"graded": True}}))
     return extended

@@ -20,6 +20,7 @@ from ksched.framework.configure.other_tools import CHART_PLUGINS, foreign_plugin
 from ksched.framework.configure.plugin_modules import import_module, load_file, plugin_module
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.configure.private_copy import active_copy, originals
+from ksched.framework.configure.spellings import likely_name
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.diagnostics.mistakes import check_methods, meant_methods
 from ksched.framework.kubernetes.version import DEFAULT, Features
@@ -208,7 +209,7 @@ def find(
         if point is None and family is PLUGINS and (foreign := foreign_plugin(reference, registered())):
             raise InputError(f"{reference} is {foreign.what}", where=where, hint=foreign.advice)
         if point is None:
-            known = [*registered(family), *strategies, *other_names]
+            known = [*other_names, *registered(family), *strategies]
             raise InputError(
                 f"unknown plugin {reference!r}{suggestion(reference, known)}",
                 where=where,
@@ -255,9 +256,9 @@ def sole_plugin(file: str, base: Path | None = None, where: str | None = None) -
 
 
 def suggestion(name: str, known: Iterable[str]) -> str:
-    """Return the end of a message that suggests a similar name; "" if there is none."""
-    guess = did_you_mean(name, known)
-    return f"; {guess}" if guess else ""
+    """Return the end of a message that suggests the plugin or policy that a name means; "" if there is none."""
+    guess = likely_name(name, known)
+    return f"; did you mean {guess!r}?" if guess else ""
 
 
 def load_class(reference: str, *, base: Path | None = None, where: str | None = None) -> type:
@@ -275,7 +276,9 @@ def load_class(reference: str, *, base: Path | None = None, where: str | None = 
     cls = getattr(module, attribute, None)
     if not isinstance(cls, type):
         classes = [key for key, value in vars(module).items() if isinstance(value, type)]
-        raise InputError(f"{target} has no class {attribute!r}{suggestion(attribute, classes)}", where=where)
+        problem = f"{target} has no class {attribute!r}"
+        guess = did_you_mean(attribute, classes)
+        raise InputError(f"{problem}; {guess}" if guess else problem, where=where)
     return cls
 
 

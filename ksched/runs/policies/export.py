@@ -40,8 +40,8 @@ _PROCESS_KEYS = (
 )
 _NEAREST = {
     **dict.fromkeys(("BestFit", "FirstFit", "GpuBestFit", "GpuPacking", "BestFitDecreasing"), "MostAllocated"),
-    **dict.fromkeys(("CheapestFit", "DotProduct", "L2Norm"), "MostAllocated"),
-    **dict.fromkeys(("WorstFit", "FreeMemory"), "LeastAllocated"),
+    **dict.fromkeys(("CheapestFit", "DotProduct", "L2Norm", "FirstFitDecreasing"), "MostAllocated"),
+    **dict.fromkeys(("WorstFit", "FreeMemory", "RoundRobin", "TwoChoices"), "LeastAllocated"),
 }
 """The scoring strategy with the same aim, packing or spreading, as a plugin that only ksched has."""
 _PREPARED = (("NodeResourcesFit", "preFilter", "filter"), ("TaintToleration", "preScore", "score"))

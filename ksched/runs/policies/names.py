@@ -12,6 +12,7 @@ from ksched.errors import InputError
 from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
+from ksched.framework.configure.spellings import meant_name
 from ksched.framework.normalizers import MAX_NODE_SCORE
 
 DEFAULT = "default"
@@ -71,6 +72,12 @@ SURVEYED_QUEUE_POLICIES = {
 """The queue policies of ``ksched compare TRACE``, by name."""
 ESTIMATING_POLICIES = {
     "sjf": _SHORTEST,
+    "srtf": QueuePolicy("The least remaining time first, with preemption.", ("ShortestRemainingTime",)),
+    "srsf": QueuePolicy(
+        "The least remaining time multiplied by the job's size first, with preemption.",
+        ("ShortestRemainingTime",),
+        args={"ShortestRemainingTime": {"by": "service"}},
+    ),
     "mct": QueuePolicy("Each job takes the node on which it would end first.", ("MCT",)),
     "min-min": QueuePolicy("The job that can end first chooses its node first.", ("MinMin",)),
     "max-min": QueuePolicy("The job whose earliest end is the latest chooses its node first.", ("MaxMin",)),
@@ -78,11 +85,17 @@ ESTIMATING_POLICIES = {
     "lp-rounding": QueuePolicy("A rounded linear programme for the shortest makespan.", ("LpRounding",)),
 }
 """They take any estimates. If none are set, they get the time limits, or the true run times if a job has no limit."""
+FIRST_IN_TABLE = "first-fit-table"
 _BY_PRICE = {"signal": PRICE}
 QUEUE_POLICIES = {
     **SURVEYED_QUEUE_POLICIES,
     **ESTIMATING_POLICIES,
     "edf": QueuePolicy("The earliest deadline first.", ("EarliestDeadlineFirst",)),
+    FIRST_IN_TABLE: QueuePolicy(
+        "Each pod takes the first node of the node table that fits.",
+        ("FirstFit",),
+        args={"FirstFit": {"order": "table"}},
+    ),
     "price-delay": QueuePolicy(
         "Each job is held until electricity is cheapest.", ("CarbonDelay",), args={"CarbonDelay": _BY_PRICE}
     ),
@@ -93,27 +106,37 @@ QUEUE_POLICIES = {
 """All short names. Nearly all are those of queue policies."""
 
 
+def standard_name(name: str) -> str:
+    """Resolve another spelling or an abbreviation: ``best_fit`` is BestFit, and ``SRPT`` is srtf."""
+    known = (DEFAULT, *QUEUE_POLICIES, *SCORING_STRATEGIES, *registry.registered(), DIKTYO)
+    if name in ("srtf", "srsf"):  # a user's plugin may be older than these names
+        return meant_name(name, registry.registered()) or name
+    if name in known:
+        return name
+    return meant_name(name, known) or name
+
+
 def plugins_of(name: str, base: Path | None = None, where: str | None = None) -> list[str]:
-    """Return the plugins that a name stands for. A plugin may be spelled as in reports: ``best-fit`` is BestFit."""
+    """Return the plugins that a name stands for. It may have any spelling."""
+    name = standard_name(name)
     if name in QUEUE_POLICIES:
         return list(QUEUE_POLICIES[name].plugins)
     if _is_diktyo(name):
         return list(_DIKTYO_PLUGINS)
     if name.endswith(".py"):
         return [registry.sole_plugin(name, base, where)]
-    known = (*SCORING_STRATEGIES, *registry.registered()) if name.islower() else ()
-    spelled = [one for one in known if one.lower() == name.replace("-", "")]
-    return spelled if len(spelled) == 1 and name not in known else [name]
+    return [name]
 
 
 def _is_diktyo(name: str) -> bool:
     """Return whether a name means Diktyo's profile. An installed plugin of that name takes precedence."""
-    return name in (DIKTYO, DIKTYO.lower()) and {name, DIKTYO}.isdisjoint(registry.registered())
+    return name == DIKTYO and name not in registry.registered()
 
 
 def implied_estimates(policies: Iterable[str], where: str) -> str | None:
     """Return the replay's ``estimates`` that names such as ``backfill-oracle`` imply; None if they imply none."""
-    given = (name for text in policies for name in split_names(text, where=where) if name in QUEUE_POLICIES)
+    written = (standard_name(name) for text in policies for name in split_names(text, where=where))
+    given = (name for name in written if name in QUEUE_POLICIES)
     names = {estimates: name for name in given if (estimates := QUEUE_POLICIES[name].estimates)}
     if len(names) > 1:
         problem = f"{' and '.join(names.values())} need different estimates, but all policies get the same"
@@ -184,6 +207,7 @@ def companions_of(names: Sequence[str], base: Path | None = None, where: str | N
 
 
 def _expand_names(names: Sequence[str], base: Path | None, where: str | None) -> tuple[dict[str, Any], list[Addition]]:
+    names = [standard_name(name) for name in names]
     queued = (QUEUE_POLICIES[name] for name in names if name in QUEUE_POLICIES)
     args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
     plugins = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name, base, where)]
@@ -216,11 +240,13 @@ def _expand_names(names: Sequence[str], base: Path | None, where: str | None) ->
 
 
 def names_in_profile(text: str | None, folder: Path, where: str) -> list[str]:
-    """Return the names that a fragment's ``profile`` holds; none if it is absent or a file."""
+    """Return the standard names that a fragment's ``profile`` holds; none if it is absent or a file."""
     if text is None or is_profile_file(folder / text):
         return []
     is_missing_file = "/" in text and ":" not in text and ".py" not in text
-    return [] if is_missing_file else split_names(text, folder, where)
+    if is_missing_file:
+        return []
+    return [standard_name(name) for name in split_names(text, folder, where)]
 
 
 def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> dict[str, Any]:

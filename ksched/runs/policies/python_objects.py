@@ -19,7 +19,7 @@ from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_sources import imported_files
 from ksched.framework.configure.private_copy import is_isolating, originals, own_copy
-from ksched.runs.policies.names import DEFAULT, ESTIMATING_POLICIES, fragment_of_names
+from ksched.runs.policies.names import DEFAULT, ESTIMATING_POLICIES, fragment_of_names, standard_name
 from ksched.runs.policies.reading import names_of
 
 if TYPE_CHECKING:
@@ -179,6 +179,7 @@ class PolicyInputs:
 
 def _fragment_of(names: Sequence[str]) -> dict[str, Any]:
     """Look up plugins without entering the modules of their files among the caller's."""
+    names = [standard_name(name) for name in names]
     has_files = any(".py" in name for name in names)
     with own_copy(is_one_policy=False) if has_files else nullcontext():
         fragment = fragment_of_names(names)

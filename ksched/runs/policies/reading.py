@@ -13,7 +13,7 @@ from ksched.errors import InputError
 from ksched.framework.configure.configuration import has_configuration
 from ksched.framework.configure.registry import SCORING_STRATEGIES, registered
 from ksched.runs.policies.fragment import PolicyFragment
-from ksched.runs.policies.names import DEFAULT, is_profile_file, names_in_profile, plugins_of
+from ksched.runs.policies.names import DEFAULT, is_profile_file, names_in_profile, plugins_of, split_names
 from ksched.runs.policies.request_tables import read_request_table
 from ksched.runs.scaler_options.settings import read_settings
 
@@ -31,7 +31,7 @@ class Policy(NamedTuple):
 
     @property
     def names(self) -> list[str]:
-        """The names by which it was given, if any."""
+        """The names by which it was given, if any, in their standard spelling."""
         return names_in_profile(self.fragment.profile, self.folder, self.where)
 
     @property
@@ -64,9 +64,11 @@ def rereadable(text: str) -> str:
 
 
 def names_of(text: str, where: str = "") -> list[str]:
-    """Return the names that a policy consists of; none if it is a file with a profile or with keys."""
+    """Return the names that a policy consists of, as written; none if it is a file with a profile or with keys."""
     policy = read_policy(text, where=where)
-    return policy.names if policy.fragment.profile == text else []
+    if policy.fragment.profile != text or not policy.names:
+        return []
+    return split_names(text, policy.folder, policy.where)
 
 
 def policy_of(fragment: PolicyFragment, folder: Path, where: str, kubernetes: str | None = None) -> Policy:

@@ -234,6 +234,8 @@ def same_twice(subject: Subject) -> Iterator[str]:
 
 def permutation(subject: Subject) -> Iterator[str]:
     """Permuting the nodes permutes the result and nothing else."""
+    if subject.probe().record.follows_node_order:
+        return
     for scenario, table, pod in subject.questions():
         names = list(scenario.world.nodes)
         permuted = scenario.world.table(names[len(names) // 2 :][::-1] + names[: len(names) // 2])

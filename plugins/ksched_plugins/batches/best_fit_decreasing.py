@@ -6,7 +6,7 @@ fewest bins that are enough, where in the order of arrival it may need 17/10.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -25,6 +25,10 @@ class BestFitDecreasingArgs(PluginArgs):
     batch_size: int = Field(default=100, gt=0)
 
 
+def _tightest(pod: PodView, fitting: IntArray, capacity: FreeCapacity) -> int:
+    return int(fitting[capacity.left(pod)[fitting].argmin()])
+
+
 class BestFitDecreasing:
     """Places the largest pending pod first, each on the node with the least remaining capacity.
 
@@ -36,6 +40,7 @@ class BestFitDecreasing:
 
     name = "BestFitDecreasing"
     Args = BestFitDecreasingArgs
+    _choose = staticmethod(_tightest)
 
     def __init__(self, args: BestFitDecreasingArgs) -> None:
         self.batch_size = args.batch_size
@@ -45,7 +50,7 @@ class BestFitDecreasing:
         capacity, rows = FreeCapacity(pods.pods, nodes), np.full(len(pods), -1, dtype=np.intp)
         for priority in sorted(set(pods.priority.tolist()), reverse=True):
             tier = np.flatnonzero(pods.priority == priority)
-            for planned in largest_first([pods[i] for i in tier.tolist()], pods.fits[tier], capacity):
+            for planned in largest_first([pods[i] for i in tier.tolist()], pods.fits[tier], capacity, self._choose):
                 rows[tier[planned.pod]] = planned.row
         return rows
 
@@ -58,12 +63,20 @@ class PlannedPod(NamedTuple):
     devices: tuple[int, ...]
 
 
-def largest_first(pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[PlannedPod]:
-    """Allocate pods from ``capacity``, largest first, on the nodes allowed by ``fits``, bool[pods, nodes]."""
+def largest_first(
+    pods: Sequence[PodView],
+    fits: BoolArray,
+    capacity: FreeCapacity,
+    choose: Callable[[PodView, IntArray, FreeCapacity], int] = _tightest,
+) -> list[PlannedPod]:
+    """Allocate pods from ``capacity``, largest first, on the nodes allowed by ``fits``, bool[pods, nodes].
+
+    ``choose`` picks one of the rows on which a pod fits.
+    """
     plan = []
     for i in sorted(range(len(pods)), key=lambda i: -capacity.size(pods[i])):
         fitting = np.flatnonzero(fits[i] & capacity.takes(pods[i]))
         if len(fitting):
-            row = int(fitting[capacity.left(pods[i])[fitting].argmin()])
+            row = choose(pods[i], fitting, capacity)
             plan.append(PlannedPod(i, row, capacity.put(pods[i], row)))
     return plan

@@ -1,4 +1,4 @@
-"""FirstFit: the first node, in the order of names, on which the pod fits.
+"""FirstFit: the first node, in the order of names or of the node table, on which the pod fits.
 
 Johnson, Demers, Ullman, Garey, Graham: Worst-Case Performance Bounds for Simple One-Dimensional Packing Algorithms,
 SIAM J. Comput. 3(4), 1974. "First" needs a fixed order of the bins; names give one that does not depend on when a
@@ -6,6 +6,8 @@ node was added (compared as text, so node-10 comes before node-9).
 """
 
 from __future__ import annotations
+
+from typing import Literal
 
 import numpy as np
 from pydantic import Field
@@ -24,6 +26,9 @@ class FirstFitArgs(PluginArgs):
         description="give each later node fewer points instead of none, so that the order also counts beside other "
         "scores; it is exact among 100 nodes",
     )
+    order: Literal["name", "table"] = Field(
+        "name", description="the order of the nodes: by name, or as the node table lists them, with later nodes last"
+    )
 
 
 class FirstFit:
@@ -38,16 +43,21 @@ class FirstFit:
     prefers_first_name = True
     Args = FirstFitArgs
     _is_graded = False  # for a subclass that has a constructor of its own
+    _is_by_name = True
 
     def __init__(self, args: FirstFitArgs | None = None) -> None:
         self._is_graded = args is not None and args.graded
+        self._is_by_name = args is None or args.order == "name"
+        self.prefers_first_name = self._is_by_name
+        self.follows_node_order = not self._is_by_name
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
-        """Score by name, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""
+        """Score by order, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""
         points = np.zeros(len(nodes), dtype=np.int64)
+        ranks = nodes.name_ranks if self._is_by_name else nodes.rows
         if self._is_graded:
             steps = max(len(nodes), 100)
-            points[nodes.name_ranks.argsort()] = (steps - 1 - np.arange(len(nodes))) * 100 // steps
+            points[ranks.argsort()] = (steps - 1 - np.arange(len(nodes))) * 100 // steps
         if len(nodes):
-            points[nodes.name_ranks.argmin()] = 100
+            points[ranks.argmin()] = 100
         return points

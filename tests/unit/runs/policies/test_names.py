@@ -18,7 +18,7 @@ from ksched.experiments.study.flags import TraceStudy
 from ksched.framework.kubernetes.version import known_versions
 from ksched.runs.policies import PolicyFragment
 from ksched.runs.policies.expansion import scheduler_source
-from ksched.runs.policies.names import split_names
+from ksched.runs.policies.names import implied_estimates, split_names
 from ksched.traces import from_jobs, write_trace
 from tests.policies import configuration_of
 
@@ -179,9 +179,9 @@ def test_a_printed_name_combines_with_other_names_and_arguments():
     ("written", "meant"),
     [
         ("defualt", "default"),
-        ("Default", "default"),
-        ("FCFS+BestFit", "fcfs"),
-        ("shortest_first", "shortest-first"),
+        ("FCSF+BestFit", "fcfs"),
+        ("round-robbin", "RoundRobin"),
+        ("critical-path", "CriticalPathFirst"),
         ("backfil", "backfill"),
         ("DefaultBindr", "DefaultBinder"),
     ],
@@ -189,6 +189,48 @@ def test_a_printed_name_combines_with_other_names_and_arguments():
 def test_a_misspelled_policy_is_matched_with_policies_and_plugins(written, meant):
     with pytest.raises(InputError, match=f"did you mean '{meant}'"):
         configuration_of(written)
+
+
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ("Default+best_fit", "default+BestFit"),
+        ("FCFS+RR", "fcfs+RoundRobin"),
+        ("Shortest_First", "shortest-first"),
+        ("power of two", "TwoChoices"),
+        ("P2C", "TwoChoices"),
+        ("SRPT", "ShortestRemainingTime"),
+        ("drf", "DominantResourceFairness"),
+        ("FFD", "FirstFitDecreasing"),
+        ("bfd", "BestFitDecreasing"),
+    ],
+)
+def test_other_spellings_and_abbreviations(written, meant):
+    assert effective({"profile": written}) == effective({"profile": meant})
+
+
+def test_every_spelling_of_a_short_name_gets_its_estimates_and_arguments():
+    assert implied_estimates(["BACKFILL_oracle+rr"], "--policy") == "run-time"
+    by_service = {"plugins": ["ShortestRemainingTime"], "args": {"ShortestRemainingTime": {"by": "service"}}}
+    assert effective({"profile": "SRSF"}) == effective(by_service)
+
+
+def test_a_key_that_takes_only_plugins_names_the_plugin_of_an_abbreviation():
+    with pytest.raises(InputError, match="did you mean 'RoundRobin'"):
+        effective({"score": {"rr": 1}})
+
+
+def test_no_other_policy_is_suggested_for_one_that_is_missing():
+    missing = (
+        "pso aco ga sa hrrn mlfq lru wfq wrr ljf lpt lifo lrtf llf met olb heft peft cfs nf nfd wfd mbfd pabfd f2 "
+        "next-fit last-fit next-fit-decreasing worst-fit-decreasing first-fit-increasing longest-job-first max-max "
+        "min-max least-connections least-loaded weighted-round-robin priority lottery genetic greedy tabu throttled "
+        "gandiva themis optimus sparrow decima three-choices least-laxity-first latest-deadline-first"
+    )
+    for name in missing.split():
+        with pytest.raises(InputError, match="unknown plugin") as error:
+            configuration_of(name)
+        assert "did you mean" not in str(error.value)
 
 
 @pytest.mark.slow
