@@ -52,7 +52,7 @@ END = "\x03"
 
 _NOT_A_TABLE = "if this is a log or a report rather than a table, convert it to CSV with a header"
 
-_BIDDING_ZONE = "BZN|"
+BIDDING_ZONE = "BZN|"
 """ENTSO-E ends a header with the name of the zone, which has no cells."""
 
 ROW_NAMES = "(rows)"
@@ -180,8 +180,6 @@ def _pieces(
     header = next(reader)
     if ROW_NAMES in usual and header and not column_key(header[0]):
         header[0] = ROW_NAMES
-    if header and header[-1].startswith(_BIDDING_ZONE):
-        header.pop()
     keys = _header(header, required, f"{path}:{reader.line_num}")
     if header == [END]:
         raise InputError("has no rows", where=str(path))
@@ -222,6 +220,7 @@ def _rows(
 ) -> Iterator[tuple[int, Sequence[str]]]:
     """Yield the line on which each row begins, and its cells; none for a blank row. ``above`` lines precede them."""
     line, width = above + 1, len(keys)
+    ends_with_zone = bool(keys) and keys[-1].startswith(column_key(BIDDING_ZONE))
     try:
         for row in reader:
             if row == [END]:
@@ -232,6 +231,8 @@ def _rows(
                 yield line, ()
             elif len(row) == width:
                 yield line, row
+            elif len(row) == width - 1 and ends_with_zone:
+                yield line, [*row, ""]
             elif len(row) > width and repair and len(joined := repair.cells(keys, row)) == width:
                 yield line, joined
             elif len(row) > width and not "".join(row[width:]).strip():

@@ -25,7 +25,8 @@ from ksched.tables.signals import showing_signals
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.signals.attaching import node_values
 from ksched.traces.signals.coverage import missing_series, series_key
-from ksched.traces.signals.reading import NodeValues, match_signals
+from ksched.traces.signals.places import NodeValues
+from ksched.traces.signals.reading import match_signals
 from ksched.traces.signals.samples import Samples, read_samples
 
 if TYPE_CHECKING:

@@ -82,7 +82,7 @@ class Taken:
     def unit_hint(self, *units: str) -> str:
         """Name the option that sets this column's unit."""
         if not self.has_options:
-            return f"name the column '{self.meaning.name} ({' or '.join(units)})'"
+            return "name the column " + " or ".join(f"'{self.meaning.name} ({unit})'" for unit in units)
         return f"give --unit {self.option}={' or '.join(units)}"
 
     def cell_hint(self, example: str) -> str:

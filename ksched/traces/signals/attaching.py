@@ -16,7 +16,8 @@ from ksched.traces.jobs.table_files import Table
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.schema import SIGNALS
 from ksched.traces.signals.coverage import missing_series, require_series, series_key, shifted_signals
-from ksched.traces.signals.reading import NodeValues, import_signals
+from ksched.traces.signals.places import NodeValues
+from ksched.traces.signals.reading import import_signals
 from ksched.traces.trace import Trace
 from ksched.traces.validate import conform
 

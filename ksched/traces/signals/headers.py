@@ -3,35 +3,60 @@
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from ksched.common.csv_files import ROW_NAMES
 from ksched.common.signals import CARBON, PRICE
+from ksched.traces.signals import units
+from ksched.traces.signals.units import Unit
 
 _TIME_UNITS = {"hour": "h", "hours": "h", "h": "h", "minute": "min", "minutes": "min", "min": "min", "ms": "ms"}
 _TIME_UNITS |= {"second": "s", "seconds": "s", "sec": "s", "s": "s", "excel": "excel"}
+_TIME_UNITS |= {"hr": "h", "hrs": "h", "mins": "min", "secs": "s", "milliseconds": "ms"}
+_BRACKETED_TIME_UNITS = _TIME_UNITS | {"days": "days", "d": "days", "us": "us", "μs": "us", "ns": "ns"}
 _TIME = re.compile(r"\b((date ?)?time ?(stamp)?|date|datum|zeit(stempel)?|mtu|utc|from|start|von|anfang)\b|^(t|ts)$")
-_END = re.compile(r"\b(to|until|end|ende|bis|updated|created|generated)\b")
-_PLACE = re.compile(r"\b(zone|region|country|area|ba|site|location|datacenter|node|host|hostname|machine|server)")
+_START = re.compile(r"\b(from|start(ing)?|begin(ning)?|von|anfang|hb)\b")
+_END = re.compile(r"\b(to|until|end(s|ing|ed|time)?|ende|bis|he)\b")
+_BOUND = re.compile(r"((interval|period|hour|valid|delivery|settlement) ?)*(to|until|end(ing)?|begin(ning)?|start)")
+_HOUR = re.compile(r"\b(hour|hr|he|hb|stunde|heure|hora|ora)\b")
+_PUBLICATION = re.compile(r"\b(updated|created|generated|published|modified)\b")
+_ABOUT_TIME = re.compile(
+    r"local|time|date|hourly|daily|interval|period|of|in|since|at|iso|unix|epoch|serial|dst|[ymdhst]+|\w*\d+\w*"
+)
+"""Further words that brackets in the header of a time may have."""
+_ZONE = r"zone|region|country|area|site|location|datacenter"
+_PLACE = re.compile(rf"\b({_ZONE}|ba|node|host|hostname|machine|server)|^(dnoregion|short ?name|map ?code|bzn)$")
+_NODE_ZONE = re.compile(rf"\b({_ZONE}|data cent(er|re)|grid|market|city|state|dc|ba|bzn)\b")
 _CARBON = re.compile(r"carbon|co2|\bghg\b|emission|\bintensity\b|\bmoer\b|\baoer\b|^ci$")
-_NOT_INTENSITY = re.compile(r"%|perc|pct|share|\b(free|low|zero|index|price|cost|tax|total|budget|energy intensity)\b")
+_NOT_INTENSITY = re.compile(
+    r"%|perc|pct|share|\b(free|low|zero|index|price|cost|tax|total|budget|energy intensity|nox|so2|ch4|n2o|water)\b"
+)
 _PRICE = re.compile(r"price|preis|\bprix\b|\btariff?\b|\blmp\b|\brrp\b|\b(electricity|energy) cost")
-_MONEY = r"(eur|euros?|usd|gbp|chf|dkk|nok|sek|pln|aud|cad|inr|jpy|cny|[€$£¥])"
-_CENTS = r"(cents?|ct|c|pence|p|øre|öre|¢)"
-_PER_ENERGY = r" ?(/|per )? ?[km]wh\b"
-_GRAMS = {"g": 1.0, "kg": 1e3, "t": 1e6, "lb": 453.59237}
-_MASS = re.compile(r"\b(g|kg|t|lb)(s|rams?|onnes?|ons?)? ?(co2|/|per\b|[km]wh)")
 _VAGUE = re.compile(r"(actual|values?|avg|average|mean)?")
 _SEPARATORS = re.compile(r"[\s_:.,|(\[]+")
 
 
 class Quantity(NamedTuple):
-    """A signal's name, and the factor that gives g/kWh or a price per kWh. That is None if no unit is stated."""
+    """A signal's name, and the unit that its header states."""
 
     name: str
-    factor: float | None = None
+    unit: Unit = Unit()
+
+    @property
+    def factor(self) -> float | None:
+        """The factor that gives g/kWh or a price per kWh; None unless the header settles it."""
+        amount, kwh = self.unit.amount, self.unit.kwh
+        if kwh is None or (amount is None and self.name == CARBON):
+            return None
+        return (amount or 1.0) / kwh
+
+    @property
+    def is_understood(self) -> bool:
+        """Whether the unit is whole or absent. Half of a carbon intensity's will do only if it is half of g/kWh."""
+        if self.name == CARBON and self.factor is None and {self.unit.amount, self.unit.kwh} - {None, 1}:
+            return False
+        return self.unit.is_understood
 
 
 class _SignalHeaders(frozenset[str]):
@@ -46,36 +71,71 @@ USUAL_HEADERS = _SignalHeaders(["time"])
 
 def _words(header: str) -> str:
     """Write a header in lower case, with spaces between its words."""
-    text = unicodedata.normalize("NFKC", header)
-    text = re.sub(r"(?<=[a-z]{2})(?=[A-Z][a-z]{2}|UTC)", " ", text)
-    return " ".join(re.sub(r"[_.()\[\]-]", " ", text.casefold()).split())
+    return " ".join(re.sub(r"[_.()\[\]-]", " ", units.split_camel_case(header)).split())
 
 
 def is_time(header: str) -> bool:
     """Return whether a header names a time, which may be the end of an interval."""
-    words = _words(header)
-    return header == ROW_NAMES or words in _TIME_UNITS or words in ("to", "end") or bool(_TIME.search(words))
+    if header == ROW_NAMES or _TIME.search(_words(header)):
+        return True
+    words = _words(re.sub(r"[(\[].*", "", header))
+    return _words(header) in _TIME_UNITS or words == "hour" or bool(_BOUND.fullmatch(words))
+
+
+def is_start(header: str) -> bool:
+    """Return whether a header says that its time is the start of the row's interval."""
+    return bool(_START.search(_words(header)))
 
 
 def is_end(header: str) -> bool:
-    """Return whether a time is not the start of the row's interval."""
-    return bool(_END.search(_words(header)))
+    """Return whether a header says that its time is the end of the row's interval."""
+    return bool(_END.search(_words(header))) and not is_start(header)
 
 
-def time_unit(header: str) -> str | None:
-    """Return the unit of relative times that a header states."""
-    return _TIME_UNITS.get(_words(header).rpartition(" ")[2])
+def is_publication(header: str) -> bool:
+    """Return whether a time says when the row was written."""
+    return bool(_PUBLICATION.search(_words(header)))
 
 
-def time_zone(header: str) -> str | None:
-    """Return the time zone that a header states, as in ``MTU (CET/CEST)``."""
-    stated = re.search(r"\b(utc|gmt|cet|eet|wet)\b(?! ?\+)", _words(header))
-    return None if stated is None else stated[1].upper().replace("GMT", "UTC")
+def is_hour(header: str) -> bool:
+    """Return whether a header may name the number of an hour of the day."""
+    return bool(_HOUR.search(_words(header))) and quantity_of(header) is None
+
+
+def is_utc(header: str) -> bool:
+    """Return whether a header names UTC, or an offset from it. Unlike a local time, that is never ambiguous."""
+    return bool(re.search(r"\b(utc|gmt)\b", _words(header)))
+
+
+def time_units(header: str) -> list[str]:
+    """Return the units of relative times that a header states."""
+    bracketed = [_BRACKETED_TIME_UNITS.get(word) for word in _bracketed_words(re.sub(r"\w+/\w+", "", header))]
+    if any(bracketed):
+        return list(dict.fromkeys(filter(None, bracketed)))
+    stated = re.search(r"(\w+)( (since|from|after) .*| ending| beginning)?$", _words(header))
+    return [_TIME_UNITS[stated[1]]] if stated and stated[1] in _TIME_UNITS else []
+
+
+def unknown_in_brackets(header: str) -> str:
+    """Return the words in the brackets of a time's header that say nothing known. Its time zone has been removed."""
+    if header == ROW_NAMES:
+        return ""
+    words = [word for word in _bracketed_words(header) if word not in _BRACKETED_TIME_UNITS]
+    return " ".join(word for word in words if not any(known.fullmatch(word) for known in (_START, _END, _ABOUT_TIME)))
+
+
+def _bracketed_words(header: str) -> list[str]:
+    return re.findall(r"[^\W_]+", " ".join(re.findall(r"[(\[](.*?)[)\]]", units.split_camel_case(header))))
 
 
 def names_place(header: str) -> bool:
     """Return whether a header names a node, a zone or the like."""
     return bool(_PLACE.search(_words(header)))
+
+
+def names_zone(column: str) -> bool:
+    """Return whether a column or a label of the nodes says where they are."""
+    return bool(_NODE_ZONE.search(_words(column)))
 
 
 def is_forecast(header: str) -> bool:
@@ -91,24 +151,22 @@ def is_vague(header: str) -> bool:
 def quantity_of(header: str) -> Quantity | None:
     """Recognize carbon intensity or the price of electricity."""
     words = _words(header)
-    per_kwh = None
-    if energy := re.search(r"([km])wh\b", words):
-        per_kwh = 1.0 if energy[1] == "k" else 1e-3
-    mass = _MASS.search(words)
-    if _CARBON.search(words) or (mass and per_kwh):
-        if _NOT_INTENSITY.search(words):
+    mass = units.mass_per_energy(header)
+    if _CARBON.search(words) or (mass.amount and mass.kwh and not _is_price_in_pounds(words)):
+        is_amount = mass.amount is not None and mass.kwh is None and not re.search("intensity|factor|moer", words)
+        if _NOT_INTENSITY.search(words) or is_amount:
             return None
-        if mass and per_kwh:
-            return Quantity(CARBON, _GRAMS[mass[1]] * per_kwh)
-        if "moer" in words:  # WattTime's unit
-            return Quantity(CARBON, _GRAMS["lb"] * 1e-3)
-        is_amount = mass is not None and "intensity" not in words
-        return None if is_amount else Quantity(CARBON, per_kwh)
-    if per_kwh and re.search(rf"(?<!\w){_CENTS}{_PER_ENERGY}", words):
-        return Quantity(PRICE, per_kwh / 100)
-    if _PRICE.search(words) or re.search(_MONEY + _PER_ENERGY, words):
-        return Quantity(PRICE, per_kwh)
+        if "moer" in words and mass == Unit():  # WattTime's unit
+            return Quantity(CARBON, Unit(units.GRAMS_PER_POUND, 1000))
+        return Quantity(CARBON, mass)
+    money = units.money_per_energy(header)
+    if _PRICE.search(words) or (money.amount and money.kwh):
+        return Quantity(PRICE, money)
     return None
+
+
+def _is_price_in_pounds(words: str) -> bool:
+    return "pound" in words and bool(_PRICE.search(words))
 
 
 def splits(header: str) -> Iterator[tuple[str, str]]:

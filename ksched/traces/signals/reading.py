@@ -6,6 +6,7 @@ for all nodes. A place is a node, or a value of one of the nodes' columns, such 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -25,11 +26,18 @@ from ksched.traces.rows import Array
 from ksched.traces.schema import SourceFile
 from ksched.traces.signals import headers
 from ksched.traces.signals.headers import Quantity
-from ksched.traces.signals.samples import Samples, read_samples
+from ksched.traces.signals.places import (
+    NodeValues,
+    grid_in_name,
+    is_other_grid,
+    normalized,
+    spellings,
+    zone_columns,
+    zone_in_name,
+)
+from ksched.traces.signals.samples import Coded, Samples, read_samples
+from ksched.traces.signals.units import currencies_of
 from ksched.units import US_PER_HOUR
-
-NodeValues = Mapping[str, Collection[str]]
-"""The values that nodes have in each of their columns, as text. Their names are under ``BY_NODE``."""
 
 _MAX_PRICE_PER_KWH = 5
 """A median price above this is taken to be per MWh, unless its header says otherwise."""
@@ -52,13 +60,14 @@ class _Part:
     """What one column of a table says about one place.
 
     Attributes:
+        quantity: The signal, and the unit that the table states.
         column: The column of the nodes that has ``key``. None if none has it, and empty if the values name no place.
         rows: The rows of the table that belong to the place.
     """
 
     samples: Samples
     header: str
-    name: str
+    quantity: Quantity
     factor: float
     column: str | None
     key: str
@@ -82,7 +91,7 @@ def match_signals(tables: Sequence[Samples], nodes: NodeValues | None) -> ReadSi
     by_name: dict[str, list[_Part]] = {}
     for table in tables:
         for part in _parts(table, nodes):
-            by_name.setdefault(part.name, []).append(part)
+            by_name.setdefault(part.quantity.name, []).append(part)
     signals = {name: _signal(name, parts, nodes) for name, parts in by_name.items()}
     notes = [note for table in tables for note in _notes(table)]
     sources = tuple(table.rows.source for table in tables if table.rows.source is not None)
@@ -124,8 +133,8 @@ def _parts(table: Samples, nodes: NodeValues | None) -> list[_Part]:
     for name in dict.fromkeys(quantity.name for quantity in quantities.values()):
         own = {header: quantity for header, quantity in quantities.items() if quantity.name == name}
         for header, factor in _factors(table, own).items():
-            parts.append(_Part(table, header, name, factor, column, places[header][0], every_row))
-    return parts + _parts_beside_places(table, places, {part.name for part in parts}, every_row)
+            parts.append(_Part(table, header, own[header], factor, column, places[header][0], every_row))
+    return parts + _parts_beside_places(table, places, {part.quantity.name for part in parts}, every_row)
 
 
 def _parts_beside_places(
@@ -151,23 +160,23 @@ def _parts_beside_places(
 
 def _shared_parts(table: Samples, value_headers: Sequence[str], rows: Array) -> list[_Part]:
     quantities = _quantities(table, value_headers)
-    return [_Part(table, header, name, factor, "", "", rows) for header, (name, factor) in quantities.items()]
+    return [_Part(table, header, quantity, factor, "", "", rows) for header, (quantity, factor) in quantities.items()]
 
 
 def _long_parts(table: Samples, nodes: NodeValues | None) -> list[_Part]:
     header, column = _place_column(table, nodes)
     cells, codes = table.places[header]
-    spellings = _spellings(nodes[column]) if nodes and column else {}
+    known = spellings(nodes[column]) if nodes and column else {}
     quantities = _quantities(table, list(table.values))
     order = np.argsort(codes, kind="stable").astype(np.int32)
     parts = []
     for cell, rows in zip(cells.to_pylist(), np.split(order, np.cumsum(np.bincount(codes))[:-1]), strict=True):
         if not cell and len(cells) > 1:
             raise table.rows.fault(int(rows[0]), header, "is empty", "name the place in every row")
-        key = spellings.get(_normalized(cell))
+        key = known.get(normalized(cell))
         own_column = column if key is not None or nodes is None else None
-        for value_header, (name, factor) in quantities.items():
-            parts.append(_Part(table, value_header, name, factor, own_column, key or cell, rows))
+        for value_header, (quantity, factor) in quantities.items():
+            parts.append(_Part(table, value_header, quantity, factor, own_column, key or cell, rows))
     return parts
 
 
@@ -181,10 +190,10 @@ def _place_column(table: Samples, nodes: NodeValues | None) -> tuple[str, str | 
         return finest, "zone" if key.startswith("zone") else finest
     scores = {}
     for header, (cells, _) in table.places.items():
-        places = set(map(_normalized, cells.to_pylist()))
+        places = set(map(normalized, cells.to_pylist()))
         for column, values in nodes.items():
-            is_namesake = column_key(header) == column_key(column)
-            matched = places & _spellings(values).keys()
+            is_namesake = column_key(column) in (column_key(header), re.sub("_?id$", "", column_key(header)))
+            matched = places & spellings(values).keys()
             # Numbers match too many columns by chance.
             if matched and (is_namesake or column == BY_NODE or not all(map(str.isdecimal, matched))):
                 scores[header, column] = (len(places), is_namesake, len(matched) / len(values))
@@ -197,13 +206,13 @@ def _places_in_headers(table: Samples, nodes: NodeValues | None) -> tuple[str, d
         return "zone", _guessed_places(table)
     best: tuple[str, dict[str, tuple[str, str]]] = ("", {})
     for column, values in nodes.items():
-        spellings = _spellings(values)
+        known = spellings(values)
         places: dict[str, tuple[str, str]] = {}
         for header in table.values:
             for place, rest in headers.splits(header):
                 is_chance = place.isdecimal() and bool(rest) and headers.quantity_of(rest) is None
-                if _normalized(place) in spellings and not is_chance:
-                    places.setdefault(header, (spellings[_normalized(place)], rest))
+                if normalized(place) in known and not is_chance:
+                    places.setdefault(header, (known[normalized(place)], rest))
         if len(places) > len(best[1]):
             best = (column, places)
     return best
@@ -216,51 +225,77 @@ def _guessed_places(table: Samples) -> dict[str, tuple[str, str]]:
     return {header: (header, "") for header in table.values}
 
 
-def _normalized(place: str) -> str:
-    """Ignore the case and the separators of a name, which the import of nodes may have changed."""
-    return column_key(place).removesuffix(".0")
-
-
-def _spellings(values: Collection[str]) -> dict[str, str]:
-    return {_normalized(value): value for value in sorted(values) if value}
-
-
 # --- quantities and units -----------------------------------------------------------------------------------------
 
 
-def _file_quantity(table: Samples) -> Quantity | None:
-    return None if table.rows.source is None else headers.quantity_of(table.rows.source.name.partition(".")[0])
+def _file_name(table: Samples) -> str:
+    return "" if table.rows.source is None else table.rows.source.name.partition(".")[0]
+
+
+def _stated(column: Coded | None, rows: Array | slice = slice(None)) -> list[str]:
+    """Return the distinct cells that a column has in some rows."""
+    return [] if column is None else list(filter(None, column.cells.take(np.unique(column.codes[rows])).to_pylist()))
+
+
+def _quantity(table: Samples, header: str) -> Quantity | None:
+    """Recognize a header or a file's name. A column ``unit`` supplies the unit that it lacks."""
+    quantity = headers.quantity_of(header)
+    units = _stated(table.units)
+    if not units or (quantity is not None and quantity.unit.kwh is not None):
+        return quantity
+    if quantity is None and len(table.values) > 1 and not headers.is_vague(header):
+        return None
+    readings = {headers.quantity_of(f"{header} ({unit})") for unit in units}
+    if len(readings) > 1:
+        problem = f"the column unit has several values: {first_of(units, _MAX_NAMED)}"
+        raise InputError(problem, where=table.rows.where, hint="give a file for each")
+    return readings.pop() or quantity
 
 
 def _wide_quantity(table: Samples, header: str, rest: str) -> Quantity:
     if rest:
-        return headers.quantity_of(rest) or Quantity(rest, 1.0)
-    if quantity := _file_quantity(table):
+        return _quantity(table, rest) or Quantity(rest)
+    if quantity := _quantity(table, _file_name(table)):
         return quantity
     text = f"read as carbon intensity; for another signal, write headers such as '{next(iter(table.values))} price'"
     table.rows.warn(header, "assumed-signal", text)
     return Quantity(CARBON)
 
 
-def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple[str, float]]:
-    """Give each column its signal's name and its factor. Of several for one quantity, the others keep their header."""
-    known = {header: quantity for header in value_headers if (quantity := headers.quantity_of(header))}
-    if not known and (of_file := _file_quantity(table)):
-        known = {header: of_file for header in value_headers if len(table.values) == 1 or headers.is_vague(header)}
-    result = {header: (header, 1.0) for header in value_headers}
+def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple[Quantity, float]]:
+    """Give each column its signal and its factor. Of several for one quantity, the others keep their header."""
+    known = {header: quantity for header in value_headers if (quantity := _quantity(table, header))}
+    if not known and headers.quantity_of(_file_name(table)):
+        for header in value_headers:
+            if len(table.values) == 1 or headers.is_vague(header):
+                known[header] = _quantity_of_file(table, header)
+    result = {header: (Quantity(header), 1.0) for header in value_headers}
     for name in (CARBON, PRICE):
         candidates = [header for header, quantity in known.items() if quantity.name == name]
         if not candidates:
             continue
-        chosen = min(candidates, key=lambda header: (column_key(header) != name, headers.is_forecast(header)))
-        result[chosen] = (name, _factors(table, {chosen: known[chosen]})[chosen])
+        chosen = min(candidates, key=lambda header: _rank(header, known[header]))
+        result[chosen] = (known[chosen], _factors(table, {chosen: known[chosen]})[chosen])
         if len(candidates) > 1:
             others = first_of([header for header in candidates if header != chosen], _MAX_NAMED)
             table.rows.warn(chosen, "assumed-signal", f"read as {name}, rather than {others}; remove it to change that")
-    for header, (name, _) in result.items():
-        if name not in (CARBON, PRICE):
+    for header, (quantity, _) in result.items():
+        if quantity.name not in (CARBON, PRICE):
             table.rows.note(header, "for plugins only, since the header names neither carbon nor a price")
     return result
+
+
+def _quantity_of_file(table: Samples, header: str) -> Quantity:
+    """Read a column as what the file's name says. The header may still have the unit, as in ``value (cents)``."""
+    of_file = headers.quantity_of(_file_name(table))
+    assert of_file is not None
+    of_header = _quantity(table, f"{of_file.name} intensity {header}" if of_file.name == CARBON else f"price {header}")
+    return of_file if of_header in (None, Quantity(of_file.name)) else of_header or of_file
+
+
+def _rank(header: str, quantity: Quantity) -> tuple[bool, ...]:
+    """Order the columns of one quantity, the best first."""
+    return column_key(header) != quantity.name, not quantity.is_understood, headers.is_forecast(header)
 
 
 def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, float]:
@@ -268,20 +303,36 @@ def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, fl
     unstated = [header for header, quantity in quantities.items() if quantity.factor is None]
     medians = [np.nanmedian(np.abs(_thinned(table.values[header]))) for header in unstated]
     usual = float(np.median(medians)) if medians else 0.0
-    factors = {}
-    for header, (name, stated) in quantities.items():
-        warn = partial(table.rows.warn, header, "unit")
-        factors[header] = stated or 1.0
-        if name == PRICE and stated is None and usual > _MAX_PRICE_PER_KWH:
-            factors[header] = 1e-3
-            warn("read as a price per MWh; if that is wrong, add the unit to the header, as in 'price (ct/kWh)'")
-        elif name == CARBON and stated is None and 0 < usual < _MIN_GRAMS_PER_KWH:
-            warn("read as g/kWh; if that is wrong, add the unit to the header, as in 'carbon (kg/kWh)'")
-        elif name in (CARBON, PRICE):
-            unit = "carbon intensity in g/kWh" if name == CARBON else "the price per kWh"
-            scaled = "" if factors[header] == 1 else f", after multiplying by {factors[header]:.4g}"
-            table.rows.note(header, f"read as {unit}{scaled}")
-    return factors
+    return {header: _factor(table, header, quantity, usual) for header, quantity in quantities.items()}
+
+
+def _factor(table: Samples, header: str, quantity: Quantity, usual: float) -> float:
+    """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
+    if quantity.name not in (CARBON, PRICE):
+        return 1.0
+    if not quantity.is_understood:
+        examples = "'carbon (g/kWh)' or 'carbon (lb/MWh)'"
+        if quantity.name == PRICE:
+            examples = "'price (EUR/MWh)' or 'price (ct/kWh)'"
+        problem = f"column {header}: its unit is incomplete or unknown"
+        raise InputError(problem, where=table.rows.where, hint=f"convert it to a unit such as in {examples}")
+    warn = partial(table.rows.warn, header, "unit")
+    if quantity.unit.assumption:
+        warn(quantity.unit.assumption)
+    factor = quantity.factor
+    if factor is None and quantity.unit.amount not in (None, 1):
+        warn("read as cents per kWh; to settle that, write the whole unit, as in 'price (ct/kWh)'")
+        return 0.01
+    if factor is None and quantity.name == PRICE and usual > _MAX_PRICE_PER_KWH:
+        warn("read as a price per MWh; if that is wrong, add the unit to the header, as in 'price (ct/kWh)'")
+        return 1e-3
+    if factor is None and quantity.name == CARBON and 0 < usual < _MIN_GRAMS_PER_KWH:
+        warn("read as g/kWh; if that is wrong, add the unit to the header, as in 'carbon (kg/kWh)'")
+        return 1.0
+    unit = "carbon intensity in g/kWh" if quantity.name == CARBON else "the price per kWh"
+    scaled = "" if factor in (None, 1) else f", after multiplying by {factor:.4g}"
+    table.rows.note(header, f"read as {unit}{scaled}")
+    return factor or 1.0
 
 
 def _thinned(values: Array) -> Array:
@@ -295,8 +346,10 @@ def _thinned(values: Array) -> Array:
 def _signal(name: str, parts: list[_Part], nodes: NodeValues | None) -> Signal:
     """Join the parts of a signal, which may be several places, and several periods of each."""
     if not any(part.column for part in parts) or (nodes is None and _is_one_region(parts)):
-        parts = _for_all_nodes(name, parts)
+        parts = _by_file_names(parts, nodes or {}) or _for_all_nodes(name, parts, nodes or {})
     matched = [part for part in parts if part.column is not None]
+    if name == PRICE:
+        _require_one_currency(matched)
     first = matched[0]
     if unmatched := [part for part in parts if part.column is None]:
         places = first_of(list(dict.fromkeys(part.key for part in unmatched)), _MAX_NAMED)
@@ -317,7 +370,18 @@ def _is_one_region(parts: Sequence[_Part]) -> bool:
     return len({part.key for part in parts}) == 1 and parts[0].column != BY_NODE
 
 
-def _for_all_nodes(name: str, parts: list[_Part]) -> list[_Part]:
+def _by_file_names(parts: list[_Part], nodes: NodeValues) -> list[_Part] | None:
+    """Give each file the zone in its name, if these differ and nothing in the files names a place."""
+    zones = [zone_in_name(_file_name(part.samples), nodes) for part in parts if not part.key]
+    named = [zone for zone in zones if zone is not None]
+    if len(named) < len(parts) or len(set(named)) < 2:
+        return None
+    for part, (column, key) in zip(parts, named, strict=True):
+        part.samples.rows.note(part.header, f"applies to {column} {key}, as the file's name says")
+    return [replace(part, column=column, key=key) for part, (column, key) in zip(parts, named, strict=True)]
+
+
+def _for_all_nodes(name: str, parts: list[_Part], nodes: NodeValues) -> list[_Part]:
     """Apply a signal whose place no node names to all nodes, unless it has several places."""
     keys = list(dict.fromkeys(part.key for part in parts if part.key))
     rows = parts[0].samples.rows
@@ -326,7 +390,46 @@ def _for_all_nodes(name: str, parts: list[_Part]) -> list[_Part]:
         raise InputError(problem, where=rows.where, hint="add a column such as zone to the node table")
     if keys:
         rows.note(parts[0].header, f"the values for {keys[0]} apply to all nodes")
+    if name in (CARBON, PRICE):
+        _check_zones(parts[0], nodes)
     return [replace(part, column="", key="") for part in parts]
+
+
+def _check_zones(part: _Part, nodes: NodeValues) -> None:
+    """Refuse to apply one grid's values to nodes in another, and warn if that may be the case."""
+    rows = part.samples.rows
+    file_name = _file_name(part.samples)
+    _, own_zone = zone_in_name(file_name, nodes) or ("", None)
+    place = part.key or grid_in_name(part.header) or own_zone or grid_in_name(file_name)
+    columns = zone_columns(nodes)
+    if place is None or not columns:
+        return
+    if any(len(zones) == 1 and normalized(place) in spellings(zones) for zones in columns.values()):
+        return
+    column = max(columns, key=lambda column: is_other_grid(place, columns[column]))
+    located = f"{column} {first_of(sorted(columns[column]), _MAX_NAMED)}"
+    if part.key and is_other_grid(place, columns[column]):
+        problem = f"{part.quantity.name} is given for {place}, but the nodes are in {located}"
+        hint = f"give the values for these; or, to use {place} everywhere, add a column grid with {place} to the nodes"
+        raise InputError(problem, where=rows.where, hint=hint)
+    text = f"the values for {place} also apply to the nodes in {located}; if that is wrong, give each its own"
+    rows.warn(part.header, "signal-zone", text)
+
+
+def _require_one_currency(parts: Sequence[_Part]) -> None:
+    """Refuse prices in different currencies, which would be added and compared as they are."""
+    common: frozenset[str] | None = None
+    for part in parts:
+        stated = [currencies_of(cell) for cell in _stated(part.samples.currencies, part.rows)]
+        of_header = part.quantity.unit.currencies
+        if len(of_header) == 1 or (of_header and not stated):
+            stated = [of_header]
+        for currencies in stated:
+            if common is not None and not common & currencies:
+                ours, theirs = (first_of(sorted(codes), _MAX_NAMED) for codes in (currencies, common))
+                problem = f"column {part.header} has prices in {ours}, but others are in {theirs}"
+                raise InputError(problem, where=part.samples.rows.where, hint="convert all prices to one currency")
+            common = currencies if common is None else common & currencies
 
 
 def _scope(part: _Part) -> str:
@@ -347,7 +450,7 @@ def _series(parts: Sequence[_Part]) -> Series | None:
         at = int(differs.argmax())
         raise _conflict(parts, int(order[at]), int(order[at + 1]))
     order = order[np.append(True, ~is_repeated)]
-    if parts[0].name == CARBON and (values[order] < 0).any():
+    if parts[0].quantity.name == CARBON and (values[order] < 0).any():
         part, row = _origin(parts, int(order[(values[order] < 0).argmax()]))
         raise part.samples.rows.fault(row, part.header, "a carbon intensity is negative", "leave an unknown one empty")
     times_us = times_us[order]
@@ -375,6 +478,8 @@ def _conflict(parts: Sequence[_Part], first: int, second: int) -> InputError:
     time = part.samples.time.cells[int(part.samples.time.codes[row])]
     problem = f"the time {time} has another value at {earlier.samples.rows.place(earlier_row)}"
     hint = "name each row's place in a column such as zone; if daylight saving ends then, give --timezone"
+    if part.samples.ignored:
+        hint += f"; if {first_of(part.samples.ignored, _MAX_NAMED)} tells the rows apart, keep one of its values"
     return part.samples.rows.fault(row, part.header, problem, hint)
 
 
