@@ -59,6 +59,14 @@ ROW_NAMES = "(rows)"
 """If this is among the usual columns, a first column without a header is kept under this name."""
 
 
+def with_row_names(table: Any) -> Any:
+    """Name a pandas index of texts, such as the zones of a square, so that it becomes a column."""
+    index = getattr(table, "index", None)
+    if getattr(index, "inferred_type", None) == "string" and table.index.name is None:
+        return table.rename_axis(ROW_NAMES)
+    return table
+
+
 class Repair(NamedTuple):
     """Functions that mend a ``|``-separated table whose writer escapes nothing. Both get the column keys first."""
 
@@ -266,10 +274,12 @@ def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tupl
     marked = re.fullmatch(r'\ufeff?"?sep=(.)"?[\s,;]*', head[0], re.IGNORECASE) if head else None
     best, found = (SEPARATORS[0], 0), (0, 0, False)
     for separator in marked[1] if marked else SEPARATORS:
+        is_below_header = False
         for above, row in enumerate(_reader(head, separator)):
             names = {column_key(cell) for cell in row}
-            if len(row) > 1 and not column_key(row[0]) and all(row[1:]):
+            if len(row) > 1 and not column_key(row[0]) and all(row[1:]) and not is_below_header:
                 names.add(ROW_NAMES)
+            is_below_header |= len(row) > 2 and all(row)  # a later row may begin with an empty cell
             known_names = sum(name in known for name in names)
             # Decimal commas must not make a row of numbers with another separator the longest.
             if separator == "," and not known_names and any(re.match(r"\d+[^,]*[;\t]", cell) for cell in row[1:]):

@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from ksched import traces
-from ksched.common.csv_files import ROW_NAMES
+from ksched.common.csv_files import with_row_names
 from ksched.common.documents import Document, load_documents, validated
 from ksched.common.import_options import IMPORT_OPTIONS
 from ksched.errors import InputError
@@ -108,7 +108,7 @@ class Inputs(PolicyInputs):
             value = dict(value)
             for key in ("calls", "round_trips"):
                 if hasattr(value.get(key), "columns"):
-                    value[key] = self._store_table(_with_row_names(value[key]), key)
+                    value[key] = self._store_table(with_row_names(value[key]), key)
         return super().plain(value)
 
     def _nodes(self, nodes: Any) -> str:
@@ -171,14 +171,6 @@ def _has_placeholder(value: Any) -> bool:
     if _is_list_of(value, str):
         return any(map(_has_placeholder, value))
     return isinstance(value, str) and "${" in value
-
-
-def _with_row_names(table: Any) -> Any:
-    """Name a pandas index of texts, such as the zones of a square, so that it is stored."""
-    index = getattr(table, "index", None)
-    if index is not None and index.name is None and index.inferred_type == "string":
-        return table.rename_axis(ROW_NAMES)
-    return table
 
 
 def _policy_layers(keys: Mapping[str, Any]) -> list[list[Any]]:

@@ -12,11 +12,12 @@ from pydantic import Field, model_validator
 from ksched.common import randomness
 from ksched.common.options import Options
 from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.runs.jobs.least_times import top_speeds
 from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.replaying.pod_metadata import seconds_text
 from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival, Replay
-from ksched.traces.speeds import has_speeds
+from ksched.traces.speeds import has_derived_speeds, has_speeds
 from ksched.traces.trace import Trace, column, valid, workload_rows
 from ksched.units import SECOND
 
@@ -70,7 +71,9 @@ def default_estimates(trace: Trace) -> Estimates | None:
     has_requests = valid(trace.workloads, "requested_runtime_us").any()
     if has_speeds(trace) and not has_requests:  # a study of speeds takes the jobs' sizes as known
         return Estimates()
-    return Estimates(source="requested") if is_named_workload(trace) and has_requests else None
+    if has_requests and (is_named_workload(trace) or has_derived_speeds(trace)):
+        return Estimates(source="requested")
+    return None
 
 
 def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int) -> Replay:
@@ -161,8 +164,12 @@ def learned_estimates(trace: Trace, options: Mapping[str, Any], seed: int) -> Le
 def _requested(trace: Trace) -> dict[int, float]:
     workloads = trace.workloads
     known = valid(workloads, "requested_runtime_us")
-    ids, requested = column(workloads, "workload_id")[known], column(workloads, "requested_runtime_us")[known] / 1e6
-    return dict(zip(ids.tolist(), requested.tolist(), strict=True))
+    requested = column(workloads, "requested_runtime_us") / 1e6
+    if has_derived_speeds(trace):  # an estimate holds at speed 1, and the request on the job's fastest node
+        speeds = np.zeros(len(requested))
+        np.maximum.at(speeds, workload_rows(trace), top_speeds(trace))
+        requested = requested * speeds
+    return dict(zip(column(workloads, "workload_id")[known].tolist(), requested[known].tolist(), strict=True))
 
 
 def _estimated(arrival: Arrival, seconds: float | None, estimates: Estimates, seed: int) -> Arrival:

@@ -18,6 +18,11 @@ def has_speeds(trace: Trace) -> bool:
     return "speeds" in trace.manifest.rows or trace.nodes["speed"].null_count < trace.nodes.num_rows
 
 
+def has_derived_speeds(trace: Trace) -> bool:
+    """Return whether the import chose the speed that counts as 1. No duration that a user gives refers to that."""
+    return "speeds" in trace.manifest.rows or trace.manifest.reference_mips is not None
+
+
 @per_trace
 def stored_speeds(trace: Trace) -> Array | None:
     """Return the table ``speeds`` as float64[rows, columns], with 0 where a pod cannot run; None without one."""

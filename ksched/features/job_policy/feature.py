@@ -134,6 +134,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         assert recorder.ledger is not None
         self._recorder, self._ledger = recorder, recorder.ledger
         self._kernel, self._has_shrunk = cluster.kernel, False
+        self._has_speeds = cluster.processes.work is not None
         self._rows: list[tuple[Any, ...]] = []
         self._batches: list[pa.RecordBatch] = []
         self._policies = {policy.name: policy for level in self._levels for policy in level.planner.policies}
@@ -170,17 +171,26 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
     def _stopped(self, store: JobStore, job: Job, event: JobEvent) -> None:
         """Settle what a job keeps that a job policy stops, and show that in its row."""
         rule, now = self.setup.options.on_preemption, self._kernel.now
+        work_s = partial(self._work_s, job, event.pods[0])
         if rule == "restart":
             checkpoints = self._ledger.progress.rule_of(event.pods[0].pod)
-            restart, every = (0, inf) if checkpoints is None else (checkpoints.restart, checkpoints.every)
-            store.charge_restart(job, now, restart / SECOND, every / SECOND)
+            if checkpoints is None:
+                store.charge_restart(job, now, 0, inf)
+            else:
+                store.charge_restart(job, now, work_s(checkpoints.restart), work_s(checkpoints.every))
         elif self._resubmits(self._policies[event.plugin]):
             overhead = getattr(self.options, event.action, 0 if rule else None)
             self._ledger.suspend([pod.uid for pod in event.pods], overhead)
             if overhead is not None:
-                store.charge_restart(job, now, overhead / SECOND)
+                store.charge_restart(job, now, work_s(overhead))
             elif not self._ledger.progress.rules:  # it keeps all its work
                 job.is_charged = True
+
+    def _work_s(self, job: Job, pod: PodView, duration_ns: int) -> float:
+        """Convert an overhead or a checkpoint interval to seconds of work on a pod's present node."""
+        if duration_ns and self._has_speeds:
+            duration_ns = self._ledger.progress.as_work(pod.on_node(job.nodes[pod.uid]).pod, duration_ns)
+        return duration_ns / SECOND
 
     def _resubmits(self, policy: PluginRecord) -> bool:
         """Return whether the replay itself brings back the pods that a policy stops."""

@@ -30,6 +30,7 @@ from ksched.features.run_time.models import (
 )
 from ksched.features.run_time.node_speeds import ExpectedRunTimes, TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
+from ksched.features.run_time.repeated_speeds import RepeatedSpeeds, repeats_node_table
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.registry import load_class, source_hash
 from ksched.framework.diagnostics.requirements import check_node_label
@@ -42,7 +43,7 @@ from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables.run_times import showing_run_times
 from ksched.tables.unknown_names import UnknownNames, reading_for_the_model
-from ksched.traces.speeds import has_speeds
+from ksched.traces.speeds import has_derived_speeds, has_speeds
 
 _METHODS = ("speed", "job_speed", "added_seconds")
 
@@ -111,6 +112,8 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         predictor = None if self.options.model is None else _predictor(self.options, where)
         models = _models(self.options, where)
         self._of_trace = TraceSpeeds(self.setup.trace()) if self._has_speeds else None
+        if self._of_trace is not None:
+            models = [model for model in models if not repeats_node_table(model, self.setup)]
         by_node: list[Any] = [model for model in models if isinstance(model, Factors | MeasuredPairs)]
         if hasattr(predictor, "speed") or hasattr(predictor, "added_seconds"):
             by_node.append(predictor)
@@ -118,8 +121,11 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         self._expected = None
         if by_node or self._of_trace:
             self._expected = ExpectedRunTimes(self._of_trace, by_node, has_lockstep=lockstep)
+        full_speed = None
         if self._of_trace is not None:
             models.append(self._of_trace)
+            if has_derived_speeds(self.setup.trace()):
+                full_speed = self._of_trace.speed_on
         of_jobs = [model for model in models if hasattr(model, "job_speed")]
         self._work = Work(
             cluster.kernel,
@@ -129,8 +135,12 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             job_models=of_jobs,
             shares_cpu=self.options.overload,
             delaying=next((model for model in models if hasattr(model, "added_seconds")), None),
+            full_speed=full_speed,
         )
         cluster.processes.work = self._work
+        self._repeated = None
+        if self._of_trace is not None and self._of_trace.matrix is None and (self.options.factors or predictor):
+            self._repeated = RepeatedSpeeds(self._work, find_node)
 
     def transform(self, source: Source) -> Source:
         replay = source.replay
@@ -150,6 +160,8 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         self._has_usage = cluster.processes.usage is not None
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
+        if self._repeated is not None and self._repeated.node is not None:
+            return [self._repeated.warning(self.setup.trace(), "factors" if self.options.factors else "model")]
         if self.options == RunTimeOptions(overload=True) and self._has_usage:  # a good policy overloads no node
             return ()
         # Whether jobs grow or are spread is up to the policy.
@@ -183,8 +195,7 @@ FEATURE = RunTimeFeature
 def _check_every_node_has_a_speed(setup: Setup) -> None:
     """Refuse machines on offer for which the run times of the trace are unknown."""
     trace = setup.trace()
-    has_matrix = "speeds" in trace.manifest.rows
-    if not has_matrix and trace.manifest.reference_mips is None:  # then a node has the nominal speed by default
+    if not has_derived_speeds(trace):  # then a node has the nominal speed by default
         return
     for node in setup.possible_nodes():
         if SPEED_COLUMN_LABEL not in node.metadata.labels and SPEED_ANNOTATION not in node.metadata.annotations:

@@ -67,13 +67,26 @@ class Factors:
                 return speed
         return 1.0
 
+    def of_node(self, node: Machine) -> float | None:
+        """Return the speed of all pods on a node; None if the rows also depend on the pod."""
+        if any(key in OF_POD for wanted, _ in self._rows for key in wanted):
+            return None
+        for wanted, speed in self._rows:
+            if all(_node_value(node, key) == value for key, value in wanted.items()):
+                return speed
+        return 1.0
+
 
 def _value(pod: RunningPod, node: Machine, key: str) -> str | None:
-    if key == GPU_MODEL:
-        return node.gpu_model.casefold()
     if key in OF_POD:
         value: str | None = getattr(pod, key)
         return value
+    return _node_value(node, key)
+
+
+def _node_value(node: Machine, key: str) -> str | None:
+    if key == GPU_MODEL:
+        return node.gpu_model.casefold()
     return node.node.metadata.labels.get(key)
 
 

@@ -6,9 +6,10 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common.makespan_lp import MAX_PAIRS, relax, resource_shares
+from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.specs import object_name
-from ksched.traces.speeds import speed_matrix
+from ksched.traces.speeds import has_derived_speeds, speed_matrix
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _CHUNK_PAIRS = 1_000_000
@@ -27,6 +28,8 @@ def top_speeds(trace: Trace) -> Array:
         matrix = speed_matrix(trace, pods)
         if trace.table("node_events") is None:  # otherwise a node may grow
             matrix *= (requests[pods, None] <= capacities).all(2)
+            if has_derived_speeds(trace):
+                matrix *= usable_nodes(trace)
         speeds[pods] = matrix.max(1, initial=0)
     return np.where(speeds > 0, speeds, 1.0)
 

@@ -162,6 +162,8 @@ class JobLedger:
         self._by_node: defaultdict[str, dict[str, Attempt]] = defaultdict(dict)
         work = cluster.processes.work
         self.progress = WorkProgress(cluster.kernel, (), cluster.seed, None if work is None else work.done)
+        if work is not None:
+            self.progress.as_work = work.at_full_speed
         self.progress.is_current, self.progress.on_settled = self._is_current, self._record_work
         cluster.processes.progress = self.progress
         cluster.kubelets.on_machine.append(self._machine_changed)

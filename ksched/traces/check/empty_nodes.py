@@ -11,6 +11,7 @@ from ksched.objects.core.tolerations import find_untolerated
 from ksched.objects.gpu import MODEL_LABEL
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
 from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.traces.replaying.nodes import node_names, node_of_row
 from ksched.traces.replaying.specs import cluster_nodes, shapes_of
 from ksched.traces.trace import Array, Trace, per_trace
 
@@ -56,6 +57,14 @@ class EmptyCluster:
 def empty_cluster(trace: Trace) -> EmptyCluster:
     """Return the cached node kinds of a trace."""
     return EmptyCluster(trace)
+
+
+@per_trace
+def usable_nodes(trace: Trace) -> Array:
+    """Mark the rows of ``nodes`` that some pod fits, whenever they are in the cluster."""
+    nodes = [node_of_row(trace, row, node_names(row)[0]) for row in trace.nodes.to_pylist()]
+    cluster = EmptyCluster(trace, nodes)
+    return np.asarray(cluster.takes.any(axis=0)[cluster.kind])
 
 
 def _named_nodes(specs: Sequence[PodSpec]) -> set[str]:

@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
+from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import duration_readings
+from ksched.traces.jobs.cells import NO_VALUE, amounts, duration_readings, has_units
 from ksched.traces.jobs.consistency import differs_from_recorded
 from ksched.traces.jobs.header_words import split_header
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.jobs.vocabulary import UNITS
+from ksched.traces.rows import Rows
 
 _COUNTING_WORDS = {"cpus", "vcpu", "vcpus", "core", "cores", "processors", "procs", "num", "count"}
+_SIZE_UNITS = ("bytes", "kib", "mib", "gib", "tib")
 _OTHER_UNITS = {
     "length": "CloudSim's lengths are instructions, which have to be divided by a speed first",
     "realtime": "Nextflow writes milliseconds, for which give --unit run=ms",
@@ -54,6 +58,45 @@ def assumed_node_units(read: Mapping[str, Taken], stated: Mapping[str, Taken]) -
         column = read["cpu"].column
         text = f"nodes, assumed units: {column} in cores; for others, give --unit nodes.cpu=UNIT"
         yield WarningRecord("assumed-units", text, rank=Rank.NOTE, names=(column,))
+
+
+def with_shared_unit(rows: Rows, request: Taken, node_rows: Rows, size: Taken, largest: float) -> Taken:
+    """Settle the unit of bare requests whose header the nodes have too. ``largest`` is the largest node's, in bytes.
+
+    They get the nodes' unit if a job would otherwise fit no node. If both units are possible, there is a warning.
+    """
+    if (
+        request.unit is not None
+        or request.per
+        or size.is_total
+        or column_key(request.column) != column_key(size.column)
+    ):
+        return request
+    if has_units(rows, request.column, *NO_VALUE) or has_units(node_rows, size.column, *NO_VALUE):
+        return request
+    quiet = replace(rows, notes={})
+    try:
+        inferred, own = amounts(quiet, request)
+    except InputError:  # the conversion reports it, or drops the row
+        return request
+    most = np.nanmax(quiet.numbers(request.column), initial=0)
+    most_of_nodes = np.nanmax(node_rows.numbers(size.column), initial=0)
+    if not 0 < most <= most_of_nodes:  # then the tables cannot have one unit
+        return request
+    factor = largest / most_of_nodes
+    shared = next((unit for unit in _SIZE_UNITS if np.isclose(UNITS["memory"][unit], factor)), own.unit)
+    if shared == own.unit:
+        return request
+
+    if np.nanmax(inferred) > largest:
+        rows.note(request.column, f"unit {shared} inferred from that of the nodes; {request.unit_hint('UNIT')} if not")
+        return replace(request, unit=shared)
+    text = (
+        f"the unit is inferred as {own.unit}, but is {shared} for the nodes' column of the same name; if they have "
+        f"the same unit, {request.unit_hint(str(shared))}, and otherwise {request.unit_hint(str(own.unit))}"
+    )
+    rows.warn(request.column, "unit", text, Rank.DECISIVE)
+    return request
 
 
 def _assumes_cores(read: Taken | None, stated: Taken | None) -> bool:

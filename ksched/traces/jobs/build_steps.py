@@ -11,7 +11,8 @@ import pandas as pd
 import pyarrow as pa
 
 from ksched.common.warning_record import Rank, WarningRecord
-from ksched.traces.jobs.assumed_units import assumed_node_units
+from ksched.traces.check.empty_nodes import usable_nodes
+from ksched.traces.jobs.assumed_units import assumed_node_units, with_shared_unit
 from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
@@ -20,7 +21,7 @@ from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
 from ksched.traces.jobs.node_list import NodeFit, listed_nodes, proposed_nodes
-from ksched.traces.jobs.node_speeds import with_matrix
+from ksched.traces.jobs.node_speeds import on_usable_nodes, with_matrix
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
@@ -30,6 +31,7 @@ from ksched.traces.jobs.usage_files import read_usage
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
 from ksched.traces.jobs.vocabulary import USED
 from ksched.traces.schema import Manifest, SourceFile
+from ksched.traces.trace import Trace
 
 
 class Measured(NamedTuple):
@@ -66,6 +68,11 @@ def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock,
     if nodes is not None and "disk" in largest and "disk" in taken:
         of_nodes = nodes.taken["disk"]
         taken["disk"] = with_unit_of_nodes(matched.rows, taken["disk"], nodes.table.rows, of_nodes, largest["disk"])
+    for name in ("memory", "disk"):
+        if nodes is not None and name in largest and name in taken:
+            taken[name] = with_shared_unit(
+                matched.rows, taken[name], nodes.table.rows, nodes.taken[name], largest[name]
+            )
 
     totals = set(options.totals)
     if matched.is_slurm or not totals:
@@ -145,7 +152,12 @@ def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -
         if not (requests[name] > 0).any():  # then the nodes have to hold what is used
             requests[name] = np.fmax(requests[name], peak_usage(work, samples, name))
     requests |= {name: work.rows.numbers(name)[work.row] for name in resource_columns(work.rows)}
-    nodes, summary = proposed_nodes(work.submit[work.row], work.known_run()[work.row], requests, models, at_least)
+    # The pods of a packing table have no times, but the shape of a node still has to follow their requests.
+    run = work.known_run() if work.last else np.ones(len(work.rows), dtype=np.int64)
+    is_endless = ~work.has_run[work.row]
+    nodes, summary = proposed_nodes(
+        work.submit[work.row], run[work.row], requests, models, at_least, is_endless=is_endless
+    )
     if nodes.column("gpu_model").null_count and models.null_count < len(models):
         work.changes["GPU models: left out, the nodes are proposed"] = len(models) - models.null_count
         del work.taken["gpu_model"]
@@ -153,6 +165,25 @@ def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -
         work.changes["node selectors: left out, the nodes are proposed"] = 1
     work.changes[summary] = 1
     return nodes
+
+
+def settle_reference_speed(
+    jobs: JobRows,
+    matched: MatchedJobs,
+    listed: MatchedNodes,
+    nodes: BuiltNodes,
+    measured: Measured,
+    options: ImportOptions,
+) -> tuple[MatchedNodes, BuiltNodes]:
+    """Leave the nodes that no job fits out of the mean speed, so that they change no job's nominal run time."""
+    # Selectors, taints and queues decide what fits, and only a trace applies them all.
+    tables = build_tables(jobs, matched, listed, nodes, measured, options).tables
+    draft = Trace.from_tables(describe(jobs, listed, nodes, measured, options), tables, matched.rows.where)
+    is_usable = usable_nodes(draft)
+    if is_usable.all() or not is_usable.any():
+        return listed, nodes
+    speeds, table = on_usable_nodes(listed.speeds, jobs, nodes.table, is_usable)
+    return listed._replace(speeds=speeds), nodes._replace(table=table)
 
 
 def build_tables(

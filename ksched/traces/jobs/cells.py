@@ -36,7 +36,7 @@ _GRES = re.compile(r"(?:^|[,/]|gres:)gpu(?::(?!\d+(?:[,(]|$))[^:,=(]+)?(?::(\d+)
 _DECIMAL_SUFFIXES = "kMGT"
 _METRICS_SUFFIXES = {"n": 1e-6, "u": 1e-3}
 """The metrics API writes CPU in these. In a header, they would be no units."""
-_NO_VALUE = ("unlimited", "infinite", "partition_limit", "invalid", "unknown")
+NO_VALUE = ("unlimited", "infinite", "partition_limit", "invalid", "unknown")
 _DEFAULT_UNIT = {"cpu": "cores", "gpu": "gpus", "duration": "s", "time": "s"}
 _MAX_AMOUNT = 2.0**60
 _PLAUSIBLE_PER_CORE = (2**24, 2**37)
@@ -91,7 +91,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | 
         counts, codes = rows.parse(column, lambda cell: sum(float(count or 1) for count in _GRES.findall(cell)))
         values, unit = np.array([*counts, np.nan])[codes], "gpus"
         rows.note(column, "GPUs counted as in Slurm's gpu:TYPE:N; types and other resources are not read")
-    elif has_units(rows, column, *_NO_VALUE):
+    elif has_units(rows, column, *NO_VALUE):
         values, unit = _with_units(rows, taken), "the units of its cells"
     else:
         values = rows.numbers(column)
@@ -105,7 +105,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | 
 def with_unit_of_nodes(rows: Rows, disk: Taken, node_rows: Rows, node_disk: Taken, largest: float) -> Taken:
     """Read bare disk requests in GiB if the nodes' bare sizes are, and all fit the ``largest`` (bytes) that way."""
     for table, taken in ((rows, disk), (node_rows, node_disk)):
-        if taken.unit is not None or has_units(table, taken.column, *_NO_VALUE):
+        if taken.unit is not None or has_units(table, taken.column, *NO_VALUE):
             return disk
     most_of_nodes = np.nanmax(node_rows.numbers(node_disk.column), initial=0)
     is_in_gib = largest > most_of_nodes * UNITS["memory"]["mib"]
@@ -230,7 +230,7 @@ def _short_clock_unit(rows: Rows, taken: Taken, text: pa.Array) -> float:
 
 
 def _amount(cell: str, kind: str, unit: str, short_clock: float) -> float:
-    if cell in _NO_VALUE:
+    if cell in NO_VALUE:
         return np.nan
     if kind == "duration" and (clock := _CLOCK.fullmatch(cell)):
         days, first, second, third = (float(part or 0) for part in clock.groups())

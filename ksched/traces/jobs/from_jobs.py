@@ -6,7 +6,14 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ksched.common.warning_record import WarningRecord
-from ksched.traces.jobs.build_steps import build_nodes, build_tables, collect_samples, convert_jobs, describe
+from ksched.traces.jobs.build_steps import (
+    build_nodes,
+    build_tables,
+    collect_samples,
+    convert_jobs,
+    describe,
+    settle_reference_speed,
+)
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.import_notes import import_notes
@@ -112,6 +119,8 @@ def from_jobs(
     converted = convert_jobs(matched, listed, clock, options)
     measured = collect_samples(converted, matched)
     machines = build_nodes(converted, listed, measured, options)
+    if listed is not None and listed.speeds.is_derived:
+        listed, machines = settle_reference_speed(converted, matched, listed, machines, measured, options)
     built = build_tables(converted, matched, listed, machines, measured, options)
     notes = import_notes(converted, matched, listed, machines, measured, built, options)
     description = describe(converted, listed, machines, measured, options)

@@ -326,7 +326,15 @@ class JobRows:
         self.has_run = given | ended
         self.run = np.where(given, np.rint(np.where(given, seconds, 0) * US_PER_S).astype(np.int64), observed)
         self.changed(~self.has_run, UNKNOWN_RUN, Quality.NO_END)
-        self.last = int(max((self.submit + self.run).max(), self.end.max(initial=0)))
+        self.last = self._last_end()
+
+    def replace_run_times(self, seconds: Array) -> None:
+        """Give the rows other run times, except where ``seconds`` is NaN."""
+        self.run = np.where(np.isnan(seconds), self.run, np.rint(seconds * US_PER_S)).astype(np.int64)
+        self.last = self._last_end()
+
+    def _last_end(self) -> int:
+        return int(max((self.submit + self.run).max(), self.end.max(initial=0)))
 
     def _drop_never_started(self, seconds: Array) -> None:
         """Drop the jobs that are no demand, such as those that never ran, unless that would leave none."""

@@ -13,6 +13,7 @@ from ksched.common.csv_files import column_key
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.objects.validation.names import label_value, qualified_name
+from ksched.traces.jobs.placement import parsed
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken
@@ -93,12 +94,18 @@ def with_kept(table: pa.Table, kept: Kept, rows: Array | None = None) -> pa.Tabl
 
 
 def node_labels(table: InputTable, taken: Mapping[str, Taken], kept: Kept) -> dict[str, list[str]]:
-    """Return the kept columns without a meaning whose names and values are valid labels; "" for an empty cell."""
+    """Return the kept columns without a meaning whose names and values are valid labels; "" for an empty cell.
+
+    The column ``labels`` alone decides which nodes have the keys that it uses.
+    """
     rows = table.rows
+    stated = set()
+    if "labels" in taken:
+        stated = {key for pairs in parsed(rows, taken["labels"])[0] for key, _ in pairs or ()}
     labels = {}
     for key in ignored_columns(table, taken):
         header = rows.names[key]
-        if header not in kept or qualified_name(header) is not None:
+        if header not in kept or header in stated or qualified_name(header) is not None:
             continue
         values = [cell_text(cell) or "" for cell in kept[header].to_pylist()]
         if rows.is_text(key) and pa.types.is_floating(kept[header].type):

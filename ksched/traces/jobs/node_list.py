@@ -48,6 +48,7 @@ FULL = 0.9
 _LONGEST_PAUSE = 10
 """How long jobs count as arriving after a submission, in multiples of the ninth decile of the gaps between them."""
 _SHARE_STEPS = 2**30
+_TOLERANCE = 1e-6
 TEXTS = ("gpu_model", "zone", "rack", "partition", "platform")
 _LABEL_COLUMNS = {"pool": "pool", "instance_type": INSTANCE_TYPE_LABEL, "capacity_type": CAPACITY_TYPE_LABEL}
 
@@ -242,11 +243,13 @@ def proposed_nodes(
     models: pa.Array,
     at_least: int = 1,
     slots: int = DEFAULT_MAX_PODS,
+    is_endless: Array | None = None,
 ) -> tuple[pa.Table, str]:
     """Propose identical nodes that fit the largest pod, and mostly the whole demand; also describe them.
 
     ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu, and perhaps its disk (bytes) and extended
-    resources. The demand for all GPU models is pooled. A node takes ``slots`` pods.
+    resources. The demand for all GPU models is pooled. A node takes ``slots`` pods. The nodes hold all pods that
+    ``is_endless`` marks at once, since one that waits might wait for ever.
     """
     most = {name: float(np.nanmax(values, initial=0.0)) for name, values in asked.items()}
     gpus = next((size for size in GPUS if size >= most["gpu"]), int(np.ceil(most["gpu"]))) if most["gpu"] else 0
@@ -261,8 +264,12 @@ def proposed_nodes(
         share = total[name] / total["cpu"] * shape["cpu"] if total["cpu"] else 0
         shape[name] = 2 ** np.ceil(np.log2(max(share, most[name], GIB if name == "disk" else 1)))
     others = {name: amount for name, amount in shape.items() if name not in (*RESOURCES, "disk")}
-    for_requests = nodes_needed(start, run, [asked[name] / shape[name] for name in shape if shape[name]])
+    shares = [asked[name] / shape[name] for name in shape if shape[name]]
+    for_requests = nodes_needed(start, run, shares)
     for_slots = nodes_needed(start, run, [np.full(len(start), 1 / slots)])
+    if is_endless is not None:
+        for_requests = max(for_requests, *(_nodes_to_hold(share[is_endless]) for share in shares))
+        for_slots = max(for_slots, math.ceil(is_endless.sum() / slots))
     count = max(for_requests, for_slots, at_least)
     kinds = models.drop_null().unique().to_pylist()
     model = valid_label(kinds[0].split("|")[0]) if len(kinds) == 1 else None
@@ -292,6 +299,12 @@ def _usual(values: Array) -> float:
 def nodes_needed(start: Array, run: Array, shares: Iterable[Array]) -> int:
     """Count the nodes that hold the demand for each resource, given as each pod's share of a node."""
     return max(1, *(math.ceil(level(start, run, np.nan_to_num(share))) for share in shares))
+
+
+def _nodes_to_hold(shares: Array) -> int:
+    """Count the nodes for pods with these shares of a node, with the remainder that equal pods would leave unused."""
+    per_node = np.floor(1 / shares[shares > 0] + _TOLERANCE)
+    return math.ceil((1 / per_node).sum() - _TOLERANCE)
 
 
 def level(start: Array, run: Array, share: Array) -> float:

@@ -18,16 +18,18 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects.wellknown import SPEED_COLUMN_LABEL
-from ksched.traces.build import US_PER_S, table_of
-from ksched.traces.jobs.cells import resource_columns
+from ksched.traces.build import table_of
+from ksched.traces.jobs.cells import has_units, resource_columns
 from ksched.traces.jobs.header_words import words_of
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
+from ksched.traces.jobs.reference_speed import mean_seconds, reference_mips
 from ksched.traces.jobs.run_time_matrix import Matrix, match_jobs, match_nodes
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, assign, column_option
 from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_MEANINGS
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import CONSTRAINTS, SPEEDS, ConstraintOp
+from ksched.traces.speeds import speed_columns
 
 _SPEED = re.compile(r"((node|machine|relative)_)?speed(_?(factor|up))?")
 _MIPS = re.compile(r"((vm|host|node|cpu|speed|capacity)_)?mips(_(per_(core|pe)|capacity|rating))?")
@@ -37,6 +39,8 @@ _CORES = re.compile(r"((num|no|number)_(of_)?)?pes(_(number|count))?")
 _MAX_FACTOR = 20
 _LINK_RATES = (1, 2.5, 10, 25, 40, 100)
 """Of Ethernet, in Gbit/s."""
+_MIPS_DECIMALS = 6
+"""Enough to remove the error of a division and a multiplication."""
 _ONE_CORE = "(one core)"
 _MATRIX_ROW = "(row of run times)"
 
@@ -49,12 +53,21 @@ class Speeds(NamedTuple):
         reference_mips: The MIPS at which the jobs take their nominal run times, if they have a length.
         matrix: Speeds as float64[rows, columns], and 0 where a job cannot run.
         columns: For each row of the node table, its column of the matrix.
+        seconds: The run times from which ``matrix`` follows, and NaN where a job cannot run.
+        length: The job column with the million instructions.
     """
 
     of_nodes: Array | None = None
     reference_mips: float | None = None
     matrix: Array | None = None
     columns: Array | None = None
+    seconds: Array | None = None
+    length: str | None = None
+
+    @property
+    def is_derived(self) -> bool:
+        """Whether the import chose the speed that counts as 1."""
+        return self.matrix is not None or self.reference_mips is not None
 
     def labels(self) -> dict[str, list[str]]:
         """Return the label that ties each node to its column of the matrix."""
@@ -81,19 +94,36 @@ def read_speeds(jobs: InputTable, nodes: InputTable, of_nodes: dict[str, Taken],
     return speeds
 
 
-def other_speeds(nodes: InputTable, taken: dict[str, Taken], reference_mips: float | None) -> Speeds:
-    """Read the speeds of a node table that replaces a trace's, whose run times may hold at ``reference_mips``."""
-    if reference_mips is None:
+def other_speeds(nodes: InputTable, taken: dict[str, Taken], reference: float | None) -> Speeds:
+    """Read the speeds of a node table that replaces a trace's, whose run times may hold at ``reference`` MIPS."""
+    if reference is None:
         speeds = Speeds(_node_factors(nodes, taken))
     elif (mips := _node_mips(nodes, taken)) is None:
         raise InputError(
             "the jobs have a length, but no node has MIPS", where=nodes.rows.where, hint="add a column mips"
         )
     else:
-        speeds = Speeds(mips / reference_mips, reference_mips)
-    if speeds.of_nodes is not None and taken.keys().isdisjoint(REQUESTS if reference_mips is None else ["cpu"]):
+        speeds = Speeds(mips / reference, reference)
+    if speeds.of_nodes is not None and taken.keys().isdisjoint(REQUESTS if reference is None else ["cpu"]):
         _take_node_cores(nodes, taken)
     return speeds
+
+
+def on_usable_nodes(speeds: Speeds, jobs: JobRows, nodes: pa.Table, is_usable: Array) -> tuple[Speeds, pa.Table]:
+    """Take the mean speed over the usable rows of ``nodes`` only. Updates the run times of the ``jobs``."""
+    weights = nodes["count"].to_numpy() * is_usable
+    if speeds.seconds is not None:
+        nominal = mean_seconds(speeds.seconds, np.bincount(speed_columns(nodes), weights, speeds.seconds.shape[1]))
+        jobs.replace_run_times(nominal[jobs.rows.integers(_MATRIX_ROW)[0]])
+        return speeds._replace(matrix=np.nan_to_num(nominal[:, None] / speeds.seconds)), nodes
+
+    assert speeds.length is not None
+    instructions = jobs.rows.numbers(speeds.length)
+    mips = (nodes["speed"].to_numpy() * speeds.reference_mips).round(_MIPS_DECIMALS)
+    reference = reference_mips(mips, weights, instructions)
+    jobs.replace_run_times(instructions / reference)
+    nodes = nodes.set_column(nodes.column_names.index("speed"), "speed", pa.array(mips / reference))
+    return speeds._replace(reference_mips=reference), nodes
 
 
 def _find(table: InputTable, taken: Mapping[str, Taken], meaning: str, pattern: re.Pattern[str]) -> str | None:
@@ -187,20 +217,24 @@ def _length_column(
         text = f"run times come from {other}; to divide {length} by the nodes' {mips} instead, give {option}"
         jobs.rows.warn(length, "doubtful-column", text, Rank.DECISIVE)
         return None
+    # A stated unit of time outranks the detected column of MIPS.
+    if "run" in of_jobs and ("run" in jobs.units or has_units(jobs.rows, length)):
+        jobs.rows.note(length, f"has a unit of time, so it is a run time, and the nodes' {mips} does not divide it")
+        return None
     return length
 
 
 def _from_length(length: str, jobs: InputTable, nodes: InputTable, of_nodes: dict[str, Taken]) -> Speeds:
     mips = _node_mips(nodes, of_nodes)
     assert mips is not None
-    reference = float(np.average(mips, weights=_counts(nodes, of_nodes)))
     instructions = jobs.rows.numbers(length)
     jobs.rows.refuse(instructions < 0, length, "is negative")
-    _set_run_times(jobs, f"{length} at {reference:g} MIPS", instructions / reference)
+    reference = reference_mips(mips, _counts(nodes, of_nodes), instructions)
+    _set_run_times(jobs, f"{length} at the mean MIPS", instructions / reference)
     jobs.columns["length"] = length
     text = f"million instructions for each core, which are divided by the {of_nodes['mips'].column} of the job's node"
-    jobs.rows.note(length, text)
-    return Speeds(mips / reference, reference)
+    jobs.rows.note(length, f"{text}; if it is a run time, give {column_option('run', length)}")
+    return Speeds(mips / reference, reference, length=length)
 
 
 def _counts(nodes: InputTable, taken: Mapping[str, Taken]) -> Array:
@@ -256,9 +290,7 @@ def _from_matrix(
     hint = "fill in a run time for some node, or remove the job"
     matrix.rows.refuse(is_stranded, matrix.corner, "can run on no node, since its cells are empty", hint)
 
-    # The trace stores whole microseconds, and speeds that give back the matrix's seconds.
-    mean = np.nan_to_num(matrix.seconds) @ weights / np.maximum(possible, 1)
-    nominal = np.maximum(np.rint(mean * US_PER_S), 1) / US_PER_S
+    nominal = mean_seconds(matrix.seconds, weights)
     source = Path(matrix.rows.where).name
     _set_run_times(jobs, f"mean of {source}", nominal[job_match.positions])
     jobs.rows = jobs.rows.with_columns({_MATRIX_ROW: pa.array(job_match.positions)})
@@ -268,7 +300,8 @@ def _from_matrix(
     replaced += filter(None, [_find(nodes, of_nodes, "speed", _SPEED)])
     text = f"run times come from {source}, by this column and the nodes' {node_match.column}"
     jobs.rows.note(job_match.column, f"{text}, and not from {' or '.join(replaced)}" if replaced else text)
-    return Speeds(matrix=np.nan_to_num(nominal[:, None] / matrix.seconds), columns=node_match.positions)
+    speeds = np.nan_to_num(nominal[:, None] / matrix.seconds)
+    return Speeds(matrix=speeds, columns=node_match.positions, seconds=matrix.seconds)
 
 
 def matrix_nodes(matrix: Matrix) -> Rows:

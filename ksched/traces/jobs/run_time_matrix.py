@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import ROW_NAMES, column_key, with_row_names
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.table_files import Table, rows_of
-from ksched.traces.jobs.usual_columns import usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS
-from ksched.traces.rows import Array, Rows
+from ksched.traces.jobs.usual_columns import is_alias, usual_names
+from ksched.traces.jobs.vocabulary import JOB_COLUMNS, MEANINGS
+from ksched.traces.rows import Array, Rows, matches
 
+_UNNAMED = (ROW_NAMES, "Unnamed: 0")
+"""An empty first header, also after pandas has read it and saved it again."""
 _CELL_HINT = "leave the cell empty if the job cannot run there"
 
 
 class Matrix(NamedTuple):
-    """A table whose first column names its rows. ``seconds`` is float64[rows, columns], and NaN where empty."""
+    """A table whose column ``corner`` names its rows. ``seconds`` is float64[rows, columns], and NaN where empty."""
 
     rows: Rows
     corner: str
@@ -38,15 +40,18 @@ class Match(NamedTuple):
 
 def read_matrix(table: Table, job_headers: Sequence[str], decimal: str | None) -> Matrix:
     """Read a matrix of seconds. Raise InputError for a cell that is no run time, and for a repeated name."""
-    usual = usual_names(JOB_COLUMNS, map(column_key, job_headers))
-    rows = rows_of(table, usual, called="run times", decimal=decimal)
+    job_keys = list(map(column_key, job_headers))
+    usual = usual_names(JOB_COLUMNS, [*job_keys, ROW_NAMES])
+    rows = rows_of(with_row_names(table), usual, called="run times", decimal=decimal)
     keys = list(rows.names)
     if len(keys) > 1 and not keys[-1] and not any(_texts(rows, "")):  # each line ends with a separator
         keys.pop()
     if len(keys) < 2:
         hint = "write the jobs in the first column, and add a column of seconds for each node"
         raise InputError("has no column of run times", where=rows.where, hint=hint)
-    corner = rows.names[keys[0]]
+    corner = _names_column(rows, keys, job_keys)
+    # An unnamed first column beside the names is the index of a data frame.
+    column_names = [rows.names[key] for key in keys if rows.names[key] not in (corner, *_UNNAMED)]
     row_names = _texts(rows, corner)
     first: dict[str, int] = {}
     for row, name in enumerate(row_names):
@@ -55,22 +60,43 @@ def read_matrix(table: Table, job_headers: Sequence[str], decimal: str | None) -
         if first.setdefault(name, row) != row:
             raise rows.fault(row, corner, f"{name!r} occurs twice, first at {rows.place(first[name])}")
 
-    column_names = [rows.names[key] for key in keys[1:]]
     seconds = np.empty((len(rows), len(column_names)))
     for number, name in enumerate(column_names):
         try:
             seconds[:, number] = rows.numbers(name)
         except InputError as error:
             hint = f"{error.hint}; {_CELL_HINT}" if error.hint else _CELL_HINT
+            if _has_words(rows, name):
+                hint = f"write the names of the jobs in the first column, and only seconds in the others; {_CELL_HINT}"
             raise InputError(error.message, where=error.where, hint=hint) from None
         rows.refuse(seconds[:, number] <= 0, name, "is no run time", _CELL_HINT)
     return Matrix(rows, corner, row_names, column_names, seconds)
 
 
+def _names_column(rows: Rows, keys: Sequence[str], job_keys: Collection[str]) -> str:
+    """Find the column that names the rows, by its header or by its cells. If neither tells, it is the first."""
+    headers = [rows.names[key] for key in keys]
+    with_words = [header for header in headers if _has_words(rows, header)]
+    if headers[0] in with_words or is_alias(headers[0], MEANINGS["job"]):
+        return headers[0]
+    for header in headers:
+        if is_alias(header, MEANINGS["job"]) or is_alias(header, MEANINGS["task"]):
+            return header
+    # Below a header of its own, a first column of numbers may name the jobs, and the words may be a mistake.
+    if len(with_words) == 1 and (headers[0] in _UNNAMED or column_key(headers[0]) not in job_keys):
+        return with_words[0]
+    return headers[0]
+
+
+def _has_words(rows: Rows, header: str) -> bool:
+    """Return whether most cells of a column are names rather than numbers, with or without a unit."""
+    return rows.is_text(header) and bool(matches(rows.text(header), r"^[^\d.,+-]").mean() > 0.5)
+
+
 def match_jobs(matrix: Matrix, jobs: Rows, name_column: str | None) -> Match:
     """Find each job's row. The matrix's first header may name the job column that has its names."""
     column = matrix.corner
-    if not column or column not in jobs:
+    if not column or column in _UNNAMED or column not in jobs:
         column = _best_column(jobs, matrix.row_names, str.casefold, name_column, matrix.rows.where, "job")
     # Names that differ only in case are different jobs, if the matrix has both.
     positions = {name.casefold(): row for row, name in enumerate(matrix.row_names)}

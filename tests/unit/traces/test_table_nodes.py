@@ -4,10 +4,12 @@ import itertools
 import math
 
 import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pytest
 
 from ksched.errors import InputError
+from ksched.traces import from_jobs
 from ksched.traces.check import check
 from ksched.traces.jobs.node_list import level, proposed_nodes
 from tests.unit.messages import count_of, pattern
@@ -250,3 +252,39 @@ def test_gpu_models_that_share_a_node_are_requested_as_resources():
     assert typed == [{"a100": 2}, {"a100": 1}, {"t4": 2}, {}, {}, {}]
     assert column(trace.pods, "gpu_models") == [None, None, None, ["V100"], None, None]
     assert noted(trace, "1 of 6 jobs can never start", "row 3")
+
+
+def test_the_column_labels_decides_the_keys_that_it_uses():
+    nodes = {"cpu": [4, 4], "edge": ["yes", "no"], "site": ["a", "b"], "labels": ["edge=yes", None]}
+    trace = from_jobs([{"run": 1, "cpu": 1}], nodes)
+    assert list(map(dict, trace.nodes["labels"].to_pylist())) == [{"edge": "yes", "site": "a"}, {"site": "b"}]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "count"),
+    [
+        ({"cpu": 20 * [2]}, 5),
+        ({"cpu": 20 * [1.5]}, 4),  # a node of 8 cores holds five
+        ({"cpu": 40 * [2], "submit": range(40)}, 10),
+        ({"cpu": 221 * [0.001]}, 3),  # a node has 110 pod slots
+    ],
+)
+def test_proposed_nodes_hold_all_pods_that_never_end(jobs, count):
+    nodes = from_jobs(pd.DataFrame(jobs)).nodes
+    assert (nodes["count"].to_pylist(), nodes["cpu_milli"].to_pylist()) == ([count], [8000])
+
+
+@pytest.mark.parametrize(
+    ("asked", "size", "units", "mib", "warns"),
+    [
+        (1, 2000, {}, 1024, True),
+        (1, 2000, {"memory": "GiB"}, 1024, False),
+        (1, 2000, {"memory": "MiB"}, 1, False),
+        (50, 2000, {}, 50, False),  # 50 GiB would fit no node
+        (2048, 16, {}, 2048, False),  # no common unit lets the job fit
+    ],
+)
+def test_one_header_gets_two_units_only_with_a_warning_or_by_necessity(asked, size, units, mib, warns):
+    trace = from_jobs([{"run": 1, "cpu": 1, "memory": asked}], [{"cpu": 2, "memory": size}], units=units)
+    assert trace.pods["memory_b"].to_pylist() == [mib << 20]
+    assert any(record.kind == "unit" for record in trace.manifest.import_records()) == warns

@@ -93,6 +93,8 @@ class WorkProgress:
         self.on_service_started: Callable[[Pod], object] = lambda pod: None
         self.on_service_stopped: Callable[[str], object] = lambda uid: None
         """These are told of each execution of a process that runs until it is deleted."""
+        self.as_work: Callable[[Pod, int], int] = lambda pod, duration_ns: duration_ns
+        """Converts a checkpoint interval or an overhead to the clock of a pod on its node."""
         self._kernel = kernel
         self._clock = clock or (lambda uid: kernel.now)
         self.rules = rules
@@ -122,7 +124,8 @@ class WorkProgress:
                 self._freeze(self._latest[work])
             self._latest[work] = run
         run.done = self._saved.get(work, 0)
-        run.restart = self._resume_overheads.pop(work, self._restart(pod)) if run.done else self.start_overhead
+        overhead = self._resume_overheads.pop(work, self._restart(pod)) if run.done else self.start_overhead
+        run.restart = self.as_work(pod, overhead)
         run.left = run_ns - run.done + run.restart
         return run.left
 
@@ -186,7 +189,8 @@ class WorkProgress:
         if run.left is None:
             return 0
         restart = self._resume_overheads.get(run.work, self._restart(run.pod))
-        return self._worked(run) - run.saved + (restart if self._saved.get(run.work) else self.start_overhead)
+        overhead = restart if self._saved.get(run.work) else self.start_overhead
+        return self._worked(run) - run.saved + self.as_work(run.pod, overhead)
 
     def end(self, uid: str) -> None:
         """Settle a pod that keeps all its work: it completed, its user deleted it, or the simulation is over."""
@@ -212,7 +216,8 @@ class WorkProgress:
         run.frozen = True
         if rule is not None and (run.was_current or self.is_current(run.pod.metadata.uid or "")):
             worked = self._worked(run)
-            self._save(run, worked - worked % rule.every if rule.every else worked)
+            unsaved = worked % self.as_work(run.pod, rule.every) if rule.every else 0
+            self._save(run, worked - unsaved)
             if run.suspension is not None and run.work in self._saved:
                 self._resume_overheads[run.work] = rule.restart
 

@@ -219,7 +219,7 @@ class Work:
 
     With ``lockstep``, a gang runs at the speed of its slowest pod. ``on_stop`` callbacks receive a :class:`Ran`.
     With ``shares_cpu``, the model depends on usage while a node's CPU is overloaded. ``delaying`` is the model that has
-    ``added_seconds``, if any.
+    ``added_seconds``, if any. ``full_speed`` gives a pod's undisturbed speed on a node, where that is not 1.
     """
 
     def __init__(
@@ -232,7 +232,9 @@ class Work:
         job_models: Sequence[JobSpeedModel] = (),
         shares_cpu: bool = False,
         delaying: object = None,
+        full_speed: Callable[[PodView, Node], float] | None = None,
     ) -> None:
+        self._full_speed = full_speed
         self._delaying = delaying
         self._shares_cpu = shares_cpu
         self._usage: Usage | None = None
@@ -308,6 +310,14 @@ class Work:
         ran = Ran(pod, pod.node_name, began, self._kernel.now, run_ns, self._speed_alone(pod))
         for listener in self.on_stop:
             listener(ran)
+
+    def at_full_speed(self, pod: Pod, duration_ns: int) -> int:
+        """Return the work that a pod does on its node in a duration that a user gave, as between checkpoints."""
+        if self._full_speed is None or not duration_ns or not pod.spec.node_name:
+            return duration_ns
+        speed = self._full_speed(PodView(pod), self._machine(pod.spec.node_name, []).node)
+        # Rounding down keeps a checkpoint that is due at the instant of a stop.
+        return max(int(duration_ns * speed), 1)
 
     def _speed_alone(self, pod: Any) -> float:
         return self._asked(pod, self._machine(pod.node_name, []), [])

@@ -120,6 +120,21 @@ def test_the_lines_of_a_matrix_may_end_with_a_separator(tmp_path):
     np.testing.assert_allclose(seconds(from_jobs(jobs, nodes, run_times=matrix)), [[10, 40], [7.5, np.inf]])
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        ",fast,slow\na,10,40\nb,,7.5\n",
+        "Unnamed: 0,fast,slow\na,10,40\nb,,7.5\n",
+        ",job,fast,slow\n0,a,10,40\n1,b,,7.5\n",
+        "fast,slow,job\n10,40,a\n,7.5,b\n",
+        "fast,program,slow\n10,a,40\n,b,7.5\n",
+    ],
+)
+def test_the_names_of_a_matrix_may_be_in_any_column_or_have_no_header(tmp_path, text):
+    jobs, matrix = files(tmp_path, jobs="job\na\nb\n", matrix=text)
+    np.testing.assert_allclose(seconds(from_jobs(jobs, run_times=matrix)), [[10, 40], [np.inf, 7.5]])
+
+
 def test_a_matrix_may_name_the_values_of_columns():
     jobs = {"submit": [0, 1, 2], "cpu": 3 * [1], "kind": ["b", "a", "b"]}
     nodes = {"name": ["x", "y"], "cpu": [4, 4], "type": ["slow", "fast"], "count": [3, 1]}
