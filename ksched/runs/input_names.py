@@ -1,17 +1,28 @@
-"""List the names that a trace gives to plugins, for warnings about those that it lacks."""
+"""List the names that a trace gives to plugins, for warnings about those that it lacks, and what they mean."""
 
 from __future__ import annotations
 
 import numpy as np
 
+from ksched.objects.wellknown import DEADLINE, POWER_ANNOTATIONS, SPEED_ANNOTATION
 from ksched.tables import NodeTable
 from ksched.tables.known_names import KnownNames
+from ksched.tables.unknown_names import UnknownNames
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster, origins_of
 from ksched.traces.own_columns import own_columns
 from ksched.traces.replaying.pod_metadata import metadata_keys
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.schema import ReplayMode
+
+_INPUT_COLUMNS = (
+    ("watts", "node", "nodes.idle_watts", POWER_ANNOTATIONS["idle_watts"]),
+    ("watts", "node", "nodes.max_watts", POWER_ANNOTATIONS["max_watts"]),
+    ("run times by node", "node", "nodes.speed", SPEED_ANNOTATION),
+    ("run times by node", "node", "nodes.mips", SPEED_ANNOTATION),
+    ("deadlines", "job", "deadline", DEADLINE),
+)
+"""An input, whose column it is, its field in a trace's manifest, and the annotation that ``column`` also reads."""
 
 
 def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
@@ -24,6 +35,16 @@ def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
     known.kept_columns = {"pod": own_columns(trace.pods).keys(), "node": own_columns(trace.nodes).keys()}
     known.dropped_columns = {"pod": dropped_columns(trace, "jobs"), "node": dropped_columns(trace, "nodes")}
     return known
+
+
+def inputs_read(trace: Trace, read: UnknownNames) -> list[str]:
+    """List the inputs that plugins have read, through an accessor or as a column under the user's header."""
+    inputs = set(read.inputs_read)
+    for name, subject, field, annotation in _INPUT_COLUMNS:
+        headers = read.columns_read.get(subject, ())
+        if trace.manifest.source_column(field) in headers or annotation in headers:
+            inputs.add(name)
+    return sorted(inputs)
 
 
 def dropped_columns(trace: Trace, table: str) -> set[str]:

@@ -38,7 +38,7 @@ from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedF
 from ksched.runs.disclosures import disclosures_of
 from ksched.runs.drivers import MODES, Driver
 from ksched.runs.feature import Setup, feature_classes
-from ksched.runs.input_names import trace_names
+from ksched.runs.input_names import inputs_read, trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.plugin_effects import count_effects, effects_table, sampled_share
 from ksched.runs.recording.pod_slots import slot_warnings
@@ -188,6 +188,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
     was_outranked = any(level.planner.was_outranked for level in job_levels)
     feature_facts = simulation.feature_facts()
+    inputs = inputs_read(simulation.trace, simulation.unknown_names)
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
     records = (*watch.warnings(output.tables["nodes"].num_rows), *warnings, *output.records)
@@ -195,7 +196,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
-        "inputs_read": sorted(simulation.unknown_names.inputs_read),
+        "inputs_read": inputs,
         "was_outranked": was_outranked,
         **feature_facts,
         "own_plugins": watch.deciding_points(),
