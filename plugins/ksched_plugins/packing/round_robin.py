@@ -13,6 +13,7 @@ class RoundRobin:
     """Takes the nodes in turn, in the order of the node table, and skips those on which the pod does not fit.
 
     Source: the cyclic assignment of CloudSim and of textbooks; not the time slicing of the same name
+    Claimed: equal numbers of pods on all nodes, without any knowledge of their load
     """
 
     name = "RoundRobin"
