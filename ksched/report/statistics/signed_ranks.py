@@ -21,6 +21,8 @@ from ksched.report.statistics.samples import Floats, differences, pairs
 
 _MOST_EXACT = 1000
 """With more replicates, the normal approximation is used, and Walsh averages are counted without being listed."""
+_MAX_ZERO_BASELINES = 1 - math.sqrt(0.5)
+"""Beyond this share, most Walsh averages have a ratio to zero in them, so their median would measure the offset."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +61,8 @@ def typical_change(
         values: The policy's value in each replicate.
         baseline: The baseline's values.
         relative: Whether to use ratios. Differences are used anyway unless all values are positive.
-        offset: What is added to both values of a pair that has a zero, up to 1% of the other value.
+        offset: What is added to both values of a pair that has a zero, up to 1% of the other value. If the
+            baseline is often zero, differences are used instead.
         confidence: The confidence level.
     """
     x, y = pairs(values, baseline)
@@ -98,7 +101,9 @@ def paired_changes(x: Floats, y: Floats, *, relative: bool, offset: float) -> tu
 
 
 def _log_ratios(x: Floats, y: Floats, offset: float) -> Floats | None:
-    """Return the log ratios of unequal pairs, or None if one is undefined."""
+    """Return the log ratios of unequal pairs, or None if one is undefined or the baseline is often zero."""
+    if np.mean(y == 0) > _MAX_ZERO_BASELINES:
+        return None
     smaller = np.minimum(x, y)
     # The limit keeps a drop to zero a large change, however small the values are.
     offsets = np.where(smaller == 0, np.minimum(offset, np.maximum(x, y) / 100), 0.0)

@@ -109,6 +109,14 @@ def test_ratios_need_positive_values_or_an_offset():
     assert typical_change(values, baseline, offset=1).estimate == pytest.approx(expected)
 
 
+@pytest.mark.parametrize(("zeros", "is_relative"), [(10, False), (3, False), (2, True)])
+def test_a_baseline_that_is_often_zero_gives_differences(zeros, is_relative):
+    baseline = np.where(np.arange(10) < zeros, 0.0, 100.0)
+    found = typical_change(baseline + 300, baseline, offset=1)
+    assert found.is_relative == is_relative
+    assert found.estimate == pytest.approx(300)  # 300 s, or 400 s against 100 s
+
+
 @pytest.mark.parametrize(("value", "baseline", "ratio"), [(0.001, 0.002, 1 / 2), (0, 0.002, 1 / 101), (0, 999, 0.001)])
 def test_only_a_pair_with_a_zero_gets_an_offset(value, baseline, ratio):
     assert typical_change([value], [baseline], offset=1).estimate == pytest.approx(100 * (ratio - 1))
