@@ -12,7 +12,7 @@ import itertools
 import math
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -51,7 +51,7 @@ from ksched.report.analysis.primary import (
 from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
-from ksched.report.analysis.work import Gap, WorkBySeed
+from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, WorkBySeed
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric
@@ -232,10 +232,10 @@ class Comparison:
         kinds = {self.replicate_kinds.get(workload, "seed") for workload in self.workloads}
         return kinds.pop() if len(kinds) == 1 else "replicate"
 
-    def shortfalls(self, policy: str, workload: str) -> dict[str, Gap]:
+    def shortfalls(self, policy: str, workload: str, *, metric: str = "") -> dict[str, Gap]:
         """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any entry disqualifies
-        it."""
-        return gaps_to_others(policy, {name: self.work.get((name, workload), {}) for name in self.policies})
+        it, except in a metric that counts refused jobs. With ``metric``, only the gaps that bar a win in it count."""
+        return gaps_to_others(policy, {name: self.work.get((name, workload), {}) for name in self.policies}, metric)
 
     def idling(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Gap]:
         """Map each policy that this one may beat in a metric only by leaving the cluster idle to the missing work."""
@@ -673,8 +673,12 @@ def _mark_incomparable(
     """Withdraw the verdict from differences that favour the side that did less work, or arose under unequal rules."""
     policy, workload = family[0]["policy"], family[0]["workload"]
     own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
-    checks = {policy: check_win(own, base), baseline: check_win(base, own)}
-    rule_note = checks[policy].conflict
+
+    @cache
+    def check(side: str, metric: str) -> Eligibility:
+        return check_win(own, base, metric) if side == policy else check_win(base, own, metric)
+
+    rule_note = check(policy, "").conflict
     for row in family:
         if rule_note and row["diff"] != 0:
             row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], rule_note]))
@@ -684,7 +688,8 @@ def _mark_incomparable(
         values = {policy: row["value"], baseline: row["baseline"]}
         favoured_first = {favoured: values[favoured]} | values
         claim = Claim(workload, known[row["metric"]], row["part"], favoured_first, collected.loads)
-        gap = checks[favoured].with_claim(claim).bar
+        counting = row["metric"] if row["metric"] in COUNTS_OF_JOBS else ""  # all other metrics share one check
+        gap = check(favoured, counting).with_claim(claim).bar
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gap is None
         if not row["comparable"] and gap:
             row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} {gap.fault}"]))

@@ -36,7 +36,7 @@ class Eligibility(NamedTuple):
     """What speaks against a policy's win over another on one workload.
 
     Attributes:
-        gap: A broken rule, less work or an exceeded risk limit. It bars a win in every metric.
+        gap: A broken rule, less work or an exceeded risk limit. It bars a win whatever the values are.
         conflict: How the rules of the two differed, so that neither can win; otherwise empty.
         idling: The missing load that may explain its lead in the claimed metric.
         charge: What to add to its value in that metric, because jobs that are not measured paid for it.
@@ -58,14 +58,17 @@ class Eligibility(NamedTuple):
         return self._replace(idling=idling, charge=unmeasured.charge(claim.metric, *claim.overall))
 
 
-def check_win(own: WorkBySeed, other: WorkBySeed) -> Eligibility:
-    """Check a policy's rules, work and risks against another's. ``with_claim`` adds the checks of one metric."""
+def check_win(own: WorkBySeed, other: WorkBySeed, metric: str = "") -> Eligibility:
+    """Check a policy's rules, work and risks against another's. ``with_claim`` adds the checks of one metric.
+
+    A ``metric`` that counts refused jobs itself allows a smaller volume of work.
+    """
     own_rules = rules_by_seed(own)
     other_rules = rules_by_seed(other)
     conflict = difference_in_rules(own_rules, other_rules)
     if not own.keys() & other.keys():
         return Eligibility(None, conflict)
-    gap: Gap | None = broken_rule(own_rules, other_rules) or less_work(own, other)
+    gap: Gap | None = broken_rule(own_rules, other_rules) or less_work(own, other, metric)
     # Two policies that both risk too much are comparable.
     if gap is None and not exceeded_limit(other):
         gap = exceeded_limit(own)
@@ -78,7 +81,7 @@ def first_bar(checks: Iterable[Eligibility]) -> Gap | None:
     return next((check.bar for check in ordered if check.bar), None)
 
 
-def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed]) -> dict[str, Gap]:
+def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed], metric: str = "") -> dict[str, Gap]:
     """Return a policy's gap to each of the policies, of which the first is the baseline.
 
     Nobody has to match the work of a policy that broke one of the baseline's rules, or a limit.
@@ -88,6 +91,6 @@ def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed]) -> dict[str, Gap
     for rival, done in work.items():
         if broken_rule(rules_by_seed(done), baseline_rules) or exceeded_limit(done):
             continue
-        if gap := check_win(work.get(policy, {}), done).gap:
+        if gap := check_win(work.get(policy, {}), done, metric).gap:
             gaps[rival] = gap
     return gaps

@@ -92,7 +92,7 @@ class Values:
         """Check a policy's win in a metric on each workload, given :meth:`work_by_policy` if it may have a gap."""
         checks = {}
         for workload, done in work.get(policy, {}).items():
-            checks[workload] = check_win(done, work.get(baseline, {}).get(workload, {}))
+            checks[workload] = check_win(done, work.get(baseline, {}).get(workload, {}), metric.name)
         means = self.means()
         for own in (key for key in means if key[1:] == (policy, metric.name, part)):
             other = own._replace(policy=baseline)

@@ -39,6 +39,10 @@ MIN_UPTIME = 0.5
 """Share of its lifetime for which a service that the trace deletes must have had a node."""
 PACE = "pace"
 """The measure of a policy whose lead in a mean over its run comes from a longer run."""
+COUNTS_OF_JOBS = frozenset(
+    {"completed_jobs", "finished_pods", "scheduled_pods", "unscheduled_pods", "never_started_jobs", "deadline_misses"}
+)
+"""The metrics that count a refused job against the policy. In these, a smaller volume of work is only a trade-off."""
 _EPSILON = 1e-12
 _DURATIONS = ["nominal_s", "lifetime"]
 _MEASURES = {
@@ -115,10 +119,13 @@ Gap = Shortfall | Violation | Risk
 """A reason why a policy cannot win against another."""
 
 
-def less_work(own: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
-    """Return how a policy did less work than another on their common seeds, of which there must be one."""
+def less_work(own: WorkBySeed, other: WorkBySeed, metric: str = "") -> Shortfall | None:
+    """Return how a policy did less work than another on their common seeds, of which there must be one.
+
+    With a ``metric``, only a shortfall that bars a win in it counts.
+    """
     seeds = [seed for seed in own if seed in other]
-    return _less_work(*(_mean([side[seed] for seed in seeds]) for side in (own, other)))
+    return _less_work(*(_mean([side[seed] for seed in seeds]) for side in (own, other)), metric)
 
 
 def exceeded_limit(work: WorkBySeed) -> Risk | None:
@@ -137,8 +144,8 @@ def _giving_values(work: WorkBySeed) -> list[Work]:
     return [work[ALL_WINDOWS]] if ALL_WINDOWS in work else list(work.values())
 
 
-def _less_work(a: Work, b: Work) -> Shortfall | None:
-    if a.volume < b.volume * (1 - TOLERANCE):
+def _less_work(a: Work, b: Work, metric: str = "") -> Shortfall | None:
+    if a.volume < b.volume * (1 - TOLERANCE) and metric not in COUNTS_OF_JOBS:
         return Shortfall(a.resource or "work", a.volume, b.volume)
     if a.resource and a.volume > b.volume + _EPSILON:
         return None  # fewer but larger pods fill the cluster better

@@ -12,7 +12,7 @@ from ksched.question import FILL, WAITS, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs, rule_conflict
 from ksched.report.analysis.risks import Harm, risk_metrics
-from ksched.report.analysis.work import harmed_services
+from ksched.report.analysis.work import COUNTS_OF_JOBS, harmed_services
 from ksched.report.answer.assumptions import assumptions_of
 from ksched.report.answer.columns import (
     answer_column,
@@ -269,3 +269,19 @@ def _bars(comparison: Comparison, column: MetricColumn) -> Iterator[Bar]:
         if workloads:
             other, gap = next(iter(gaps[workloads[0]].items()))
             yield Bar(policy, other, gap, workloads)
+        elif column.metric in COUNTS_OF_JOBS and (trade_off := _forgone_work(comparison, policy, column)):
+            yield trade_off
+
+
+def _forgone_work(comparison: Comparison, policy: str, column: MetricColumn) -> Bar | None:
+    """Return the smaller volume of work with which a policy is ahead of another in a count of jobs."""
+    bars = []
+    for workload in comparison.workloads:
+        gain = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
+        for other, gap in comparison.shortfalls(policy, workload).items():
+            if gain.get(policy, math.nan) > gain.get(other, math.nan):
+                bars.append(Bar(policy, other, gap, (workload,), is_trade_off=True))
+                break
+    if not bars:
+        return None
+    return bars[0]._replace(workloads=tuple(bar.workloads[0] for bar in bars))

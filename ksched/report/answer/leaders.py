@@ -29,7 +29,8 @@ def focused_policies(comparison: Comparison) -> list[str]:
 
 def gaps_beside(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> dict[str, Gap]:
     """Return what bars a policy from winning a metric. Idle capacity is itself work not done, so that is no bar."""
-    gaps = comparison.idling(policy, workload, column.metric, column.part) | comparison.shortfalls(policy, workload)
+    gaps = comparison.idling(policy, workload, column.metric, column.part)
+    gaps |= comparison.shortfalls(policy, workload, metric=column.metric)
     scarce = {work.resource for work in comparison.work.get((policy, workload), {}).values()}
     if column.metric == IDLE and scarce == {column.part}:
         return {other: gap for other, gap in gaps.items() if isinstance(gap, Violation)}

@@ -311,12 +311,13 @@ class Curve(NamedTuple):
 
 
 class Bar(NamedTuple):
-    """Why a policy cannot win against another, on the first of some workloads."""
+    """Why a policy cannot win against another, on the first of some workloads; or the work that its win costs."""
 
     policy: str
     other: str
     gap: Gap
     workloads: tuple[str, ...]
+    is_trade_off: bool = False
 
 
 class Mismatch(NamedTuple):

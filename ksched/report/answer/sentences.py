@@ -707,7 +707,8 @@ def _violations(answer: Answer) -> list[Sentence]:
 
 
 def _less_work(answer: Answer) -> Iterator[Sentence]:
-    bars = [bar for bar in answer.bars if isinstance(bar.gap, Shortfall)]
+    yield from (f"Trade-off: {_bar(answer, bar)}" for bar in answer.bars if bar.is_trade_off)
+    bars = [bar for bar in answer.bars if isinstance(bar.gap, Shortfall) and not bar.is_trade_off]
     if len(bars) <= _MOST_NAMED:
         yield from (_bar(answer, bar) for bar in bars)
         return

@@ -62,6 +62,22 @@ def test_the_quick_check_for_all_work_agrees_with_the_meter(pod):
     assert did_all_work(run.run) == (check_win({"": meter.measure()["own"]}, {"": Work(1, 1)}).bar is None)
 
 
+@pytest.mark.parametrize(
+    ("metric", "own", "measure"),
+    [
+        ("completed_jobs", Work(0.8, 0.3), None),
+        ("deadline_misses", Work(0.8, 0.3), None),
+        ("deadline_misses", Work(0.4, 0.3), "jobs"),  # the refused jobs may have no deadline
+        ("scheduled_pods", Work(0.8, 0.3, lost=0.1), "survivors"),
+        ("lost_jobs", Work(0.8, 0.3), "work"),
+        ("job_wait_mean", Work(0.8, 0.3), "work"),
+    ],
+)
+def test_only_a_count_of_jobs_allows_a_smaller_volume(metric, own, measure):
+    gap = check_win({"1": own}, {"1": Work(0.5, 0.7)}, metric).gap
+    assert (gap and gap.measure) == measure
+
+
 def test_ending_sooner_beside_a_service_is_not_less_work():
     assert behind([RUNNING, SMALL], [RUNNING, VERY_LATE | {"t_finished_us": 901}], ends=(1, 901)) == ""
 
