@@ -6,14 +6,18 @@ a replay's, or Unix time in a real cluster.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import Final
+from zoneinfo import ZoneInfo
 
 import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
+
+from ksched.units import US_PER_HOUR
 
 CARBON: Final = "carbon"
 """The name of the signal with grams of CO2 per kWh."""
@@ -68,6 +72,27 @@ class Series:
     def _areas(self) -> Floats:
         """The integral from the first time to each time."""
         return np.concatenate([[0.0], np.cumsum(self.values[:-1] * np.diff(self.times_us))])
+
+
+def constant_series(value: float) -> Series:
+    """Return the series that has one value from time 0 on."""
+    return Series(np.zeros(1, dtype=np.int64), np.array([value], dtype=np.float64), ENDLESS_US)
+
+
+def local_date(unix_us: int, zone: str | None) -> datetime:
+    """Convert a Unix time to the date and time in a zone, by default UTC."""
+    instant = datetime.fromtimestamp(0, UTC) + timedelta(microseconds=unix_us)
+    return instant.astimezone(ZoneInfo(zone)) if zone else instant
+
+
+def daily_series(by_hour: Sequence[float], zero: datetime, begin_us: int, end_us: int) -> Series:
+    """Repeat the values of the 24 hours of a local day, with daylight saving. ``zero`` is the local date at time 0."""
+    zero_past_hour_us = (zero.minute * 60 + zero.second) * 1_000_000 + zero.microsecond
+    past_hour_us = (begin_us + zero_past_hour_us) % US_PER_HOUR
+    times_us = np.arange(begin_us - past_hour_us, end_us + 1, US_PER_HOUR, dtype=np.int64)
+    zero_utc = zero.astimezone(UTC)
+    hours = [(zero_utc + timedelta(microseconds=time_us)).astimezone(zero.tzinfo).hour for time_us in times_us.tolist()]
+    return Series(times_us, np.asarray(by_hour, dtype=np.float64)[hours], int(times_us[-1]) + US_PER_HOUR)
 
 
 @dataclass(frozen=True, eq=False)

@@ -120,6 +120,7 @@ class Experiment:
     """What ``defaults: auto`` chose."""
     asks: tuple[str, ...] = ()
     """The metrics of its question, if that was chosen before the runs."""
+    energy: EnergyOptions | None = None
 
     @property
     def axis_values(self) -> dict[str, list[str]]:
@@ -196,7 +197,7 @@ class ExperimentKeys(Options):
     cluster: Any = Field(None, description="cluster options")
     seed: Any = Field(None, description="the random seed; default: 42, or one per replicate")
     kubernetes: Any = Field(None, description="the Kubernetes version to model (`1.36`)")
-    energy: EnergyOptions | None = Field(None, description="the power model for the report: `true`, or options")
+    energy: EnergyOptions | None = Field(None, description="the power model: `true`, or options")
     tune: TuneKeys | None = Field(None, description="arguments of a policy that `ksched tune` searches")
 
 
@@ -244,6 +245,7 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         question=" ".join(top.question.split()),
         baseline=_baseline(document, top.baseline, axes),
         axes=axes,
+        energy=top.energy,
         probes=_known(document, "probes", "probe", top.probes, PROBES),
         exports=_known(document, "exports", "export", top.exports, EXPORTS),
         path=file,

@@ -15,8 +15,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.common.documents import validated
+from ksched.common.power.options import EnergyOptions, energy_config
 from ksched.common.result_directory.axes import axis_filter
 from ksched.common.result_directory.layout import FOLLOW_UPS, PLACED_AGAIN, ROUND, SCHEMA_VERSION, FollowUp
+from ksched.common.signals import CARBON, PRICE
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
@@ -362,6 +364,7 @@ class _Resolver:
             "cluster": cluster.options,
             "probes": list(self._experiment.probes),
         }
+        config |= _energy_of_policy(self._experiment.energy, policy.configuration)
         if workload.replicate is not None:
             config["replicate"] = workload.replicate
         hashes = policy.hashes | cluster.hashes
@@ -457,6 +460,7 @@ class _Resolver:
             replay=replay,
             trace=partial(self.workloads.load, trace),
             traits=trace.question_traits if trace.window is None else None,  # they describe the whole trace
+            energy=self._experiment.energy or EnergyOptions(),
         )
         if "external" in policy.canonical:
             check_cluster(setup, cell.policy.where())
@@ -482,6 +486,15 @@ class _Resolver:
             where=cell.policy.where(),
         )
         return _Cluster(stored, references, source_hashes(setup, features))
+
+
+def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfiguration) -> dict[str, Any]:
+    """Select the options of the power model that a policy can read. Only these are part of its runs' identity."""
+    plugins = [plugin for profile in policy.profiles for plugin in profile.plugins()]
+    names = {name for plugin in plugins for name in getattr(plugin.cls, "_energy_options", ())}
+    if not all(plugin.record.is_shipped for plugin in plugins):
+        names |= {CARBON, PRICE}
+    return energy_config(energy, names)
 
 
 def _with_recorded_calls(cell: Cell, trace: TraceSummary, replay: dict[str, Any]) -> tuple[Cell, dict[str, Any]]:

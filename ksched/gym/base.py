@@ -12,6 +12,9 @@ import gymnasium
 import numpy as np
 import numpy.typing as npt
 
+from ksched.common.documents import merge
+from ksched.common.power.options import energy_config
+from ksched.common.signals import CARBON, PRICE
 from ksched.common.warning_record import Rank, print_warning, unseen, warning_line
 from ksched.errors import InputError
 from ksched.experiments.evaluation.search import plan_search, search_experiment
@@ -84,6 +87,8 @@ class Episodes:
         self.imported = [record for imported in plan.imports.values() for record in imported.records]
         """The notes and warnings of the traces' import."""
         self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
+        rates = energy_config(experiment.energy, (CARBON, PRICE))  # an agent observes those that judge it
+        self.runs = [replace(run, config=merge(run.config, rates)) for run in self.runs]
         if any(run.external for run in self.runs):
             raise InputError("an agent cannot act for an external scheduler", where=CALLER)
         self.nodes = max(sum(trace_of(run).nodes["count"].to_pylist()) for run in self.runs)

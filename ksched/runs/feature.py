@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 from ksched.common.documents import KeyPath
 from ksched.common.features import modules
+from ksched.common.power import EnergyOptions
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.framework.configure.private_copy import PrivateCopy
@@ -66,6 +67,7 @@ class Setup:
             shows them with those of the trace's import.
         traits: Those of the trace, if they are known without loading it.
         is_served: Whether other programs read the cluster through its HTTP interface.
+        energy: The experiment's power model, as far as the policy can read it.
     """
 
     options: ClusterOptions
@@ -83,6 +85,7 @@ class Setup:
     input_records: list[WarningRecord] = field(default_factory=list)
     traits: TraceTraits | None = None
     is_served: bool = False
+    energy: EnergyOptions = field(default_factory=EnergyOptions)
 
     @property
     def is_timed(self) -> bool:

@@ -16,6 +16,7 @@ from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.common.accounting.audit import POD_COLUMNS, audit
 from ksched.common.garbage import rare_collections
 from ksched.common.plugin_warnings import PLUGIN_MISTAKE, is_about_plugin
+from ksched.common.power.options import energy_of_config
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.framework import Framework
@@ -162,6 +163,7 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
         replay=options,
         trace=lambda: trace,
         copy=copy,
+        energy=energy_of_config(spec.config),
     )
 
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from datetime import datetime
 from typing import TYPE_CHECKING, NoReturn
 
 import numpy as np
 
 from ksched.common.nouns import did_you_mean
+from ksched.common.power import EnergyOptions
+from ksched.common.signals import local_date
 from ksched.errors import PluginError
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.shown import Shown
@@ -44,8 +47,10 @@ class Signals:
     """The signals that plugins can read. This base class has none."""
 
     names: Collection[str] = ()
-    day_offset_s: float = 0
-    """The local time of day at time 0, if the workload has dates."""
+    start: datetime = local_date(0, None)
+    """The local date at time 0. A workload without dates begins at midnight."""
+    energy = EnergyOptions()
+    """The experiment's power model, which judges the policy."""
 
     def present(self, name: str, table: NodeTable) -> FloatArray:
         """Return the value on each node of a table."""

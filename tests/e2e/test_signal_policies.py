@@ -138,6 +138,70 @@ def test_an_interrupted_job_leaves_time_for_the_overhead_of_resuming():
     assert result.table("jobs")["jct_s"].tolist() == [5 * HOUR_S]
 
 
+def compared(policy, **keys):
+    jobs = pd.DataFrame({"submit_s": [0], "run_s": 600, "cpu": 1})
+    return ksched.evaluate({"default": {}, "mine": policy}, jobs, nodes=NODES, replay=EXACT, **keys)
+
+
+def day(hour):
+    """Return the values of a day on which one hour is the best."""
+    return [100 if other == hour else 500 for other in range(24)]
+
+
+@pytest.mark.parametrize(
+    ("policy", "signals", "energy"),
+    [
+        ("CarbonDelay", None, {"carbon": day(3)}),
+        ("CarbonDelay", hourly(carbon=day(5)), {"carbon": day(3)}),
+        ("CarbonDelay", hourly(price=day(3)), {}),
+        ("CarbonDelay", hourly(price=day(5)), {"carbon": day(3)}),
+        ("price-delay", hourly(carbon=day(5)), {"price": day(3)}),
+        (HoldWhileDirty, hourly(carbon=day(5)), {"carbon": day(3)}),
+    ],
+)
+def test_a_policy_plans_by_the_data_that_judges_it(policy, signals, energy):
+    result = replay(policy, signals, run_s=HOUR_S, energy=energy, replay=EXACT)
+    assert starts_s(result) == [3 * HOUR_S]
+
+
+@pytest.mark.parametrize(
+    ("args", "signals", "warning"),
+    [
+        ({}, None, "invented solar day; give --signals FILE"),
+        ({}, hourly(wind=day(3)), "--arg signal=wind"),
+        ({"intensity": day(5)}, hourly(carbon=day(3)), "plans by its argument intensity"),
+    ],
+)
+def test_a_plan_by_other_data_gets_a_warning(args, signals, warning):
+    assert warning in str(compared(delay(**args), signals=signals).answer)
+
+
+@pytest.mark.parametrize("args", [{}, {"intensity": day(3)}])
+def test_the_hours_of_a_day_follow_daylight_saving(args):
+    jobs = pd.DataFrame({"submit": ["2026-03-27 01:00", "2026-03-30 01:00"], "run_s": HOUR_S, "cpu": 1})
+    keys = {"timezone": "Europe/Berlin", "energy": {"carbon": day(3)}, "replay": EXACT}
+    result = ksched.evaluate({"mine": delay(**args)}, jobs, nodes=NODES, **keys)
+    assert starts_s(result) == [2 * HOUR_S, (2 + 71) * HOUR_S]
+    assert result.summary(["job_carbon"]).iloc[0, 0] == pytest.approx(0.2)
+
+
+def test_an_overhead_of_one_replaces_the_pue_for_the_policy_and_the_metric():
+    signals = hourly(**{"north carbon": [200, 200], "south carbon": [300, 300]})
+    result = replay("CleanestNode", signals, run_s=HOUR_S, nodes=NODES.assign(pue=[1.6, 1]), energy={"overhead": 1})
+    assert result.table("pods")["node"].tolist() == ["a"]
+    assert result.summary(["job_energy"]).iloc[0, 0] == pytest.approx(1)
+
+
+def test_power_aware_decides_by_the_first_matching_pattern_of_the_experiment():
+    result = replay("PowerAware", None, energy={"machines": {"b": [0, 10], "*": [0, 900]}})
+    assert result.table("pods")["node"].tolist() == ["b"]
+
+
+def test_another_curve_repeats_only_the_runs_that_can_read_it():
+    early, late = (set(compared(delay(), energy={"carbon": day(hour)}).results.runs["run_id"]) for hour in (3, 5))
+    assert (len(early & late), len(early - late)) == (1, 1)
+
+
 class AlmostInRange:
     name = "AlmostInRange"
 

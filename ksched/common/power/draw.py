@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import lru_cache
@@ -17,6 +18,8 @@ Names = npt.NDArray[Any]
 DEFAULT_ARCHITECTURE = "Cascade Lake"
 UNKNOWN_GPU = "G1"
 """Stands for a GPU model without a published figure."""
+_AROUND_GPU_MODEL = re.compile(r"\b(nvidia|tesla|sxm\d?|\d+ ?gi?b)\b")
+"""The words of a product name, such as ``Tesla-V100-SXM2-16GB``, that the published figures do not depend on."""
 
 
 @dataclass(frozen=True)
@@ -92,8 +95,8 @@ class NodePower:
         return np.where(is_rated, rated.idle_watts + load * (rated.max_watts - rated.idle_watts), watts)
 
     def overhead(self, rated: RatedPower) -> Floats | float:
-        """Return the factor from a machine's power to its facility's: the option unless it is 1, else each PUE."""
-        return self.options.overhead if self.options.overhead != 1 else rated.pue
+        """Return the factor from a machine's power to its facility's: the option, or else each node's PUE."""
+        return rated.pue if self.options.overhead is None else self.options.overhead
 
     def has_pattern(self, node: str) -> bool:
         """Return whether the option ``machines`` gives a node its curve."""
@@ -117,11 +120,19 @@ class NodePower:
 
     def gpu(self, model: str) -> GpuPower:
         """The curve of a GPU model; of :data:`UNKNOWN_GPU` where there is none."""
-        return GpuPower(self._gpu_curves.get(model.lower(), published()["gpus"][UNKNOWN_GPU]))
+        return GpuPower(self._gpu_curve(model) or published()["gpus"][UNKNOWN_GPU])
 
     def knows_gpu(self, model: str) -> bool:
         """Whether there is a figure for this model."""
-        return model.lower() in self._gpu_curves
+        return self._gpu_curve(model) is not None
+
+    def _gpu_curve(self, model: str) -> Curve | None:
+        return self._gpu_curves.get(model.lower()) or self._gpu_curves.get(_short_gpu_name(model))
+
+
+@lru_cache(maxsize=1 << 10)
+def _short_gpu_name(model: str) -> str:
+    return _AROUND_GPU_MODEL.sub("", re.sub(r"[-_]", " ", model.lower())).strip()
 
 
 @lru_cache(maxsize=1 << 16)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from functools import cache
 from importlib import resources
 from typing import Annotated, Any
@@ -52,7 +53,7 @@ Rate = Annotated[Annotated[float, Field(ge=0)] | tuple[float, ...] | None, After
 
 
 class EnergyOptions(Options):
-    """The report's power model. Changing it neither affects nor repeats any run."""
+    """The power model. Policies read it too, so a change repeats the runs of those that can."""
 
     machines: dict[str, Machine] = Field(
         {},
@@ -64,8 +65,8 @@ class EnergyOptions(Options):
         {}, description="GPU model -> watts of one device from idle to busy, for models without a published figure"
     )
     switch_off_empty: bool = Field(False, description="nodes without pods draw no power")
-    overhead: float = Field(
-        1.0, ge=1, description="power usage effectiveness (PUE): facility over machine power; replaces the nodes' own"
+    overhead: float | None = Field(
+        None, ge=1, description="power usage effectiveness (PUE): facility over machine power; replaces the nodes' own"
     )
     price: Rate = Field(None, description="price per kWh: a number, or 24 for the hours of the day; replaces a signal")
     carbon: Rate = Field(
@@ -77,3 +78,17 @@ class EnergyOptions(Options):
     def _switched_on(cls, data: Any) -> Any:
         """``energy: true`` takes all defaults."""
         return {} if data is True else data
+
+
+def energy_config(energy: EnergyOptions | None, names: Collection[str]) -> dict[str, Any]:
+    """Return the key ``energy`` of a run's configuration with some of the options, or no key if none of them is set."""
+    options = {} if energy is None else energy.model_dump(mode="json", include=set(names), exclude_defaults=True)
+    if "machines" in options:  # the first matching pattern applies, but a configuration's keys are sorted
+        options["machines"] = list(options["machines"].items())
+    return {"energy": options} if options else {}
+
+
+def energy_of_config(config: Mapping[str, Any]) -> EnergyOptions:
+    """Read what :func:`energy_config` has written."""
+    options = config.get("energy", {})
+    return EnergyOptions.model_validate(options | {"machines": dict(options.get("machines", ()))})

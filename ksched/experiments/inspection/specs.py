@@ -181,6 +181,8 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     if _release(facts) < (0, 12) and (recorded["cluster"].get("traffic") or {}).get("calls"):
         # Traffic always ran kube-proxies, and the names drawn for EndpointSlices shift those of the pods.
         recorded = merge(recorded, {"cluster": {"proxy": {"enabled": True}}})
+    if _release(facts) < (0, 15):
+        recorded = _with_former_overhead(recorded)
     if _release(facts) < (0, 13):
         recorded = _with_former_controllers(recorded)
     if _release(facts) < (0, 11):
@@ -220,6 +222,17 @@ def _with_former_controllers(config: dict[str, Any]) -> dict[str, Any]:
     options = config["cluster"].get("autoscaling") or {}
     if options.get("scaler") or options.get("recorded"):
         options["former_disruption"] = True
+    return config
+
+
+def _with_former_overhead(config: dict[str, Any]) -> dict[str, Any]:
+    """State what earlier releases implied: an overhead of 1 in PowerAware's power model stood for none."""
+    config = deepcopy(config)
+    for profile in config["policy"].get("profiles", ()):
+        for plugin in profile.get("pluginConfig", ()):
+            energy = plugin["args"].get("energy") if plugin["name"] == "PowerAware" else None
+            if energy and energy.get("overhead") == 1:
+                energy["overhead"] = None
     return config
 
 

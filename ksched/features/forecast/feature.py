@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import numpy as np
 from pydantic import Field
@@ -14,14 +13,18 @@ from pydantic import Field
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.scheduler.signal_feed import SignalFeed
 from ksched.common.options import Options
-from ksched.common.signals import signals_of
+from ksched.common.signals import CARBON, PRICE, Signal, constant_series, daily_series, local_date, signals_of
 from ksched.errors import InputError
 from ksched.runs.feature import Feature, Setup
 from ksched.tables import NodeView, SpecInfo
 from ksched.tables.signals import showing_signals
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces import Trace
+from ksched.traces.signals.coverage import earliest_end
 from ksched.traces.times import first_submission
+from ksched.units import US_PER_HOUR
+
+_YEAR_US = 366 * 24 * US_PER_HOUR
 
 
 class ForecastOptions(Options):
@@ -45,7 +48,7 @@ class ForecastFeature(Feature[ForecastOptions | None]):
         return self.setup.replay is not None or self.options is not None
 
     def check(self, replay: Mapping[str, Any]) -> None:
-        if self.options is not None and "signals" not in self.setup.trace().manifest.rows:
+        if self.options is not None and not self._rates() and "signals" not in self.setup.trace().manifest.rows:
             where = self.setup.where((self.key,))
             raise InputError("there is no signal to forecast", where=where, hint="give --signals FILE")
 
@@ -66,9 +69,24 @@ class ForecastFeature(Feature[ForecastOptions | None]):
             cluster.kernel, cluster.schedulers, error=error, seed=self.setup.seed, describe=lambda us: _time(trace, us)
         )
         self._feed.offset_us = origin_us
-        self._feed.show(signals_of(trace.table("signals")))
-        if (start := _date(trace, origin_us)) is not None:
-            self._feed.day_offset_s = (start - start.replace(hour=0, minute=0, second=0, microsecond=0)).total_seconds()
+        self._feed.energy = self.setup.energy
+        self._feed.start = _date(trace, origin_us) or self._feed.start
+        written = {name: self._repeated(rate, origin_us) for name, rate in self._rates().items()}
+        self._feed.show(signals_of(trace.table("signals")) | written)
+
+    def _rates(self) -> dict[str, float | tuple[float, ...]]:
+        """Return the options of ``energy`` that replace a signal."""
+        rates = {CARBON: self.setup.energy.carbon, PRICE: self.setup.energy.price}
+        return {name: rate for name, rate in rates.items() if rate is not None}
+
+    def _repeated(self, rate: float | tuple[float, ...], origin_us: int) -> Signal:
+        """Turn a number, or the values of a day, into a signal that outlasts the replay."""
+        if isinstance(rate, tuple):
+            span_us = earliest_end(self.setup.trace()) - origin_us
+            series = daily_series(rate, self._feed.start, 0, 2 * span_us + _YEAR_US)
+        else:
+            series = constant_series(rate)
+        return Signal("", {"": series.shifted(origin_us)})
 
     def shown_to_plugins(self) -> AbstractContextManager[None]:
         return showing_signals(self._feed)
@@ -101,8 +119,7 @@ def _date(trace: Trace, time_us: int) -> datetime | None:
     manifest = trace.manifest
     if manifest.epoch_unix_us is None:
         return None
-    instant = datetime.fromtimestamp(0, UTC) + timedelta(microseconds=manifest.epoch_unix_us + time_us)
-    return instant.astimezone(ZoneInfo(manifest.tz)) if manifest.tz else instant
+    return local_date(manifest.epoch_unix_us + time_us, manifest.tz)
 
 
 def _time(trace: Trace, time_us: int) -> str:

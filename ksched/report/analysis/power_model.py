@@ -13,7 +13,7 @@ from ksched.common.signals import CARBON, PRICE
 from ksched.report.data.power import energy_options, hardware, signal_rates
 from ksched.report.data.results import RunTables
 
-_OF_POWER = ("machines", "gpus", "switch_off_empty")
+_OF_POWER = ("machines", "gpus", "switch_off_empty", "overhead")
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
     replaced = []
     if (has_pattern & has_watts).any():
         replaced.append("the nodes' watts")
-    if options.overhead != 1 and (nodes["pue"] != 1).any():
+    if options.overhead is not None and (nodes["pue"] != 1).any():
         replaced.append("the nodes' PUE")
     given = [name for name in (CARBON, PRICE) if getattr(options, name) is not None]
     replaced += [f"the signal {name}" for name in given if name in signal_rates(modelled[0].replay)]
@@ -69,12 +69,13 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
 
 
 def _unshared_options(runs: Iterable[RunTables], options: EnergyOptions) -> tuple[str, ...]:
-    """List the options that only the report has. They cannot reach a plugin, since they repeat no run."""
+    """List the options that PowerAware lacks, because it was given a power model of its own."""
     unshared = set()
     for run in runs:
         for profile in (run.run.config.get("policy") or {}).get("profiles") or ():
             for plugin in profile.get("pluginConfig") or ():
-                if plugin["name"] == "PowerAware":
-                    own = EnergyOptions.model_validate(plugin["args"].get("energy", {}))
-                    unshared |= {name for name in _OF_POWER if getattr(options, name) and not getattr(own, name)}
+                if plugin["name"] == "PowerAware" and plugin["args"].get("energy") is not None:
+                    own = EnergyOptions.model_validate(plugin["args"]["energy"])
+                    given = [name for name in _OF_POWER if getattr(options, name)]
+                    unshared |= {name for name in given if getattr(own, name) != getattr(options, name)}
     return tuple(sorted(unshared))

@@ -11,12 +11,10 @@ import pandas as pd
 
 from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
-from ksched.common.power.options import HOURS
-from ksched.common.signals import ENDLESS_US, Series, signals_of
+from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
 from ksched.question import has_node_groups
 from ksched.report.data.occupancy import has_served_usage, node_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
-from ksched.units import US_PER_HOUR
 
 Floats = npt.NDArray[np.float64]
 _MILLI = 1000
@@ -47,7 +45,7 @@ class Rate(NamedTuple):
 
 def constant_rate(value: float) -> Rate:
     """Return the rate that is the same everywhere and always."""
-    return Rate({"": Series(np.zeros(1, dtype=np.int64), np.array([value], dtype=np.float64), ENDLESS_US)})
+    return Rate({"": constant_series(value)})
 
 
 def energy_options(run: RunTables) -> EnergyOptions | None:
@@ -85,11 +83,7 @@ def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
 def hourly_rate(run: Run, by_hour: tuple[float, ...]) -> Rate:
     """Repeat the values of the hours of a day. A trace without dates begins at midnight."""
     start = run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
-    local = pd.Timestamp(start["unix_us"], unit="us", tz=start["tz"])
-    past_hour_us = (local.minute * 60 + local.second) * 1_000_000 + local.microsecond
-    times_us = np.arange(-past_hour_us, period_end_us(run) + 1, US_PER_HOUR, dtype=np.int64)
-    hours = pd.to_datetime(start["unix_us"] + times_us, unit="us", utc=True).tz_convert(start["tz"]).hour
-    return Rate({"": Series(times_us, np.asarray(by_hour, dtype=np.float64)[hours % HOURS], ENDLESS_US)})
+    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, period_end_us(run))})
 
 
 @once_a_run

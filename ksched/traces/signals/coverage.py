@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
-from zoneinfo import ZoneInfo
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.nouns import first_of
-from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Signal, signal_table, signals_of
+from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Signal, local_date, signal_table, signals_of
 from ksched.errors import InputError
 from ksched.objects import Node
 from ksched.objects.own_cells import node_text
@@ -92,8 +90,7 @@ def time_text(trace: Trace, time_us: int) -> str:
     manifest = trace.manifest
     if manifest.epoch_unix_us is None:
         return f"{round(time_us / US_PER_HOUR, 2):.12g} h"
-    date = datetime.fromtimestamp(0, UTC) + timedelta(microseconds=manifest.epoch_unix_us + time_us)
-    return f"{date.astimezone(ZoneInfo(manifest.tz or 'UTC')):%Y-%m-%d %H:%M %Z}"
+    return f"{local_date(manifest.epoch_unix_us + time_us, manifest.tz):%Y-%m-%d %H:%M %Z}"
 
 
 def shifted_signals(table: pa.Table, by_us: int) -> pa.Table:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from ksched.common.signals import CARBON
+from ksched.common.signals import CARBON, PRICE
 from ksched.framework import Cycle, MinMaxNormalizer
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray
+from ksched.tables.signals import shown_signals
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -28,10 +29,11 @@ class CleanestNode:
     node_local = True
     Args = CleanestNodeArgs
     normalizer = MinMaxNormalizer()
+    _energy_options = (CARBON, PRICE, "overhead")
 
     def __init__(self, args: CleanestNodeArgs) -> None:
         self._signal = args.signal
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
         """Return the negated value for each kWh that the node itself draws, float64[n]."""
-        return -nodes.signal(self._signal) * nodes.pue
+        return -nodes.signal(self._signal) * (shown_signals().energy.overhead or nodes.pue)

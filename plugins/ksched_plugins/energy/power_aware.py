@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import cached_property
+
 import numpy as np
 import numpy.typing as npt
 from pydantic import Field
@@ -10,13 +12,14 @@ from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.framework import Cycle, MinMaxNormalizer
 from ksched.objects import CPU, PODS
 from ksched.tables import WHOLE, NodeView, PodView
+from ksched.tables.signals import shown_signals
 from ksched_plugins.plugin_args import PluginArgs
 
 
 class PowerAwareArgs(PluginArgs):
-    """``energy``: which nodes are which machines, as under the experiment's key `energy`."""
+    """The power model by which it decides."""
 
-    energy: EnergyOptions = Field(EnergyOptions())
+    energy: EnergyOptions | None = Field(None, description="replaces the experiment's key `energy` for this plugin")
 
 
 class PowerAware:
@@ -32,9 +35,15 @@ class PowerAware:
     node_local = True
     Args = PowerAwareArgs
     normalizer = MinMaxNormalizer()
+    _energy_options = ("machines", "gpus", "switch_off_empty", "overhead")
 
     def __init__(self, args: PowerAwareArgs) -> None:
-        self._power = NodePower(args.energy)
+        self._energy = args.energy
+
+    @cached_property
+    def _power(self) -> NodePower:
+        """The experiment's model is shown only once the run has begun."""
+        return NodePower(self._energy or shown_signals().energy)
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> npt.NDArray[np.float64]:
         """Return the negated added power in watts, float64[n]."""

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import numpy as np
 from pydantic import Field, NonNegativeFloat
 
-from ksched.common.signals import CARBON
+from ksched.common.signals import CARBON, PRICE, daily_series
 from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView
 from ksched.tables.arrays import FloatArray
@@ -15,6 +15,7 @@ from ksched.tables.signals import shown_signals
 from ksched_plugins.plugin_args import PluginArgs
 
 _HOUR_S = 3600
+_US_PER_S = 1e6
 _SOLAR_DAY = (400,) * 9 + (200,) * 7 + (400,) * 8
 _USUAL_DELAY_S = 8 * _HOUR_S
 _PRECISION_S = 1e-3
@@ -23,12 +24,12 @@ _PRECISION_S = 1e-3
 class CarbonDelayArgs(PluginArgs):
     """The forecast, and how flexible jobs are."""
 
-    signal: str = Field(CARBON, description="the signal to keep low, such as `price`")
+    signal: str | None = Field(None, description="the signal to keep low; default: `carbon`, or else `price`")
     intensity: tuple[NonNegativeFloat, ...] | None = Field(
         None,
         min_length=1,
         description="g CO2 per kWh in each step from time 0, repeated, in place of the signal; 24 hourly values begin "
-        "at midnight if the trace has dates. Without either, a stylised solar day",
+        "at midnight if the trace has dates. Without either, a stylised solar day, with a warning",
     )
     step_seconds: float = Field(3600, ge=1, description="the length of a step of `intensity`")
     max_delay_seconds: float | None = Field(
@@ -57,7 +58,8 @@ class _Turn(NamedTuple):
 class CarbonDelay:
     """Holds each job until the start that gives its estimated run the lowest carbon intensity, within its deadline.
 
-    It reads the forecast of the signal, as the mean over the nodes. It combines with any queue policy and any score.
+    It reads the forecast of the signal, or of `energy.carbon`, as the mean over the nodes. It combines with any queue
+    policy and any score.
 
     Source: Wiesner et al., Let's Wait Awhile, Middleware 2021
     Claimed: lower emissions from jobs that can wait for some hours
@@ -67,15 +69,17 @@ class CarbonDelay:
     Args = CarbonDelayArgs
     job_stage = "admit"
     cluster_wide_state = False
+    _energy_options = (CARBON, PRICE)
 
     def __init__(self, args: CarbonDelayArgs) -> None:
         self._args = args
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        signal = self._choose_signal(plan, nodes.signals)
         start_s = plan.memory("start", np.nan)
         stop_s = plan.memory("stop", -np.inf)
         for row in np.flatnonzero(stop_s <= plan.now_s).tolist():
-            start_s[row], stop_s[row] = self._next_turn(plan, jobs, row, nodes)
+            start_s[row], stop_s[row] = self._next_turn(plan, jobs, row, nodes, signal)
         held = start_s > plan.now_s
         reason = "waiting for a lower carbon intensity"
         if self._args.interrupts:
@@ -83,16 +87,34 @@ class CarbonDelay:
         plan.hold(held, reason)
         plan.wake_at(np.where(held, start_s, stop_s).min(initial=np.inf))
 
-    def _next_turn(self, plan: JobPlan, jobs: JobTable, row: int, nodes: NodeView) -> _Turn:
+    def _choose_signal(self, plan: JobPlan, signals: frozenset[str]) -> str | None:
+        """Return the signal to plan by, or None for a repeated curve. Warn if other data will judge the plan."""
+        args = self._args
+        signal = args.signal or CARBON
+        if args.signal is None and CARBON not in signals and PRICE in signals:
+            signal = PRICE
+        if args.intensity is not None:
+            written = getattr(shown_signals().energy, signal) if signal in (CARBON, PRICE) else None
+            if signal in signals and (args.intensity, args.step_seconds) != (written, _HOUR_S):
+                plan.warn(f"it plans by its argument intensity; remove that to plan by the input's {signal}")
+            return None
+        if signal == CARBON and CARBON not in signals:
+            remedy = "give --signals FILE or --energy carbon=[24 values]"
+            if signals:
+                remedy = f"to use the input's signal, give --arg signal={min(signals)}"
+            plan.warn(f"the input has no carbon intensity, so it plans by an invented solar day; {remedy}")
+            return None
+        return signal
+
+    def _next_turn(self, plan: JobPlan, jobs: JobTable, row: int, nodes: NodeView, signal: str | None) -> _Turn:
         now_s = plan.now_s
         args = self._args
-        has_signal = args.intensity is None and (args.signal in nodes.signals or args.signal != CARBON)
         is_known = np.isfinite(jobs.estimate_s[row])
         run_s = _on_slowest_node(plan, row, jobs.estimate_s[row]) if is_known else args.step_seconds
         deadline_s = jobs.gather("deadline_s")[row]  # optional: jobs.deadline_s would warn of a trace without any
         delay_s = args.max_delay_seconds
         if delay_s is None:
-            delay_s = np.inf if has_signal and np.isfinite(deadline_s) else _USUAL_DELAY_S
+            delay_s = np.inf if signal and np.isfinite(deadline_s) else _USUAL_DELAY_S
         end_s = min(jobs.submit_s[row] + delay_s + run_s, deadline_s)
         if args.interrupts and is_known:
             left_s = jobs.left_s[row]
@@ -102,8 +124,8 @@ class CarbonDelay:
         if end_s - run_s <= now_s or not len(nodes):
             return _Turn(now_s)
 
-        if has_signal:
-            forecast = nodes.forecast(args.signal, end_s - now_s)
+        if signal:
+            forecast = nodes.forecast(signal, end_s - now_s)
             curve = _Curve(forecast.times_s, forecast.mean)
         else:
             curve = self._repeated_curve(now_s, end_s)
@@ -113,11 +135,13 @@ class CarbonDelay:
 
     def _repeated_curve(self, now_s: float, end_s: float) -> _Curve:
         step_s = self._args.step_seconds
-        values = np.array(self._args.intensity or _SOLAR_DAY, dtype=np.float64)
-        is_daily = len(values) == len(_SOLAR_DAY) and step_s == _HOUR_S
-        offset_s = shown_signals().day_offset_s if is_daily else 0
-        steps = np.arange((now_s + offset_s) // step_s, np.ceil((end_s + offset_s) / step_s) + 1)
-        return _Curve(np.clip(steps * step_s - offset_s, now_s, end_s), values[steps[:-1].astype(int) % len(values)])
+        by_step = self._args.intensity or _SOLAR_DAY
+        if len(by_step) == len(_SOLAR_DAY) and step_s == _HOUR_S:
+            days = daily_series(by_step, shown_signals().start, round(now_s * _US_PER_S), round(end_s * _US_PER_S))
+            return _Curve(np.concatenate([[now_s], days.times_us[1:] / _US_PER_S, [end_s]]), days.values)
+        values = np.array(by_step, dtype=np.float64)
+        steps = np.arange(now_s // step_s, np.ceil(end_s / step_s) + 1)
+        return _Curve(np.clip(steps * step_s, now_s, end_s), values[steps[:-1].astype(int) % len(values)])
 
 
 def _on_slowest_node(plan: JobPlan, row: int, work_s: float) -> float:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ksched.common.power import EnergyOptions
+from ksched.common.power import EnergyOptions, NodePower
 from ksched.report.analysis.power_model import power_model
 from ksched.report.answer.sentences import power_sentences
 from ksched.report.data.power import hourly_rate
@@ -69,3 +69,18 @@ def test_what_had_to_be_assumed_is_said(machines: dict[str, str], model: str, to
     tables.run = replace(tables.run, experiment={"energy": {"machines": machines}})
     said = map(str, power_sentences(power_model([tables])))
     assert all(sentence.startswith(start) for sentence, start in zip(said, told, strict=True))
+
+
+@pytest.mark.parametrize(
+    ("model", "watts"),
+    [
+        ("Tesla-T4", 70),
+        ("nvidia-tesla-t4", 70),
+        ("NVIDIA A100-SXM4-80GB", 400),
+        ("Tesla-P4", 75),
+        ("NVIDIA-A10G", None),
+    ],
+)
+def test_the_product_name_of_a_gpu_finds_its_curve(model, watts):
+    power = NodePower(EnergyOptions(gpus={"P4": (10, 75)}))
+    assert (power.gpu(model).curve[-1] if power.knows_gpu(model) else None) == watts

@@ -121,12 +121,13 @@ def test_a_run_stores_only_its_own_span_of_a_signal(tmp_path):
 def test_a_packing_problem_is_judged_by_its_power(tmp_path):
     nodes = [NODE | {"name": name, "idle_watts": 100, "max_watts": 500} for name in "abc"]
     policies = {"default": {}, "thrifty": {"score": {"PowerAware": 1}}, "packed": {"score": {"BestFit": 1}}}
+    policies["own model"] = {"score": {"PowerAware": 1, "NodeResourcesFit": 1}, "args": {"PowerAware": {"energy": {}}}}
     keys = {"energy": {"switch_off_empty": True}, "defaults": "auto", "seed": 1}
     sweep = run(tmp_path, [{"name": name, "cpu": 1, "mem_gb": 1} for name in "xyz"], nodes, None, policies, **keys)
     comparison = ksched.compare(sweep.results)
     assert comparison.question.metric == "power_final"
-    watts = [comparison.mean(policy, comparison.workloads[0], "power_final") for policy in ("default", "packed")]
-    assert watts == [600, 400]
+    watts = [comparison.mean(policy, comparison.workloads[0], "power_final") for policy in policies]
+    assert watts == [600, 400, 400, 600]
     assert "PowerAware decided without the report's `switch_off_empty`" in str(comparison.answer)
     assert ("energy", "") not in comparison.defined
 
