@@ -227,6 +227,8 @@ class Request:
         if not (self.is_timed and self.workload.takes_time):
             return frozenset(inputs)
         inputs.update(f"signal {name}" for name in self.traits.signals)
+        if isinstance(energy := self.keys.get("energy"), dict):  # a policy reads the hours of a day as a signal
+            inputs.update(f"signal {name}" for name in ("carbon", "price") if isinstance(energy.get(name), list))
         if all(valid(given.trace.workloads, "deadline").any() for given in self.traces):
             inputs.add(BY_DEADLINES.input)
         if self.traits.has_speeds or self.cluster_values("run_time.factors") or self.cluster_values("run_time.model"):
