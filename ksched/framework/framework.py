@@ -476,6 +476,8 @@ class Framework(BindingCycle):
             cycle.plugin = plugin.name
             returned = plugin.call("post_filter", cycle, pod, helper)
             result = returned if isinstance(returned, PostFilterResult) else PostFilterResult(returned)
+            if protected := [victim.key for victim in result.victims if not victim.preemptible]:
+                result = PostFilterResult(Status.unschedulable(f"the victim {protected[0]} is not preemptible"))
             status = result.status
             if status is None or status.code is not Code.UNSCHEDULABLE or len(plugins) == 1:
                 return self._record_post_filter(decision, result)

@@ -42,6 +42,8 @@ A value that is invalid as a label is stored in an annotation with the same key.
 USER_LABEL: Final = "ksched.dev/user"
 TENANT_LABEL: Final = "ksched.dev/tenant"
 QUEUE_LABEL: Final = "ksched.dev/queue"
+PREEMPTIBLE_LABEL: Final = "ksched.dev/preemptible"
+"""Label: "false" keeps schedulers from preempting a pod, and job policies from stopping or moving it."""
 MODEL: Final = "ksched.dev/model"
 """Annotation: the program or network that a pod runs."""
 DEADLINE: Final = "ksched.dev/deadline-s"

@@ -167,7 +167,7 @@ def _requested(trace: Trace) -> dict[int, float]:
     requested = column(workloads, "requested_runtime_us") / 1e6
     if has_derived_speeds(trace):  # an estimate holds at speed 1, and the request on the job's fastest node
         speeds = np.zeros(len(requested))
-        np.maximum.at(speeds, workload_rows(trace), top_speeds(trace))
+        np.maximum.at(speeds, workload_rows(trace), top_speeds(trace, True))
         requested = requested * speeds
     return dict(zip(column(workloads, "workload_id")[known].tolist(), requested[known].tolist(), strict=True))
 

@@ -46,6 +46,7 @@ from ksched.objects.wellknown import (
     ESTIMATED_RUN,
     GANG_MIN,
     MODEL,
+    PREEMPTIBLE_LABEL,
     QUEUE_LABEL,
     REQUESTED_RUN,
     TENANT_LABEL,
@@ -238,6 +239,11 @@ class PodView:
     def app(self) -> str | None:
         """The application, which repeated submissions of one thing share; None where unknown."""
         return self.origin(APP_LABEL, "app")
+
+    @property
+    def preemptible(self) -> bool:
+        """False if its trace protects it. Such a pod is never preempted, suspended or moved by a policy."""
+        return self.plain_labels.get(PREEMPTIBLE_LABEL) != "false"
 
     @property
     def model(self) -> str | None:

@@ -273,7 +273,7 @@ WORKLOADS = TableSchema(
         Column("final_state", U8, "How it ended.", values=EndState),
         Column("priority", I32, "Numeric priority; higher goes first."),
         Column("priority_class", U8, "Coarse importance.", values=PriorityClassKind),
-        Column("preemptible", pa.bool_(), "May be evicted for others."),
+        Column("preemptible", pa.bool_(), "False: no policy preempts, suspends or moves it."),
         Column("gang_min", I32, "Pods that must start together; 1: none.", "pods", nullable=False, minimum=1),
         Column("n_pods", I32, "Logical pods it has.", "pods", nullable=False, minimum=0),
         Column("max_per_node", I32, "Maximum number of its pods per node, which a replay enforces.", "pods", minimum=1),

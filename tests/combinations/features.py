@@ -256,6 +256,13 @@ def priorities(s, rng):
         job.priority = rng.choice([0, 0, 100, 1000])
 
 
+@feature(0.2)
+def protected_jobs(s, rng):
+    for job in s.jobs:
+        if not job.is_service:  # one that never ends could keep others out for ever
+            job.preemptible = rng.random() < 0.5
+
+
 @feature(0.2, needs="priorities")
 def non_preempting_priorities(s, rng):
     s.template |= {"preemptionPolicy": "Never"}

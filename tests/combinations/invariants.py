@@ -80,6 +80,14 @@ def placement(run: Observed):
                 yield f"{job.name} has more than {limit} pods on one node at {time / US} s"
 
 
+def protection(run: Observed):
+    """No policy stops a running pod of a job that is not preemptible."""
+    for job in run.submitted:
+        for pod in run.pods(job) if job.preemptible is False else ():
+            if pod["outcome"] == "preempted" and pod["node"]:
+                yield f"{pod['pod']} is not preemptible, but was preempted on {pod['node']}"
+
+
 def work(run: Observed):
     """A completed replica received its work once, and each pod's work matches its time on the node."""
     slowest, fastest = run.scenario.speeds
@@ -288,6 +296,7 @@ RUN_INVARIANTS = (
     purchases,
     availability,
     placement,
+    protection,
     work,
     quotas,
     gangs,

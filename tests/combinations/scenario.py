@@ -79,6 +79,7 @@ class Job:
     memory_limit: float | None = None
     """As a multiple of the request."""
     speed_row: int | None = None
+    preemptible: bool | None = None
     image: str | None = None
     image_b: int | None = None
 
@@ -309,6 +310,7 @@ def _workload_row(job: Job, ids: dict[str, int]) -> dict:
         "t_submit": _us(job.submit),
         "t_end": _us(job.deleted),
         "priority": job.priority,
+        "preemptible": job.preemptible,
         "gang_min": job.gang_min,
         "n_pods": job.size,
         "deadline": _us(job.deadline),

@@ -20,6 +20,7 @@ from ksched.features.autoscaling.karpenter import instance_types
 from ksched.features.autoscaling.karpenter.supply import AddedGroup
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.recorded import (
+    dropped_lifetimes,
     groups_table,
     resubmitting_bare_pods,
     starting_on,
@@ -276,6 +277,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         found = list(self.scenario_warnings())
+        if self._replaced:
+            found += dropped_lifetimes(self.setup.trace(), self._replaced)
         has_bare_pods = self.setup.replay is not None and self.setup.replay["expand"] == "pods"
         if self._strategies and has_bare_pods:
             text = "the descheduler moves only pods that have an owner: set `replay: {expand: workloads}`"

@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 import pyarrow as pa
 
 from ksched.common import limits
+from ksched.common.nouns import count, first_of
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.features.autoscaling.options import AutoscalingOptions, GroupOverrides, NodeGroup
 from ksched.objects import CSINode, Node
@@ -22,9 +24,10 @@ from ksched.sim.delays import Constant
 from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
 from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
+from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.price_table import RESERVED, capacity_type_of, price_table
 from ksched.traces.recorded.scaled_pools import ScaledPool, recorded_autoscaler, scaled_pools
-from ksched.traces.replaying.nodes import cluster_nodes, node_names
+from ksched.traces.replaying.nodes import cluster_nodes, node_changes, node_names
 from ksched.traces.replaying.pod_templates import with_pods
 from ksched.traces.replaying.replay import Arrival, Replay
 
@@ -198,6 +201,21 @@ def groups_table(
         }
         rows.append({"group": name, **group.model_dump(include={"min", "max", "start"}), "pool": pool.name, **guesses})
     return pa.Table.from_pylist(rows)
+
+
+def dropped_lifetimes(trace: Trace, replaced: Container[str]) -> list[WarningRecord]:
+    """Warn if groups replace nodes that join or leave, unless these times are those of a recorded cluster."""
+    if is_cluster(trace):
+        return []
+    names = [change.objects[0].name for change in node_changes(trace) if change.action in ("join", "leave")]
+    dropped = [name for name in dict.fromkeys(names) if name in replaced]
+    if not dropped:
+        return []
+    text = (
+        f"autoscaling drops the join and leave times of {count(len(dropped), 'node', ',')} ({first_of(dropped, 2)}), "
+        "so such machines are always on offer; to keep these times, leave out --autoscale or 'recorded'"
+    )
+    return [WarningRecord("dropped-lifetimes", text, rank=Rank.DECISIVE)]
 
 
 def without_nodes(source: Source, names: Container[str]) -> Source:

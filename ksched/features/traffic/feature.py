@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from ksched.features.traffic.topology import Topology
     from ksched.runs.builder import AssembledCluster
 
+_STICKY = "a caller stays with one pod"
+
 
 class TrafficFeature(Feature[TrafficOptions]):
     """Puts a Service in front of each called workload, and records the outcome of the requests."""
@@ -42,18 +44,28 @@ class TrafficFeature(Feature[TrafficOptions]):
     def is_enabled(self) -> bool:
         return bool(self.options.calls)
 
-    @property
-    def _is_snapshot(self) -> bool:
-        return self.setup.replay is not None and self.setup.replay["mode"] == "snapshot"
+    @cached_property
+    def _is_placement(self) -> bool:
+        """Whether the replay only places pods, so that its outcome carries the calls of one interval."""
+        replay = self.setup.replay
+        if replay is None:
+            return False
+        if replay["mode"] != "timestamp":
+            return bool(replay["mode"] == "snapshot")
+        if replay.get("horizon") is not None or self._why_proxies_by_options():
+            return False
+        from ksched.traces.analysis.traits import is_packing
+
+        return is_packing(self.setup.trace())
 
     @cached_property
     def _members(self) -> Members:
         from ksched.features.traffic.members import Members
 
         calls: Sequence[Call] = self.options.listed
-        if self._is_snapshot:
+        if self._is_placement:
             calls = weights.average_periods(calls)
-        return Members(self.setup.trace(), calls, self.options.unit, is_timed=not self._is_snapshot)
+        return Members(self.setup.trace(), calls, self.options.unit, is_timed=self.setup.is_timed)
 
     @cached_property
     def _topology(self) -> Topology:
@@ -66,7 +78,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         return self.options.unit or weights.choose_unit(self._members.calls)
 
     def check(self, replay: Mapping[str, Any]) -> None:
-        if not self._is_snapshot or self._why_proxies():
+        if not self._is_placement or self._why_proxies():
             self.require_timed_replay(replay)
         members = self._members  # this refuses calls that match nothing
         if self._why_proxies():
@@ -87,7 +99,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         notes = []
         if self.options.input_records:
             notes.append(f"calls: traffic means {self._unit}; {members.dropped_share()} are dropped")
-        if self._is_snapshot and weights.has_periods(self.options.listed):
+        if self._is_placement and weights.has_periods(self.options.listed):
             notes.append(
                 "calls: this replay has no times, so each call is weighted by the time from its begin to its end"
             )
@@ -106,7 +118,7 @@ class TrafficFeature(Feature[TrafficOptions]):
     @cached_property
     def _follows_udp_sockets(self) -> bool:
         """Whether UDP calls can keep to one pod. Otherwise they get the expected value of that choice."""
-        if not self.setup.is_timed or all(call.protocol != "UDP" for call in self.options.listed):
+        if self._is_placement or not self.setup.is_timed or all(call.protocol != "UDP" for call in self.options.listed):
             return False
         calls = [call for call in self._members.calls if call.called_zone is None]
         services = self._members.services(self.options.service, skips_others=True)
@@ -114,14 +126,20 @@ class TrafficFeature(Feature[TrafficOptions]):
 
     def _why_proxies(self) -> str | None:
         """Say why requests have to follow each kube-proxy's own rules; None if the pods' stays decide them."""
+        reason = self._why_proxies_by_options()
+        if reason is None and self._follows_udp_sockets:
+            return _STICKY
+        return reason
+
+    def _why_proxies_by_options(self) -> str | None:
         from ksched.runs.direct.cluster import COMPONENTS, changed_options
 
         if self.setup.options.proxy.enabled:
             return "cluster.proxy.enabled is set"
         if self.setup.options.has_faults:
             return "failures leave stale endpoints"
-        if self.options.service.get("sessionAffinity") == "ClientIP" or self._follows_udp_sockets:
-            return "a caller stays with one pod"
+        if self.options.service.get("sessionAffinity") == "ClientIP":
+            return _STICKY
         return next(changed_options(self.setup, COMPONENTS), None)
 
     def needs_full_model(self) -> str | None:
@@ -148,7 +166,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         wanted = members.wanted_replicas()
 
         def count_wanted(jobs: Sequence[JobKey]) -> int:
-            return wanted.in_all(jobs) if self._is_snapshot else wanted.at(kernel.now, jobs)
+            return wanted.in_all(jobs) if self._is_placement else wanted.at(kernel.now, jobs)
 
         self._network = Network(
             lambda pod: members.links((pod.namespace, pod.job), kernel.now, self._topology, count_wanted),
@@ -190,7 +208,7 @@ class TrafficFeature(Feature[TrafficOptions]):
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         records = of_kind("unknown-callers", self._members.warnings(), Rank.DECISIVE)
         late = sum(call.begin >= end_ns for call in self._members.calls)
-        if late and not self._is_snapshot:
+        if late and not self._is_placement:
             text = f"traffic: the replay ends before {count(late, 'call', ',')} can begin"
             hint = "`begin` is in seconds into the run" if end_ns else "replay a trace without times in mode snapshot"
             records.append(WarningRecord("unsent-calls", text, hint=hint))
@@ -217,7 +235,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         end_us = end_ns // 1000
         options = self.options
         recorded = self._recorded_placement(pods)
-        if self._is_snapshot:
+        if self._is_placement:
             options = options.model_copy(update={"endpoints": "current"})
             end_us = self.options.interval // 1000
             pods = held_placement(pods)
@@ -243,7 +261,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         from ksched.traces.kubernetes.recorded import recorded_nodes
         from ksched.traces.times import daemon_rows
 
-        if not self._is_snapshot:
+        if not self._is_placement:
             return None
         trace = self.setup.trace()
         if trace.manifest.replay_mode != "snapshot":  # its pods did not all run at one moment

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 import numpy as np
+import pyarrow as pa
 
 from ksched.common.nouns import first_of
 from ksched.common.warning_record import WarningRecord
@@ -22,7 +23,10 @@ from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables.network import JobKey
 from ksched.traces import Trace
+from ksched.traces.jobs.usual_columns import is_alias
+from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.kubernetes.recorded import daemons, is_cluster, origins_of, recorded_services
+from ksched.traces.own_columns import own_columns
 from ksched.traces.recorded.recorded_sizing import recorded_owners
 from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.replaying.pod_templates import with_pods
@@ -174,9 +178,12 @@ def _workloads(trace: Trace, *, is_timed: bool) -> Iterator[Workload]:
     has_namespace = services(trace) | is_cluster(trace)
     daemon_of = {rows.item(daemon.row): daemon for daemon in daemons(trace)}
     origins = origins_of(trace)
+    unread = _unread_services(trace)
     for row, workload in enumerate(trace.workloads.select(["name", "workload_id", "app"]).to_pylist()):
         key = DEFAULT_NAMESPACE, object_name(workload["name"], workload["workload_id"])
         names = [workload["name"] or key[1]]
+        if row in unread:
+            names.insert(0, unread[row])
         labels = []
         if row in owned:
             job, owner = owned[row]
@@ -193,6 +200,19 @@ def _workloads(trace: Trace, *, is_timed: bool) -> Iterator[Workload]:
                 names = [daemon_set.key, daemon_set.name, *names]
                 labels = [daemon_set.spec.template.metadata.labels]
         yield Workload(key, names, labels, workload["app"])
+
+
+def _unread_services(trace: Trace) -> dict[int, str]:
+    """Return, by row of ``workloads``, the names in an own column such as ``service`` that no job or app has.
+
+    The import reads such a column only beside usage, but calls show as well what it means.
+    """
+    for header, cells in own_columns(trace.pods).items():
+        if pa.types.is_string(cells.type) and is_alias(header, MEANINGS["service"]):
+            taken = {"", None, *trace.workloads["name"].to_pylist(), *trace.workloads["app"].to_pylist()}
+            names = zip(workload_rows(trace).tolist(), cells.to_pylist(), strict=True)
+            return {row: name for row, name in names if name not in taken}
+    return {}
 
 
 class WantedReplicas:

@@ -22,7 +22,7 @@ TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
 FIXED = dict.fromkeys(("id", "priority", *TEXT_COLUMNS), "q")
 FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), "d")
 """The type codes of the columns that a job is submitted with."""
-_TYPES = FIXED | {"expected_s": "d", "preempts": "b", "is_daemon": "b"}
+_TYPES = FIXED | {"expected_s": "d", "preempts": "b", "preemptible": "b", "is_daemon": "b"}
 _CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since", "works_since"), "q")
 _CHANGING |= dict.fromkeys(("admitted", "needed", "threshold", "reported"), "q")
 _CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
@@ -78,6 +78,10 @@ class Row:
     @property
     def preempts(self) -> bool:
         return self._template.info.spec.preemption_policy != "Never"
+
+    @property
+    def preemptible(self) -> bool:
+        return self._template.preemptible
 
     @property
     def expected_s(self) -> float:

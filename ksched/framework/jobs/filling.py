@@ -164,6 +164,7 @@ def outranked(plan: PlanState, row: int) -> IntArray:
     if not plan.planner.preempts_by_priority or not jobs.record(row).row.preempts:
         return NO_ROWS
     rows = ((jobs.priority < jobs.priority[row]) & jobs.running).nonzero()[0][::-1]
+    rows = rows[jobs.columns.read("preemptible")[rows]]
     return _protected_last(plan, row, rows[jobs.priority[rows].argsort(kind="stable")])
 
 

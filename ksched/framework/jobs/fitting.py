@@ -100,6 +100,9 @@ def _fit_by_search(plan: PlanState, job: Job, request: _Request) -> str | None:
     """Plan a job that has pods on nodes, limits, a topology or victims."""
     row = request.row
     stays = _can_stay(plan, job, request)
+    if not stays and job.is_protected:
+        plan.has_spared = True
+        return "it is not preemptible"
     kept = NOWHERE
     if stays and job.row.size:
         kept = plan.planner.store.placement(job)
@@ -214,7 +217,7 @@ def _victims(plan: PlanState, request: _Request) -> Iterator[Victim]:
     store = plan.planner.store
     for row in request.victims.tolist():
         pods = changes[row].placement if row in changes else store.placement(store.listed[row])
-        if pods.rows and row != request.row:
+        if pods.rows and row != request.row and not store.listed[row].is_protected:
             yield row, pods
 
 

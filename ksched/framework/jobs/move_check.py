@@ -23,6 +23,7 @@ class Obstacle(StrEnum):
     """What keeps a job where it is, other than the protection of a pod or its controller."""
 
     UNSETTLED = "does not run in full, or a plan is already changing it"
+    NOT_PREEMPTIBLE = "is not preemptible"
     BUDGET = "would exceed a disruption budget"
     SEVERAL_BUDGETS = "has several disruption budgets, which the Eviction API does not support"
     REFUSED = "was refused an eviction a short time ago"
@@ -87,6 +88,8 @@ class MoveCheck:
         return keys
 
     def _reason(self, job: Job, pod: Pod) -> str | None:
+        if job.is_protected:
+            return Obstacle.NOT_PREEMPTIBLE
         if reasons := protections(pod, self._honoured):
             return reasons[0]
         budgets = list(budgets_of(self._planner.objects, pod))

@@ -136,9 +136,12 @@ class JobPlan(PlanState):
         """Stop jobs and free their capacity. One that the plan starts again in the same place is not disturbed.
 
         ``preemptor`` is the row of a job that they are stopped for; the table ``decisions`` lists them as its victims.
+        A job that is not preemptible keeps running, and :meth:`run` then skips the jobs that needed its capacity.
         """
         for row in self._rows(rows).tolist():
-            if self.size_of(row) or self.jobs.stalled[row]:
+            if self.jobs.record(row).is_protected:
+                self.has_spared = True
+            elif self.size_of(row) or self.jobs.stalled[row]:
                 self.apply(row, Change(NOWHERE, True, self.policy, None, reason, preemptor))
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:

@@ -109,6 +109,11 @@ class Job:
         self.placed: tuple[int, Placement] | None = None
         """The result of :meth:`JobStore.placement`, with the version of the node table's structure."""
 
+    @property
+    def is_protected(self) -> bool:
+        """Whether it runs and is not preemptible, so that no plan may stop it."""
+        return len(self.nodes) >= self.min_size and not self.template.preemptible
+
     def shapes_at(self, size: int) -> list[int]:
         """Return the shapes of its pods at a size."""
         return self.shapes[:size] + self.shapes[:1] * (size - len(self.shapes))

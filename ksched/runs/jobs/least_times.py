@@ -9,7 +9,7 @@ from ksched.common.makespan_lp import MAX_PAIRS, relax, resource_shares
 from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.specs import object_name
-from ksched.traces.speeds import has_derived_speeds, speed_matrix
+from ksched.traces.speeds import speed_matrix
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _CHUNK_PAIRS = 1_000_000
@@ -18,8 +18,11 @@ _SOLVER_ERROR = 1e-8
 
 
 @per_trace
-def top_speeds(trace: Trace) -> Array:
-    """Return each pod's speed on the fastest node that is large enough for it; 1 if there is none."""
+def top_speeds(trace: Trace, only_usable: bool = False) -> Array:
+    """Return each pod's speed on the fastest node that is large enough for it; 1 if there is none.
+
+    ``only_usable`` also leaves out the nodes whose labels or taints admit no pod.
+    """
     requests, capacities = _amounts(trace)
     speeds = np.zeros(len(requests))
     step = _CHUNK_PAIRS // max(len(capacities), 1) + 1
@@ -28,8 +31,8 @@ def top_speeds(trace: Trace) -> Array:
         matrix = speed_matrix(trace, pods)
         if trace.table("node_events") is None:  # otherwise a node may grow
             matrix *= (requests[pods, None] <= capacities).all(2)
-            if has_derived_speeds(trace):
-                matrix *= usable_nodes(trace)
+        if only_usable:
+            matrix *= usable_nodes(trace)
         speeds[pods] = matrix.max(1, initial=0)
     return np.where(speeds > 0, speeds, 1.0)
 

@@ -16,6 +16,7 @@ from ksched.traces.jobs.assumed_units import assumed_node_units, with_shared_uni
 from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
+from ksched.traces.jobs.gpu_memory import request_gpu_memory
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
@@ -90,6 +91,8 @@ def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock,
     )
     jobs = read_without_unreadable(table, taken, convert)
 
+    if "gpu_memory" in jobs.taken:
+        request_gpu_memory(jobs, nodes)
     if options.infers:
         settle_queue(jobs, ignored_columns(table, jobs.taken))
     if jobs.one_per_node.any() and not matched.is_slurm:

@@ -31,10 +31,10 @@ Kept = dict[str, pa.Array]
 
 
 def kept_job_columns(table: InputTable, rows: Rows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
-    """Read the columns without a meaning, and those of images. Of the others, one has the true run time."""
+    """Read the columns without a meaning, of images and of GPU memory. One of the others has the true run time."""
     if table.consumed:  # the log of a batch system may hold commands and paths
         return {}
-    hidden = {name: column for name, column in taken.items() if name not in IMAGE_MEANINGS}
+    hidden = {name: column for name, column in taken.items() if name not in (*IMAGE_MEANINGS, "gpu_memory")}
     return _read(rows, ignored_columns(table, hidden), dropped)
 
 

@@ -99,11 +99,12 @@ def _totals(table: InputTable, taken: Mapping[str, Taken]) -> dict[str, Taken]:
 
 def largest_node(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, float]:
     """Return the most of each resource that a node has, in millicores, bytes and GPUs."""
-    sizes = _amounts(rows, dict(taken), strict=True)
+    sizes = node_amounts(rows, dict(taken), strict=True)
     return {name: float(np.nanmax(values, initial=0)) for name, values in sizes.items()}
 
 
-def _amounts(rows: Rows, taken: dict[str, Taken], *, strict: bool) -> dict[str, Array]:
+def node_amounts(rows: Rows, taken: dict[str, Taken], *, strict: bool) -> dict[str, Array]:
+    """Read the size of one node of each row, by meaning, and record the units in ``taken``."""
     found: dict[str, Array] = {}
     count = _whole(rows, taken, "count", 1)
     for name in filter(taken.__contains__, ("gpu", "cpu", "memory", "disk", "gpu_memory")):
@@ -150,7 +151,7 @@ def node_table(
 ) -> pa.Table:
     """Build the table ``nodes``, and record the units in ``taken``. ``zero`` is the trace's origin (us)."""
     n = len(rows)
-    wanted = _amounts(rows, taken, strict=clock.strict)
+    wanted = node_amounts(rows, taken, strict=clock.strict)
     for name, values in wanted.items():
         for row in np.flatnonzero(values < 0):
             raise rows.fault(int(row), taken[name].column, f"{rows.written(int(row), taken[name].column)} is negative")

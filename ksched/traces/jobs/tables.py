@@ -12,6 +12,7 @@ import pyarrow.compute as pc
 
 from ksched.common.accounting.arrays import Groups, is_in
 from ksched.common.csv_files import column_key
+from ksched.common.warning_record import Rank
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.jobs.cells import extended
@@ -24,7 +25,7 @@ from ksched.traces.jobs.placement import (
     renamed,
     valid_node_name,
 )
-from ksched.traces.jobs.vocabulary import AT_ONCE, LIMITS, STATES, YES
+from ksched.traces.jobs.vocabulary import AT_ONCE, LIMITS, MAY_BE_PREEMPTED, NOT_PREEMPTIBLE, STATES
 from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.rows import matches, model_lists, translated
@@ -102,8 +103,7 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         jobs.rows.refuse(reserved, jobs.taken["priority"].column, problem, hint)
         columns["priority"] = masked(values[jobs.first], present[jobs.first])
     if "preemptible" in jobs.taken:
-        words = pc.utf8_lower(jobs.texts("preemptible").take(first))
-        columns["preemptible"] = pc.if_else(words.is_null(), None, pc.is_in(words, value_set=pa.array(YES)))
+        columns["preemptible"] = _preemptible(jobs)
     if "max_per_node" in jobs.taken:
         values, present = jobs.rows.integers(jobs.taken["max_per_node"].column)
         columns["max_per_node"] = masked(values[jobs.first], (present & (values > 0))[jobs.first])
@@ -127,6 +127,19 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
     if "after" in jobs.taken:
         columns["deps"] = _dependencies(jobs)
     return table_of(WORKLOADS, columns)
+
+
+def _preemptible(jobs: JobRows) -> pa.Array:
+    """Read from each job's first row whether it may be preempted."""
+    words = pc.utf8_lower(jobs.texts("preemptible"))
+    allows = matches(words, MAY_BE_PREEMPTED)
+    forbids = matches(words, NOT_PREEMPTIBLE)
+    is_unknown = np.asarray(words.is_valid()) & ~allows & ~forbids
+    if is_unknown.any():
+        row = int(is_unknown.argmax())
+        text = f"{words[row].as_py()!r} is neither yes nor no, so it protects no job; first: {jobs.rows.place(row)}"
+        jobs.rows.warn(jobs.taken["preemptible"].column, "unknown-value", text, Rank.DECISIVE)
+    return masked(allows[jobs.first], (allows | forbids)[jobs.first])
 
 
 def _dependencies(jobs: JobRows) -> pa.Array:

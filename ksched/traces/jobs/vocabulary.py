@@ -63,6 +63,9 @@ ARCHITECTURES |= {name: name for name in ("ppc64le", "s390x", "riscv64")}
 
 YES = ("yes", "true", "1", "spot", "low", "preemptible")
 """Spellings of true, matched without case."""
+MAY_BE_PREEMPTED = r"^(y|t|0*[1-9]\d*([.,]0*)?|be|best.?effort|" + "|".join(YES) + ")$"
+NOT_PREEMPTIBLE = r"^(no?|f(alse)?|0([.,]0*)?|never|hp|high|guaranteed|on.?demand|regular|(non|not|un).?preemptible)$"
+"""The cells of a column ``preemptible``, in lower case."""
 
 STATES = {
     EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
@@ -211,6 +214,8 @@ JOB_COLUMNS = (
     _meaning("gpu", "gpu", "GPUs per pod: whole ones, or a share of one", GPU + " num_gpus_alloc "
              "num_gpus_req gpus_req resource_list.ngpus gres", _of_jobs("gpu", "count")),
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
+    _meaning("gpu_memory", "memory", "memory needed on each GPU, or on a share of one; read only on request",
+             "gpu_mem gpu_ram vram gmem", ("gpu memory [size per request job]",)),
     _meaning("user", "text", "who submitted it", "user_id username user_name owner id_user submitter"),
     _meaning("tenant", "text", "organisation or group of the user", "group group_id organization organisation org "
              "account project team department subscription"),
@@ -223,7 +228,7 @@ JOB_COLUMNS = (
              "image container_image_size docker_image_size"),
     _meaning("priority", "number", "higher goes first; or words such as low and high", "prio priority_value",
              ("priority [job level]",)),
-    _meaning("preemptible", "text", "whether it may be preempted (boolean)", "spot"),
+    _meaning("preemptible", "text", "whether it may be preempted, suspended or moved (boolean); empty: yes", "spot"),
     _meaning("max_per_node", "number", "maximum number of its pods per node", "max_instance_per_node"),
     _meaning("deadline", "time", "when it should have ended", "due due_date",
              ("deadline [job time absolute end sla slo hard soft]", "latest end [job time]")),
@@ -321,6 +326,7 @@ MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
 IMAGE_MEANINGS = ("image", "image_size")
 FOUND_BY_CONTEXT = (
     *(MEANINGS[name] for name in ("service", "length", "cpu_peak", "memory_peak", *LIMITS, *IMAGE_MEANINGS)),
+    MEANINGS["gpu_memory"],
     *(NODE_MEANINGS[name] for name in ("speed", "mips")),
 )
 """The meanings for which a header is not enough: see ``usage_headers.py``, ``services.py`` and ``node_speeds.py``."""

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 import numpy as np
+import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.objects.validation.names import label_value
@@ -23,6 +24,7 @@ from ksched.objects.wellknown import (
     MAX_PER_NODE_LABEL,
     MODEL,
     ONE_PER_NODE_LABEL,
+    PREEMPTIBLE_LABEL,
     QUEUE_LABEL,
     REQUESTED_RUN,
     TENANT_LABEL,
@@ -30,7 +32,7 @@ from ksched.objects.wellknown import (
 )
 from ksched.traces.schema import ReplayMode
 from ksched.traces.times import first_submission
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Array, Trace, column, valid
 
 LABELS = {"app": APP_LABEL, "user": USER_LABEL, "tenant": TENANT_LABEL, "queue": QUEUE_LABEL}
 """Columns of ``workloads`` that become labels of the pods."""
@@ -56,6 +58,10 @@ class PodMetadata:
             for name, key in LABELS.items()
             if workloads.column(name).null_count < workloads.num_rows
         ]
+        if (is_protected := _is_protected(trace)).any():
+            self._columns.append(
+                (PREEMPTIBLE_LABEL, _Texts(pa.chunked_array([pc.if_else(is_protected, "false", None)])))
+            )
         models = workloads.column("model")
         self._models = _Texts(models) if models.null_count < workloads.num_rows else None
         self._sets: dict[int, tuple[dict[str, str], dict[str, str]]] = {}
@@ -125,6 +131,8 @@ def metadata_keys(trace: Trace, mode: ReplayMode) -> tuple[set[str], set[str]]:
         return {key for name, key in keys.items() if workloads.column(name).null_count < workloads.num_rows}
 
     labels = filled(LABELS)
+    if _is_protected(trace).any():
+        labels.add(PREEMPTIBLE_LABEL)
     for part in workloads.column("source_meta").chunks:
         texts = part.dictionary
         for text in texts.filter(pc.match_substring(texts, f'"{POD_LABELS}"')).to_pylist():
@@ -133,6 +141,10 @@ def metadata_keys(trace: Trace, mode: ReplayMode) -> tuple[set[str], set[str]]:
     if mode == "timestamp":
         annotations |= filled({"deadline": DEADLINE})
     return labels, annotations
+
+
+def _is_protected(trace: Trace) -> Array:
+    return ~column(trace.workloads, "preemptible", True)
 
 
 def node_limits(trace: Trace) -> Rows:

@@ -38,6 +38,7 @@ def select_victims(
     Returns None if no eviction helps or none is needed. Fit is by free resources on the ``nodes`` with resolvable
     rejections; a dry run of the filters confirms each node that is needed.
     """
+    jobs = [job for job in jobs if all(other.preemptible for _, other in job.pods)]
     requests = {name: amount for name, amount in pod.requests.items() if amount and name not in GPU_RESOURCES}
     names = list(requests)
     wanted = np.array([1, *requests.values(), *([pod.gpu.total_milli] if pod.gpu else [])], dtype=np.int64)

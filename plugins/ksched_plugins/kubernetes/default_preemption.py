@@ -109,6 +109,7 @@ class _Potential:
         """Order the lower-priority pods on ``rows``: budget violations first, then by importance."""
         for row in rows.tolist():
             lower = [placed for placed in helper.pods_on(row) if placed.pod.priority < priority]
+            lower = [placed for placed in lower if placed.pod.preemptible]  # upstream has no such protection
             lower.sort(key=_importance)
             first, others = budgets.split(lower)
             line = [*first, *others]

@@ -327,7 +327,7 @@ class Kueue:
         if name in self._jobs:  # pods arriving after admission form a separate workload
             self._additions += 1
             name, min_pods = f"{name}+{self._additions}", 1
-        workload = Workload(name, {}, priority, self._created[key])
+        workload = Workload(name, {}, priority, self._created[key], preemptible=pod.preemptible)
         job = KueueJob(key, queue, workload, min_pods=min_pods, local_queue=local_queue)
         self._open[key] = self._jobs[name] = job
         if owner is not None:

@@ -93,6 +93,7 @@ class Workload:
     created: int = 0
     admitted: int = 0
     evicted: bool = False
+    preemptible: bool = field(default=True, kw_only=True)
     pod_sets: dict[PodSet, int] = field(default_factory=dict)
     """The number of pods of each set."""
     flavors: dict[PodSet, tuple[Flavor, ...]] = field(default_factory=dict)

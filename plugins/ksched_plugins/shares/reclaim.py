@@ -37,6 +37,8 @@ def short_of(queue: ClusterQueue, workload: Workload) -> frozenset[str]:
 
 def _satisfies(policy: Policy, preemptor: Workload, candidate: Workload) -> bool:
     """Return whether a policy lets ``preemptor`` preempt ``candidate``."""
+    if not candidate.preemptible:
+        return False
     if policy == "Any":
         return True
     if policy == "Never":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+import pandas as pd
 import pytest
 
 import ksched
@@ -338,3 +339,12 @@ def test_a_history_without_an_autoscaler_is_refused_only_if_no_pool_can_be_scale
     pinned = pod("pinned", 0, nodeSelector={"kubernetes.io/hostname": "a"})
     with pytest.raises(InputError, match="no pool of the trace can be scaled"):
         ksched.start_trace(history(*started(0, pinned)), cluster=cluster)
+
+
+@pytest.mark.slow
+def test_autoscaling_says_that_it_drops_the_times_of_a_node_table():
+    nodes = pd.DataFrame({"name": ["steady", "brief"], "cpu": 4, "leave": [None, 50]})
+    jobs = 2 * [{"submit": 0, "run": 100, "cpu": 4}]
+    for table, warns in ((nodes, True), (nodes.drop(columns="leave"), False)):
+        result = ksched.evaluate({"default": {}}, jobs, nodes=table, autoscaling={"recorded": True}, jobs=1)
+        assert ("drops the join and leave times of 1 node (brief)" in " ".join(str(result).split())) == warns

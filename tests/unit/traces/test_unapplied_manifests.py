@@ -84,3 +84,22 @@ def test_replicas_keep_their_constraints_and_may_wait_for_a_later_workload(load)
     result = ksched.evaluate({"default": {}}, trace, jobs=1, progress=False)
     placed = result.results.finished[0].table("pods").dropna(subset="node")
     assert Counter(placed["cpu_milli"]) == {100: 3, 200: 3, 300: 3}
+
+
+@pytest.mark.slow
+def test_jobs_that_kueue_holds_take_nothing_of_a_resource_quota(load):
+    version = "kueue.x-k8s.io/v1beta1"
+    flavor = {"name": "plain", "resources": [{"name": "cpu", "nominalQuota": 4}]}
+    groups = [{"coveredResources": ["cpu"], "flavors": [flavor]}]
+    jobs = [workload("Job", f"train-{number}", 2000, suspend=True) for number in range(4)]
+    for job in jobs:
+        job["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "lab"}
+    trace = load(
+        manifest("v1", "ResourceQuota", "team", spec={"hard": {"requests.cpu": "8"}}),
+        manifest(version, "ResourceFlavor", "plain"),
+        manifest(version, "ClusterQueue", "all", spec={"namespaceSelector": {}, "resourceGroups": groups}),
+        manifest(version, "LocalQueue", "lab", spec={"clusterQueue": "all"}),
+        *jobs,
+        workload("Deployment", "web", 1000, replicas=5),
+    )
+    assert requests(trace) == {2000: 2, 1000: 4}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.admission.dry_run import with_status
@@ -56,6 +57,9 @@ def with_first_pods(objects: Sequence[KubeObject], where: str, queues: Queues = 
         given.put([with_status(unused, ())])
     settle(given)
 
+    # A Job that Kueue holds has no pods, and so takes nothing of a ResourceQuota.
+    held = _held_jobs(objects, where, queues)
+    unlimited = Manifests([obj for obj in given if not isinstance(obj, ResourceQuota)]) if held else given
     submissions = [_submit_pod(given, pod) for pod in pods if pod.status.phase not in FINISHED]
     taken = {default(pod).key for pod in pods}
     reserved = _stateful_keys(workloads)
@@ -63,14 +67,34 @@ def with_first_pods(objects: Sequence[KubeObject], where: str, queues: Queues = 
         workload = given.get(type(written), default(written).key)
         assert workload is not None
         limits.REPLICAS.check(wanted_pods(workload) or 0, f"{where}: {workload.KIND} {workload.key}")
-        submissions.append(_submit_workload(given, workload, taken, reserved, queues))
+        holding = held.get(workload.key) if isinstance(workload, Job) else None
+        if holding is None:
+            submissions.append(_submit_workload(given, workload, taken, reserved, queues))
+        elif holding.pods:  # it is admitted in part
+            submissions.append(_submit_workload(given, workload, taken, reserved, queues, len(holding.pods)))
+        else:  # it keeps its place in Kueue's queue
+            submissions.append(_submit_workload(unlimited, workload, taken, reserved, queues))
     try:
         warnings = apply_queues(submissions, queues, given.every(Namespace))
     except InputError as error:
         warnings = [f"Kueue's quotas are left out: {error.message}"]
+    for submission in submissions:
+        if isinstance(submission.source, Job) and (holding := held.get(submission.source.key)):
+            submission.pods = submission.pods[: len(holding.pods)]
+            submission.hold = holding.hold
     admitted = [pod for submission in submissions for pod in submission.pods]
     finished = [pod for pod in pods if pod.status.phase in FINISHED]
     return Applied([*given, *admitted, *finished], submissions, warnings)
+
+
+def _held_jobs(objects: Sequence[KubeObject], where: str, queues: Queues) -> dict[str, Submission]:
+    """Find the Jobs that Kueue holds back, by key. It decides before their pods meet any ResourceQuota."""
+    others = [obj for obj in objects if not isinstance(obj, ResourceQuota)]
+    if not queues or len(others) == len(objects):
+        return {}
+    applied = with_first_pods(others, where, queues)
+    assert applied is not None
+    return {one.source.key: one for one in applied.submissions if isinstance(one.source, Job) and one.hold}
 
 
 def _submit_pod(given: Manifests, written: Pod) -> Submission:
@@ -82,9 +106,9 @@ def _submit_pod(given: Manifests, written: Pod) -> Submission:
 
 
 def _submit_workload(
-    given: Manifests, workload: KubeObject, taken: set[str], reserved: set[str], queues: Queues
+    given: Manifests, workload: KubeObject, taken: set[str], reserved: set[str], queues: Queues, most: int | None = None
 ) -> Submission:
-    """Create a workload's pods until the api-server refuses one. Their keys join ``taken``."""
+    """Create a workload's pods, or the ``most`` that it may have, until one is refused. Their keys join ``taken``."""
     submission = Submission(workload)
     if isinstance(workload, CronJob):
         submission.refusal = "it starts them later; `ksched play` runs its schedule"
@@ -93,7 +117,7 @@ def _submit_workload(
         if not names_queue(workload, queues):
             return submission
         given.put([workload.replaced(spec=workload.spec.replaced(suspend=False))])  # Kueue decides instead
-    for target in _replicas(given, workload):
+    for target in islice(_replicas(given, workload), most):
         pod = target.pod
         while pod.key in taken or (pod.key in reserved and not isinstance(workload, StatefulSet)):
             pod = _named(pod, f"{pod.name}x")

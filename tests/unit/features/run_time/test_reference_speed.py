@@ -13,8 +13,8 @@ from ksched.traces.speeds import speed_matrix
 
 CRASH = {"at": "110m", "for": "1m", "node_crash": {"zone": "east"}}
 NODE = {"name": "a", "cpu": 4, "zone": "east", "mips": 1000, "taints": None}
-POOLS = {"name": ["a", "b"], "cpu": [1, 1], "pool": ["new", "old"], "speed": [2, 0.5]}
-TWO_JOBS = {"submit": [0, 0], "run": [100, 100], "cpu": [1, 1]}
+POOLS = pd.DataFrame({"name": ["a", "b"], "cpu": 1, "pool": ["new", "old"], "speed": [2, 0.5]})
+TWO_JOBS = 2 * [{"submit": 0, "run": 100, "cpu": 1}]
 
 
 @pytest.mark.parametrize("lengths", [[2000, 6000, 7], [0.5, 1234.25, 9]])
@@ -83,7 +83,7 @@ def test_a_length_with_a_unit_of_time_is_a_run_time_beside_mips(length, options)
 
 
 def repeated(result):
-    return [warning for warning in result.warnings if "--column nodes.speed=" in str(warning)]
+    return [note for note in result.notes if "are multiplied" in note]
 
 
 class ByPool:

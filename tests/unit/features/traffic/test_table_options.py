@@ -1,7 +1,9 @@
 """A table gives the same options as a list."""
 
+import pandas as pd
 import pytest
 
+import ksched
 from ksched.errors import InputError
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.tables.network import Site
@@ -28,3 +30,13 @@ def test_a_table_has_all_keys_of_a_call(tmp_path):
 def test_one_direction_holds_for_both(tmp_path, text):
     trips = located(tmp_path, "round_trips", text).distances.among([Site("", "a"), Site("", "b")])
     assert trips[0, 1] == trips[1, 0] == 3_000_000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("header", ["name", "service"])
+def test_a_table_without_times_carries_one_minute_of_calls(header):
+    pods = pd.DataFrame({header: ["web", "api", "db"], "cpu": [1, 1, 2], "node_selector": ["at=a", "at=a", "at=b"]})
+    nodes = pd.DataFrame({"cpu": 2, "at": ["a", "b"]})
+    calls = pd.DataFrame({"caller": ["web", "api"], "called": ["api", "db"], "rate": [30, 10]})
+    result = ksched.evaluate({"default": {}, "fcfs": "fcfs"}, pods, nodes=nodes, traffic={"calls": calls}, jobs=1)
+    assert result.table("traffic").groupby("policy")["requests"].sum().tolist() == pytest.approx([40 * 60] * 2)

@@ -1,0 +1,97 @@
+"""Turn a job's GPU memory into a request: a share of one GPU, and a least size of the GPUs that it may use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.common.csv_files import column_key
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.errors import InputError
+from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.jobs.node_list import node_amounts
+from ksched.traces.jobs.read_steps import MatchedNodes
+from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usual_columns import Taken, column_option, is_alias
+from ksched.traces.jobs.vocabulary import MEANINGS
+from ksched.traces.rows import Array, matches
+
+_MIB = 2**20
+_TOTAL = "ksched.dev/gpu-memory-mib"
+"""The memory of all GPUs of a node. Where GPUs differ, a share of the largest is too little on the others."""
+
+
+def gpu_memory_offers(
+    table: InputTable, taken: Mapping[str, Taken], nodes: MatchedNodes | None
+) -> Iterator[WarningRecord]:
+    """Offer a job column as GPU memory, if the nodes have that too. Plugins may rely on it as an own column."""
+    if nodes is None or "gpu_memory" in table.columns or (asked := _candidate(table, taken)) is None:
+        return
+    options = column_option("gpu_memory", asked)
+    if "gpu_memory" not in nodes.taken:
+        size = _candidate(nodes.table, nodes.taken)
+        if size is None:
+            return
+        options += f" {column_option('nodes.gpu_memory', size)}"
+    text = f"jobs: {asked} is no request, so jobs may exceed the memory of a GPU; to make it one, give {options}"
+    yield WarningRecord("missing-column", text, "gpu_memory", Rank.DECISIVE)
+
+
+def _candidate(table: InputTable, taken: Mapping[str, Taken]) -> str | None:
+    rows = table.rows
+    for key in ignored_columns(table, taken):
+        is_named = key not in rows.conflicting and is_alias(rows.names[key], MEANINGS["gpu_memory"])
+        if is_named and matches(rows.text(key), r"^[\d.,]*[1-9]").any():
+            return rows.names[key]
+    return None
+
+
+def request_gpu_memory(jobs: JobRows, nodes: MatchedNodes | None) -> None:
+    """Raise the ``jobs``' shares of a GPU to their memory, and add the resources that keep them off smaller GPUs.
+
+    Raises:
+        InputError: The nodes do not state the memory of their GPUs.
+    """
+    column = jobs.taken["gpu_memory"].column
+    sizes, gpus = _gpus_of_nodes(nodes)
+    if nodes is None or not sizes.any():
+        hint = "give the node table the columns gpu and gpu_memory, or leave out --column gpu_memory"
+        raise InputError(f"column {column}: no node has GPUs of a known memory", where=jobs.rows.where, hint=hint)
+    asked, jobs.taken["gpu_memory"] = amounts(jobs.rows, jobs.taken["gpu_memory"])
+    jobs.rows.refuse(asked < 0, column, "is negative")
+    asked = np.nan_to_num(asked)
+
+    # Rounding up keeps the shares of one GPU within its memory.
+    milli = np.minimum(np.ceil((1000 * asked / sizes.max()).round(6)), 1000).astype(np.int64)
+    jobs.gpu_milli = np.maximum(jobs.gpu_milli, milli)
+    jobs.gpus = np.maximum(jobs.gpus, asked > 0)
+    jobs.gpu = jobs.gpus * jobs.gpu_milli / 1000
+    jobs.rows.note(column, "a job with less than a whole GPU takes at least the share that has this memory")
+
+    requests = np.ceil(asked / _MIB) * jobs.gpus
+    capacities = np.floor(sizes / _MIB) * gpus
+    distinct = np.unique(sizes[sizes > 0])
+    if len(distinct) > 1:
+        _add_resource(jobs, requests, nodes.table, capacities, _TOTAL)
+    for size in distinct[distinct < asked.max()]:
+        name = f"ksched.dev/gpu-memory-above-{size / _MIB:.0f}mib"
+        _add_resource(jobs, requests * (asked > size), nodes.table, capacities * (sizes > size), name)
+
+
+def _gpus_of_nodes(nodes: MatchedNodes | None) -> tuple[Array, Array]:
+    """Return the memory of one GPU and the number of GPUs for each row of the nodes; 0 where either is unknown."""
+    if nodes is None or not {"gpu", "gpu_memory"} <= nodes.taken.keys():
+        return np.zeros(1), np.zeros(1)
+    sizes = node_amounts(nodes.table.rows, dict(nodes.taken), strict=True)
+    gpus = np.nan_to_num(sizes["gpu"])
+    return np.nan_to_num(sizes["gpu_memory"]) * (gpus > 0), gpus
+
+
+def _add_resource(jobs: JobRows, requests: Array, nodes: InputTable, capacities: Array, name: str) -> None:
+    jobs.rows = jobs.rows.with_columns({name: pa.array(requests)})
+    nodes.rows = nodes.rows.with_columns({name: pa.array(capacities)})
+    nodes.counted.add(column_key(name))
