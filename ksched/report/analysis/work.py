@@ -125,7 +125,9 @@ def less_work(own: WorkBySeed, other: WorkBySeed, metric: str = "") -> Shortfall
     With a ``metric``, only a shortfall that bars a win in it counts.
     """
     seeds = [seed for seed in own if seed in other]
-    return _less_work(*(_mean([side[seed] for seed in seeds]) for side in (own, other)), metric)
+    own_mean = _mean([own[seed] for seed in seeds])
+    other_mean = _mean([other[seed] for seed in seeds])
+    return _less_work(own_mean, other_mean, metric)
 
 
 def exceeded_limit(work: WorkBySeed) -> Risk | None:
