@@ -522,6 +522,12 @@ def carbon_delay(s, rng):
     _job_policy(s, rng, "carbon_delay", "CarbonDelay", maxDelaySeconds=rng.choice([100, 2000]), **series)
 
 
+@feature(0.15, needs="watts")
+def daily_tariff(s, rng):
+    """Place pods by a price that the experiment's power model gives for each hour of the day."""
+    s.policy = merged(s.policy, {"score": {"CleanestNode": 2}, "args": {"CleanestNode": {"signal": "price"}}})
+
+
 @feature(0.4, needs="signals")
 def cleanest_node(s, rng):
     s.policy = merged(s.policy, {"score": {"CleanestNode": 3}})

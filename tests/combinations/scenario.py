@@ -170,6 +170,8 @@ class Scenario:
             experiment["focus"] = ["rival"]
         if "prices.csv" in self.files:
             experiment["prices"] = "prices.csv"
+        if self.has("daily_tariff"):
+            experiment["energy"] = {"price": list(range(24, 0, -1))}
         if self.has("scaled_requests"):
             experiment["trace"]["edit"] = {"requests": {"cpu": 2}}
         if self.has("studies"):

@@ -26,11 +26,13 @@ _ABOUT_TIME = re.compile(
 )
 """Further words that brackets in the header of a time may have."""
 _ZONE = r"zone|region|country|area|site|location|datacenter"
-_PLACE = re.compile(rf"\b({_ZONE}|ba|node|host|hostname|machine|server)|^(dnoregion|short ?name|map ?code|bzn)$")
+_OPERATORS_PLACE = r"dnoregion|short ?name|map ?code|bzn|pnode name|settlement point( name)?"
+_PLACE = re.compile(rf"\b({_ZONE}|ba|node|host|hostname|machine|server)|^({_OPERATORS_PLACE})$")
 _NODE_ZONE = re.compile(rf"\b({_ZONE}|data cent(er|re)|grid|market|city|state|dc|ba|bzn)\b")
 _CARBON = re.compile(r"carbon|co2|\bghg\b|emission|\bintensity\b|\bmoer\b|\baoer\b|^ci$")
 _NOT_INTENSITY = re.compile(
-    r"%|perc|pct|share|\b(free|low|zero|index|price|cost|tax|total|budget|energy intensity|nox|so2|ch4|n2o|water)\b"
+    r"%|perc|pct|share|\b(free|low|zero|index|price|cost|tax|total|budget|energy intensity|version|ppm)\b"
+    r"|\b(nox|so2|ch4|n2o|water)\b"
 )
 _PRICE = re.compile(r"price|preis|\bprix\b|\btariff?\b|\blmp\b|\brrp\b|\b(electricity|energy) cost")
 _VAGUE = re.compile(r"(actual|values?|avg|average|mean)?")
@@ -143,6 +145,11 @@ def is_forecast(header: str) -> bool:
     return bool(re.search(r"forecast|predict", _words(header)))
 
 
+def is_component(header: str) -> bool:
+    """Return whether a header names one term of a locational price."""
+    return bool(re.search(r"component|congestion|\bloss|system energy", _words(header)))
+
+
 def is_vague(header: str) -> bool:
     """Return whether a header, such as ``value``, leaves open what is measured."""
     return bool(_VAGUE.fullmatch(_words(header)))
@@ -153,8 +160,7 @@ def quantity_of(header: str) -> Quantity | None:
     words = _words(header)
     mass = units.mass_per_energy(header)
     if _CARBON.search(words) or (mass.amount and mass.kwh and not _is_price_in_pounds(words)):
-        is_amount = mass.amount is not None and mass.kwh is None and not re.search("intensity|factor|moer", words)
-        if _NOT_INTENSITY.search(words) or is_amount:
+        if _NOT_INTENSITY.search(words) or _is_amount(words, mass):
             return None
         if "moer" in words and mass == Unit():  # WattTime's unit
             return Quantity(CARBON, Unit(units.GRAMS_PER_POUND, 1000))
@@ -163,6 +169,13 @@ def quantity_of(header: str) -> Quantity | None:
     if _PRICE.search(words) or (money.amount and money.kwh):
         return Quantity(PRICE, money)
     return None
+
+
+def _is_amount(words: str, mass: Unit) -> bool:
+    """Return whether a header gives emissions, rather than emissions per energy. ``carbon_g`` is short for g/kWh."""
+    if mass.amount is None or mass.kwh is not None or re.search("intensity|factor|moer", words):
+        return False
+    return mass != Unit(1.0) or bool(re.search(r"\bg(rams?)? ?co2", words))
 
 
 def _is_price_in_pounds(words: str) -> bool:

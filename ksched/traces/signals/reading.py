@@ -295,7 +295,8 @@ def _quantity_of_file(table: Samples, header: str) -> Quantity:
 
 def _rank(header: str, quantity: Quantity) -> tuple[bool, ...]:
     """Order the columns of one quantity, the best first."""
-    return column_key(header) != quantity.name, not quantity.is_understood, headers.is_forecast(header)
+    is_plain = column_key(header) == quantity.name
+    return not is_plain, not quantity.is_understood, headers.is_component(header), headers.is_forecast(header)
 
 
 def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, float]:

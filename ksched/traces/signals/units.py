@@ -19,7 +19,7 @@ _GRAMS = {
     "shortton": 2000 * GRAMS_PER_POUND,
     "longton": 2240 * GRAMS_PER_POUND,
 }
-_GAS = {"co2", "e", "eq", "equiv", "equivalent", "equivalents", "of", "ghg", "dioxide", "emitted"}
+_GAS = {"co2", "e", "eq", "äq", "equiv", "equivalent", "equivalents", "of", "ghg", "dioxide", "emitted"}
 """The words that may stand between a mass and its divisor."""
 
 _CODES = (
@@ -34,9 +34,11 @@ _CURRENCIES = {
     **dict.fromkeys(["£", "pound", "pounds"], "gbp"),
     **dict.fromkeys(["kr", "kroner", "kronor"], "dkk nok sek isk"),
     **dict.fromkeys(["₹", "rs", "rupees"], "inr pkr"),
-    **dict.fromkeys(["yuan", "rmb"], "cny"),
+    **dict.fromkeys(["yuan", "rmb", "元"], "cny"),
     "¥": "jpy cny",
     "yen": "jpy",
+    "円": "jpy",
+    "r": "zar",
     "zł": "pln",
     "kč": "czk",
     "tl": "try",
@@ -52,7 +54,7 @@ _HUNDREDTHS = {
 }
 _MONEY = _CURRENCIES | _HUNDREDTHS
 """The currencies that each word may stand for."""
-_ALSO_PLACES = {"c", "p", "fr", "rs", "kr", "tl", "mt", "gr", "gm", "gs", "t", "rp", "ore"}
+_ALSO_PLACES = {"c", "ct", "r", "p", "fr", "rs", "kr", "tl", "mt", "gr", "gm", "gs", "t", "rp", "ore"}
 """These are units only directly before a divisor, or alone in brackets."""
 _ASSUMPTIONS = {
     "ton": "'ton' read as 1,000 kg; write 't' or 'short ton'",
@@ -76,7 +78,9 @@ _TOKEN = re.compile(r"\d[\d.,]*|[^\W\d_]+\d*|[/()\[\]€$£¥₹¢*×^]")
 _BRACKETS = frozenset("()[]")
 _PER = ("/", "per", "pro", "par")
 _SCALE = re.compile(r"x?10+|1([.,]000)+|0[.,]\d+|000|[x*×^k]|kilo|mega|milli|(tenth|hundred|thousand|[mb]illion)s?")
-_SUBJECT = re.compile(r"prices?|preis|prix|tariff?|lmp|rrp|cost|rate|intensity|emissions?|carbon|factor|value")
+_SUBJECT = re.compile(
+    r"prices?|preis|prix|tariff?|lmp|rrp|cost|rate|intensity|emissions?|carbon|factor|value|net|gross|vat|tax(es)?"
+)
 """The words before a divisor that has no numerator, as in ``price/kWh``."""
 
 

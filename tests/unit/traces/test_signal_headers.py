@@ -60,6 +60,8 @@ def warnings(result):
         ("carbon_intensity_gco2eq_kwh", "carbon", 1),
         ("gCO2PerKwh", "carbon", 1),
         ("CO2PerkWh", "carbon", 1),
+        ("carbon_g", "carbon", 1),
+        ("price (incl. VAT, per kWh)", "price", 1),
         ("intensity (direct, g CO2-eq./kWh)", "carbon", 1),
         ("carbon (g/kWh) 2026", "carbon", 1),
         ("price (Rappen/kWh)", "price", 0.01),
@@ -116,8 +118,9 @@ def test_a_unit_that_is_known_only_in_part_is_refused(read, header):
         read(f"time,{header}\n@12:00,80\n")
 
 
-def test_a_column_with_an_unknown_unit_yields_to_one_that_is_understood(read):
-    signals = read("time,gas price (p/therm),price (EUR/MWh)\n@12:00,7,80\n").signals
+@pytest.mark.parametrize("other", ["gas price (p/therm)", "congestion price (EUR/MWh)"])
+def test_the_whole_price_is_preferred_to_a_component_or_an_unknown_unit(read, other):
+    signals = read(f"time,{other},price (EUR/MWh)\n@12:00,7,80\n").signals
     assert signals["price"].series[""].values.tolist() == [0.08]
 
 
