@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import pkgutil
 import runpy
+import sys
 from enum import EnumType
 from pathlib import Path
 
@@ -108,6 +109,7 @@ def test_incompatible_signatures_are_detected(current: str, broken: set[str]) ->
 @pytest.mark.parametrize("module", MODULES)
 def test_released_modules_run(module: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("sys.argv", [module, "--help"])
+    monkeypatch.delitem(sys.modules, module, raising=False)  # python -m begins without it
     with pytest.raises(SystemExit):
         runpy.run_module(module, run_name="__main__", alter_sys=True)
     assert "usage" in "".join(capsys.readouterr()).lower()

@@ -12,7 +12,7 @@ import numpy.typing as npt
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
 from ksched.framework.diagnostics.plugin_watch import observe_scores
-from ksched.framework.normalizers import MAX_NODE_SCORE
+from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer, MinMaxNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 
@@ -60,8 +60,22 @@ def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score")
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
+    if hasattr(scores, "mask"):
+        scores = _unmasked(plugin, scores, method)
     observe_scores(plugin, method, scores)
     return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
+
+
+def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:
+    """Give the masked nodes the lowest score. Where that would depend on the other nodes, they get NaN."""
+    if not np.ma.is_masked(scores):
+        return np.asarray(scores)
+    lowest = 0.0
+    if isinstance(plugin.normalizer, BestOnlyNormalizer):
+        lowest = -np.inf
+    elif isinstance(plugin.normalizer, MinMaxNormalizer) or (method == "score" and "normalize_score" in plugin.hooks):
+        lowest = np.nan
+    return np.asarray(scores.astype(np.float64).filled(lowest))
 
 
 def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -> None:
@@ -75,9 +89,11 @@ def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -
         return
     spoiled = outside & ~np.isfinite(raw)  # one raw score that is not finite may spoil the normalisation of all
     place = int(np.flatnonzero(spoiled if spoiled.any() else outside)[0])
+    problem = f"{scores[place]} after normalisation, expected a finite number from 0 to {MAX_NODE_SCORE}"
+    if isinstance(plugin.normalizer, BestOnlyNormalizer):
+        problem = f"{raw[place]}, expected a number of any size"
     raise PluginError(
-        f"plugin {plugin.name}: score of node {nodes.names[place]} is {scores[place]} after normalisation, "
-        f"expected a finite number from 0 to {MAX_NODE_SCORE}{line_of(plugin.cls, 'score')}",
+        f"plugin {plugin.name}: score of node {nodes.names[place]} is {problem}{line_of(plugin.cls, 'score')}",
         hint=_bounds_hint(plugin, raw[place], scores[place]),
     )
 
@@ -86,7 +102,7 @@ def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:
     if not np.isfinite(raw):
         return (
             "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it. "
-            "nodes.usage is NaN on a node without metrics: use np.nan_to_num"
+            "nodes.usage is NaN on a node without metrics: use np.nan_to_num. Fill a masked array"
         )
     if plugin.normalizer is not None:
         return f"score returned {raw}: DefaultNormalizer takes non-negative numbers, MinMaxNormalizer any"

@@ -34,6 +34,7 @@ from ksched.tables.own_columns import OwnColumns, showing_columns
 from ksched.tables.signals import Signals, showing_signals
 from ksched.testing.contract.clauses import CLAUSES, Clause, Subject
 from ksched.testing.contract.clusters import complete_node
+from ksched.testing.contract.probe import TakesTooLong
 from ksched.testing.contract.snapshots import kept_state
 
 _WANTED_REPLICAS = 3
@@ -69,8 +70,12 @@ class PluginCheck:
 
     def violation(self) -> str | None:
         """Return the first violation found, None if the clause holds."""
-        with self.subject.copy.resumed(), _invented_inputs(self.subject):
-            return next(self.clause(self.subject), None)
+        try:
+            with self.subject.copy.resumed(), _invented_inputs(self.subject):
+                return next(self.clause(self.subject), None)
+        except TakesTooLong as error:  # the time ran out between two calls of the plugin
+            self.subject.endless = True
+            return f"{error} If the machine is overloaded, try again"
         return None
 
     def __call__(self) -> None:
@@ -307,9 +312,25 @@ class Printed(io.TextIOBase):
         return f"it prints ({self.place}), and a run asks it thousands of times" if self.place else None
 
 
-def printing(lines: int = 5) -> redirect_stdout[Printed]:
-    """Capture standard output during a plugin check, showing only the first ``lines``."""
-    return redirect_stdout(Printed(sys.stdout, lines))
+@contextmanager
+def printing(lines: int = 5) -> Iterator[Printed]:
+    """Capture standard output during a plugin check, showing only the first ``lines``.
+
+    Breakpoints are skipped, since the debugger's prompt would be captured too.
+    """
+    import pdb
+
+    hooks = (sys.breakpointhook, pdb.set_trace)
+    sys.breakpointhook = pdb.set_trace = _skip_breakpoint
+    try:
+        with redirect_stdout(Printed(sys.stdout, lines)) as printed:
+            yield printed
+    finally:
+        sys.breakpointhook, pdb.set_trace = hooks
+
+
+def _skip_breakpoint(*args: object, **kwargs: object) -> None:
+    """Continue without a debugger."""
 
 
 def cost_notes(plugin: PluginRecord) -> Iterator[str]:

@@ -613,6 +613,25 @@ def test_an_endless_loop_is_told_with_its_line(monkeypatch: pytest.MonkeyPatch) 
     assert str(raised.value).count("rule:") == 1, "it is not asked again"
 
 
+def test_a_time_limit_that_ends_outside_the_plugin_is_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupted(self) -> None:
+        raise watchdog.TakesTooLong
+
+    monkeypatch.setattr(watchdog.Watchdog, "next", interrupted)
+    with pytest.raises(PluginContractError, match="If the machine is overloaded") as raised:
+        check_plugin(Scores)
+    assert str(raised.value).count("rule:") == 1
+
+
+def test_a_breakpoint_is_skipped_only_while_the_output_is_captured(monkeypatch: pytest.MonkeyPatch) -> None:
+    stops = []
+    monkeypatch.setattr("sys.breakpointhook", stops.append)
+    with printing():
+        breakpoint("hidden")
+    breakpoint("shown")
+    assert stops == ["shown"]
+
+
 class Chatty(Scores):
     def score(self, cycle, pod, nodes):
         print("scoring")
