@@ -17,6 +17,7 @@ from ksched.traces.jobs.cells import resource_columns
 from ksched.traces.jobs.column_notes import column_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.gpu_memory import gpu_memory_offers
+from ksched.traces.jobs.idle_columns import idle_columns
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit
@@ -59,6 +60,7 @@ def import_notes(
     notes += contradictions(jobs, built.fit, nodes.table)
     if matched.is_generic:
         notes += assumed_units(jobs, matched.taken)
+        notes += idle_columns(jobs, matched, listed, built.tables)
         notes += gpu_memory_offers(table, jobs.taken, listed)
     if matched.is_generic and not matched.has_usage_table:
         ignored = ignored_columns(table, jobs.taken)

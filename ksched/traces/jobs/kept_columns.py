@@ -22,6 +22,8 @@ from ksched.traces.own_columns import stored_name
 from ksched.traces.rows import Array, Rows, cell_text, matches
 
 EVERY_COLUMN = "*"
+_ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "role")
+"""The meanings that plugins have no other accessor for."""
 _OF_NODES = "nodes."
 _IDENTIFIER = r"^[-+]?(0\d+|\d{16,})$"
 """Digits that a float would change."""
@@ -31,10 +33,10 @@ Kept = dict[str, pa.Array]
 
 
 def kept_job_columns(table: InputTable, rows: Rows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
-    """Read the columns without a meaning, of images and of GPU memory. One of the others has the true run time."""
+    """Read the columns without a meaning, and a few with one. One of the others has the true run time."""
     if table.consumed:  # the log of a batch system may hold commands and paths
         return {}
-    hidden = {name: column for name, column in taken.items() if name not in (*IMAGE_MEANINGS, "gpu_memory")}
+    hidden = {name: column for name, column in taken.items() if name not in _ALSO_KEPT}
     return _read(rows, ignored_columns(table, hidden), dropped)
 
 

@@ -169,7 +169,7 @@ JOB_COLUMNS = (
              "k8s.container.name properties.container"),
     _meaning("service", "text", "service of which the pod is a replica; read by default only beside usage",
              "service_name service_id svc microservice deployment deployment_name statefulset k8s.deployment.name"),
-    _meaning("role", "text", "what the row's pods do within the job: worker, ps ..."),
+    _meaning("role", "text", "what the row's pods do within the job: worker, ps ...; plugins read it as an own column"),
     _meaning("submit", "time", "when it was submitted", "submit_time submitted submitted_time submission_time "
              "submitted_at time_submit arrival arrival_time arrived creation_time created created_at create_time "
              "queued_timestamp creation_timestamp qtime timestamp time",
