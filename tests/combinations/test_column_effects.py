@@ -72,7 +72,7 @@ def recommended(before, after):
     samples = {"submit": None, "run": None, "pod": "web-0", "service": "web", "sampled": range(0, 6 * 3600, 600)}
     usage = {"cpu_used": 1, "memory": "4Gi", "memory_used": "1Gi"}
     policy = {"filter": ["KRR"], "args": {"KRR": {"pointsRequired": 1}}}
-    options = {"right_sizing": {"after": "3h"}, "usage": {}}
+    options = {"right_sizing": {"after": "3h"}, "usage": {"memory_peaks": True}}
     return Case(before, after, samples | usage, {"memory": "64Gi"}, policy, options, "allocation_mean")
 
 
