@@ -1,4 +1,4 @@
-"""The question of a comparison: its metrics, and the baseline, rival, replicates and picture that suit them.
+"""The question of a comparison: its metrics, and the replicates and picture that suit them.
 
 The user's metrics come first, and otherwise the workload chooses. A study with ``defaults: auto`` asks before its runs,
 and stores the choice. For any other, a report asks after them. A metric names its own topic where it is declared.
@@ -24,7 +24,9 @@ FEW_WAITING = 0.01
 SUGGESTED_CELLS = 8
 """What an answer advises where separate periods miss most of a change."""
 
-TopicName = Literal["waits", "fill", "placement", "cost", "snapshot", "overload", "outages", "traffic", "other"]
+TopicName = Literal[
+    "waits", "fill", "placement", "preferences", "cost", "snapshot", "overload", "outages", "traffic", "other"
+]
 RiskName = Literal[
     "unserved_cpu",
     "unserved_cpu_worst",
@@ -48,45 +50,34 @@ class Topic(NamedTuple):
 
     Attributes:
         figures: The names of the figures that explain the answer.
-        baseline: The policy to compare with on a trace.
-        rival: The node score that a policy under study has to beat.
         is_about_times: Whether the times of jobs explain the answer, rather than being a side effect.
     """
 
+    name: TopicName
     figures: tuple[str, ...] = ()
-    baseline: str = "default"
-    rival: str = "best-fit"
     is_about_times: bool = True
 
 
 OF_SNAPSHOT: Final = ("nodes_freed", "pending_replicas", "service_node_share", "service_zone_share")
-WAITS = Topic(("queue_length",))
-FILL = Topic(("idle",))
-# The default profile spreads pods over all nodes, so anything would beat it.
-PLACEMENT = Topic(("nodes_in_use", "nodes"), "MostAllocated", "FirstFit", is_about_times=False)
-COST = Topic(("node_count", "nodes"), rival="MostAllocated", is_about_times=False)
-SNAPSHOT = Topic(is_about_times=False)
-OVERLOAD = Topic(("cpu_by_node", "memory_by_node"), rival="LoadVariationRiskBalancing", is_about_times=False)
-OUTAGES = Topic(("outages", "nodes"), rival="PodTopologySpread", is_about_times=False)
-TRAFFIC = Topic(("traffic_flows",), rival="Diktyo", is_about_times=False)
-OTHER = Topic()
+WAITS = Topic("waits", ("queue_length",))
+FILL = Topic("fill", ("idle",))
+PLACEMENT = Topic("placement", ("nodes_in_use", "nodes"), is_about_times=False)
+PREFERENCES = Topic("preferences", ("nodes_in_use", "nodes"), is_about_times=False)
+COST = Topic("cost", ("node_count", "nodes"), is_about_times=False)
+SNAPSHOT = Topic("snapshot", is_about_times=False)
+OVERLOAD = Topic("overload", ("cpu_by_node", "memory_by_node"), is_about_times=False)
+OUTAGES = Topic("outages", ("outages", "nodes"), is_about_times=False)
+TRAFFIC = Topic("traffic", ("traffic_flows",), is_about_times=False)
+OTHER = Topic("other")
 TOPICS: Mapping[TopicName, Topic] = {
-    "waits": WAITS,
-    "fill": FILL,
-    "placement": PLACEMENT,
-    "cost": COST,
-    "snapshot": SNAPSHOT,
-    "overload": OVERLOAD,
-    "outages": OUTAGES,
-    "traffic": TRAFFIC,
-    "other": OTHER,
+    topic.name: topic
+    for topic in (WAITS, FILL, PLACEMENT, PREFERENCES, COST, SNAPSHOT, OVERLOAD, OUTAGES, TRAFFIC, OTHER)
 }
 
 FIRST_IF_AUTO = ("service_outage", "startup_mean")
 """The metrics of features that come last under fixed defaults, which are older than these questions."""
 _OF_ENERGY = ("energy", "power_final")
 WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
-_OF_MONEY = ("cost", "cost_per_finished_pod", "cost_in_use", "cost_provisioned")
 _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
 _OF_FINAL_STATE = ("stranded_final.{resource}", "imbalance_final.{resource}", "allocation_final.{resource}")
@@ -100,19 +91,20 @@ class Goal(NamedTuple):
         input: Its name in a run's fact ``inputs_read``.
         noun: The input's name in a sentence.
         metric: The primary metric.
-        rival: The built-in policy with the same goal.
-        delaying_rival: The one for a policy that chooses when jobs run, if that is another.
-        batch: The metric and the rival if all jobs are submitted at once, if these are others.
-        related: The other metrics that have the same rival.
+        related: The other metrics that serve the same goal.
+        batch_metric: The primary metric if all jobs are submitted at once, if that is another.
     """
 
     input: str
     noun: str
     metric: str
-    rival: str
-    delaying_rival: str = ""
-    batch: tuple[str, str] | None = None
     related: tuple[str, ...] = ()
+    batch_metric: str = ""
+
+    @property
+    def metrics(self) -> tuple[str, ...]:
+        """All metrics that serve it."""
+        return (self.metric, *self.related)
 
     @property
     def reason(self) -> str:
@@ -120,18 +112,12 @@ class Goal(NamedTuple):
         return f"the policy reads {self.noun}"
 
 
-BY_WATTS = Goal("watts", "the nodes' watts", "energy", "PowerAware", related=("job_energy", "power_final"))
-BY_DEADLINES = Goal("deadlines", "deadlines", "deadline_misses", "edf", related=("tardiness_mean",))
-BY_RUN_TIMES = Goal(
-    "run times by node", "run times by node", MEAN_JCT, "mct", batch=("makespan", "lp-rounding"), related=("makespan",)
-)
-GOALS = (
-    Goal("signal carbon", "carbon intensity", "carbon", "CleanestNode", "CarbonDelay", related=("job_carbon",)),
-    Goal("signal price", "the price of electricity", "energy_price", "cheapest-electricity", "price-delay"),
-    BY_WATTS,
-    BY_DEADLINES,
-    BY_RUN_TIMES,
-)
+BY_CARBON = Goal("signal carbon", "carbon intensity", "carbon", ("job_carbon",))
+BY_PRICE = Goal("signal price", "the price of electricity", "energy_price")
+BY_WATTS = Goal("watts", "the nodes' watts", "energy", ("job_energy", "power_final"))
+BY_DEADLINES = Goal("deadlines", "deadlines", "deadline_misses", ("tardiness_mean",))
+BY_RUN_TIMES = Goal("run times by node", "run times by node", MEAN_JCT, ("makespan",), batch_metric="makespan")
+GOALS = (BY_CARBON, BY_PRICE, BY_WATTS, BY_DEADLINES, BY_RUN_TIMES)
 """Of several, the first counts: a policy that saves carbon also reads deadlines and run times, as its constraints."""
 
 
@@ -140,7 +126,7 @@ def goal_of(inputs_read: Collection[str], metric: str = "") -> Goal | None:
     for goal in GOALS:
         if not metric and goal.input in inputs_read:
             return goal
-        if metric in (goal.metric, *goal.related):
+        if metric in goal.metrics:
             return goal
     return None
 
@@ -304,17 +290,13 @@ class Question(NamedTuple):
         metrics: The metrics that answer it, as ``name`` or ``name.part``. The first one decides the method.
         topic: How it is answered.
         replicates: The key of ``replicates`` that tests it on a recorded trace.
-        baseline: The policy to compare with on a trace.
-        rival: The node score to beat.
         further: The metrics that are tested too, unless the experiment names its own. They may hold ``{resource}``.
-        goal: The row of :data:`GOALS` that names its rivals, if the workload has that input.
+        goal: The row of :data:`GOALS` with its metric, if the workload has that input.
     """
 
     metrics: tuple[str, ...] = ()
     topic: Topic = OTHER
     replicates: Replicates = "draws"
-    baseline: str = OTHER.baseline
-    rival: str = OTHER.rival
     further: tuple[str, ...] = ()
     goal: Goal | None = None
 
@@ -336,13 +318,6 @@ def choose_question(
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)
     if workload.is_batch:  # periods divide only the time of the arrivals
         question = question._replace(replicates="draws")
-    question = question._replace(baseline=question.topic.baseline, rival=question.topic.rival)
-    if workload.filled == "gpu":  # best fit is no match for the published scores that read each GPU
-        return question._replace(rival="FGD")
-    if workload.traits.is_running_today and question.topic is PLACEMENT:  # a saving is measured against today
-        question = question._replace(baseline=OTHER.baseline, rival=PLACEMENT.baseline)
-    if workload.traits.has_prices and question.metric in _OF_MONEY:  # a score that ignores prices wins only by luck
-        return question._replace(rival="CheapestFit")
     return question
 
 

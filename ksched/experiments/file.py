@@ -36,7 +36,7 @@ from ksched.common.documents.yaml_dialect import dump
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.common.power import EnergyOptions
-from ksched.common.result_directory.axes import check_axis, check_value
+from ksched.common.result_directory.axes import check_axis, check_value, first_as_baseline
 from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.errors import InputError, nearest
 from ksched.experiments.table_replicates import listed_tables, shared_name
@@ -243,7 +243,7 @@ def read_experiment(document: Document, file: Path) -> Experiment:
     return Experiment(
         name=top.name,
         question=" ".join(top.question.split()),
-        baseline=_baseline(document, top.baseline, axes),
+        baseline=_baseline(document, top, axes),
         axes=axes,
         energy=top.energy,
         probes=_known(document, "probes", "probe", top.probes, PROBES),
@@ -590,12 +590,13 @@ def _checked(document: Document, axis: Axis, at: KeyPath) -> Axis:
     return axis
 
 
-def _baseline(document: Document, raw: dict[str, str], axes: dict[str, Axis]) -> dict[str, str]:
-    """Return the baseline as axis -> value name; without one, the first policy of the file."""
-    for name, value in raw.items():
+def _baseline(document: Document, top: ExperimentKeys, axes: dict[str, Axis]) -> dict[str, str]:
+    """Return the baseline as axis -> value name. A rival does not become the baseline by being listed first."""
+    for name, value in top.baseline.items():
         where = document.where(("baseline", name))
         find_value(find_axis(axes, name, where=where), value, where=where)
-    return raw or {"policy": axes["policy"].values[0].name}
+    policies = sorted(axes["policy"].names, key=lambda name: name in (top.rivals or ()))
+    return top.baseline or first_as_baseline(policies)
 
 
 def find_axis(axes: dict[str, Axis], name: str, *, where: str) -> Axis:

@@ -17,7 +17,15 @@ from typing import Any, NamedTuple
 from ksched.common.documents import validated
 from ksched.common.power.options import EnergyOptions, energy_config
 from ksched.common.result_directory.axes import axis_filter
-from ksched.common.result_directory.layout import FOLLOW_UPS, PLACED_AGAIN, ROUND, SCHEMA_VERSION, FollowUp
+from ksched.common.result_directory.layout import (
+    FOLLOW_UPS,
+    PANEL,
+    PANEL_RUNS,
+    PLACED_AGAIN,
+    ROUND,
+    SCHEMA_VERSION,
+    FollowUp,
+)
 from ksched.common.signals import CARBON, PRICE
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError, PluginWarning
@@ -116,6 +124,10 @@ class Plan:
     """False to leave the replays from an empty cluster to a later sweep."""
     follow_ups: tuple[PlannedRun, ...] = ()
     """The runs that test what the others have advised. They can be planned only once those have finished."""
+    panel: Mapping[str, Any] = field(default_factory=dict)
+    """The ranking of the built-in policies from which the rival was chosen, as plan.json stores it."""
+    panel_runs: tuple[PlannedRun, ...] = ()
+    """The finished runs behind that ranking."""
 
     @cached_property
     def due(self) -> tuple[RunSpec, ...]:
@@ -150,6 +162,7 @@ class Plan:
             **({"tuned_runs": list(self.tuned_runs)} if self.tuned_runs else {}),
             **({PLACED_AGAIN: [run.to_json() for run in self.placed_again]} if self.placed_again else {}),
             **({FOLLOW_UPS: [run.to_json() for run in self.follow_ups]} if self.follow_ups else {}),
+            **({PANEL: self.panel, PANEL_RUNS: [run.to_json() for run in self.panel_runs]} if self.panel else {}),
             **({"asks": list(experiment.asks)} if experiment.asks else {}),
             **({"choices": choices} if choices else {}),
             "traits": self.traits._asdict(),

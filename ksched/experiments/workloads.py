@@ -332,7 +332,7 @@ class Workloads:
             has_recorded_nodes=trace.pods["node_id"].null_count < trace.pods.num_rows,
             origin=origin_of(trace),
             has_usage=has_pod_usage(trace),
-            assumed=_assumed(trace),
+            assumed=_assumed(trace) | _generator_seed(source, trace),
             dates="" if start_unix_us(trace) is None else f"{start_unix_us(trace)} {trace.manifest.tz}",
             has_all_time_limits=not trace.workloads.column("requested_runtime_us").null_count,
             has_warm_up=replicates.warm_up_us(trace, None) is not None,
@@ -407,6 +407,14 @@ def _assumed(trace: Trace) -> dict[str, Any]:
         "request_factors": trace.manifest.applied.requests,
     }
     return {key: value for key, value in assumed.items() if value}
+
+
+def _generator_seed(source: str, trace: Trace) -> dict[str, int]:
+    """Return the seed of a generated trace, since traces with the same one are not independent."""
+    settings = trace.manifest.generator
+    if source.startswith(replicates.GENERATED):  # an edit removes the settings from the manifest
+        settings = json.loads(source.removeprefix(replicates.GENERATED))
+    return {"generator_seed": settings["seed"]} if settings and "seed" in settings else {}
 
 
 def study_traits(trace: Trace) -> TraceTraits:

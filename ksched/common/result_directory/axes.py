@@ -39,6 +39,11 @@ _LATER_TABLES = frozenset(
 _LISTED = 20
 
 
+def first_as_baseline(policies: Iterable[str]) -> dict[str, str]:
+    """Return the baseline of an experiment that names none: its first policy."""
+    return {"policy": next(iter(policies))}
+
+
 def axis_filter(axes: Mapping[str, Collection[str]], only: Iterable[str]) -> Callable[[Mapping[str, str]], bool]:
     """Whether a cell, given as axis -> value name, matches every ``axis=value`` of ``only``.
 

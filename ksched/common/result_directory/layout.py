@@ -71,6 +71,10 @@ PLACED_AGAIN = "runs_placed_again"
 """The key of plan.json that lists, like ``runs``, the replays of some cells from an empty cluster."""
 FOLLOW_UPS = "follow_ups"
 """Likewise for the runs that test what other runs have advised. Their cells have the further axis ``ROUND``."""
+PANEL = "panel"
+"""The key of plan.json with the ranking of the built-in policies from which the rival was chosen."""
+PANEL_RUNS = "panel_runs"
+"""Their runs, listed like ``runs``."""
 ROUND = "follow-up"
 CELL = "cell"
 TABLE = "table"
@@ -197,4 +201,5 @@ def _size(path: Path) -> int:
 
 def planned_ids(plan: Mapping[str, Any]) -> set[str]:
     """Return the IDs of all runs that a plan needs. Any other run of its directory is stale."""
-    return {str(run["run_id"]) for key in ("runs", PLACED_AGAIN, FOLLOW_UPS) for run in plan.get(key, ())}
+    keys = ("runs", PLACED_AGAIN, FOLLOW_UPS, PANEL_RUNS)
+    return {str(run["run_id"]) for key in keys for run in plan.get(key, ())}

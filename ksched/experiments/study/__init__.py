@@ -4,7 +4,7 @@
 2. ``request.py`` reads the traces and policies that these keys name.
 3. ``defaults`` fills in the other keys, each with its reason. **Every default of a study is in that package.**
 4. Some choices depend on a fact, such as whether jobs wait. ``first_replays.py`` measures it, and ``planner.py``
-   resolves the study again until no fact is open.
+   resolves the study again until no fact is open. ``panel_replays.py`` measures which built-in policy is strongest.
 
 An experiment without ``defaults: auto`` skips these steps. ``fixed_defaults.py`` warns where that matters.
 ``outlook.py`` gives a long comparison its first values and the time left.

@@ -34,6 +34,8 @@ class Fact(Enum):
     STOPS = "whether the policy suspends or moves jobs"
     OVERLOAD = "whether packing overloads the nodes"
     RECORD = "which scheduler matches the record"
+    PANEL = "which built-in policy is the strongest"
+    JOINED_PANEL = "whether the best order and the best score are stronger together"
     MOVES = "how many pods the policy and its rival move"
     MATCHED_MOVES = "how much of an equal budget of moves the rival spends"
     OTHERS_WAIT = "whether jobs wait under any policy"
@@ -84,7 +86,7 @@ class Facts:
 
     Attributes:
         measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", for
-            OVERLOAD the metric or "", and for INPUTS their names.
+            OVERLOAD the metric or "", for INPUTS their names, and for a panel its ranking or None.
         open: The assumed ones, in the order in which they were needed.
     """
 

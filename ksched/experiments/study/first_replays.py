@@ -15,7 +15,7 @@ from ksched.common.significance import fewest_replicates
 from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
 from ksched.experiments.plan import Plan
 from ksched.experiments.study.defaults import Study
-from ksched.experiments.study.defaults.policies import PACKING
+from ksched.experiments.study.defaults.panel import PACKING
 from ksched.experiments.study.facts import Fact, Moves, RecordMatch, Stops, Waits
 from ksched.question import FEW_WAITING
 from ksched.report.analysis.diagnosis import count_suspensions, workload_profile

@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -21,7 +22,7 @@ from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
-from ksched.experiments.plan import Plan, check_size, make_plan, with_follow_ups
+from ksched.experiments.plan import Plan, PlannedRun, check_size, make_plan, with_follow_ups
 from ksched.experiments.reuse import current_state, is_outdated
 from ksched.experiments.store import ResultStore
 from ksched.experiments.study.facts import Fact, Message, Purpose
@@ -88,13 +89,15 @@ class Planner:
         self._workloads = Workloads(given.folder, self._data)
         self._plans: dict[tuple[str, ...], Plan] = {}
         self._facts: dict[Fact, Any] = {}
+        self._panel_runs: tuple[PlannedRun, ...] = ()
         self.run_ids: list[str] = []
         self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self._named_metrics)
         self.study: Study | None = None
         if given.defaults == "auto":
+            from ksched.experiments.study.defaults.policies import with_given_roles
             from ksched.experiments.study.request import Request
 
-            self._request = Request(given, self._workloads, purpose, self._metrics)
+            self._request = with_given_roles(Request(given, self._workloads, purpose, self._metrics))
             self._resolve()
 
     @property
@@ -111,16 +114,23 @@ class Planner:
         """Plan the experiment, and select some runs as :func:`make_plan` does."""
         plan = self._plan(self.experiment, tuple(only))
         self._send(choice.reason for choice in plan.choices)
-        return plan
+        ranking = self._facts.get(Fact.JOINED_PANEL) or self._facts.get(Fact.PANEL)
+        return replace(plan, panel=ranking.to_json(), panel_runs=self._panel_runs) if ranking else plan
 
     def settle(self, run: Callable[[Plan], Sweep]) -> None:
         """Make the first replays with ``run``, until no choice rests on an assumption."""
         while self.study is not None and self.study.open_facts:
             from ksched.experiments.study.first_replays import FirstReplays
+            from ksched.experiments.study.panel_replays import rank_panel
 
             fact = self.study.open_facts[0]
-            replays = FirstReplays(self.study, self._request.metrics.known, self._plan, self._counting(run))
-            self._facts[fact] = replays.measure(fact)
+            metrics = self._request.metrics.known
+            if fact in (Fact.PANEL, Fact.JOINED_PANEL):
+                # A built-in policy that cannot run on this workload only loses its place in the panel.
+                run_panel = self._counting(run, may_fail=True)
+                self._facts[fact], self._panel_runs = rank_panel(self.study, metrics, self._plan, run_panel)
+            else:
+                self._facts[fact] = FirstReplays(self.study, metrics, self._plan, self._counting(run)).measure(fact)
             self._resolve()
 
     def try_requests(self, run: Callable[[Plan], Sweep], workers: int) -> None:
@@ -221,12 +231,13 @@ class Planner:
 
         return experiment_metrics(self.experiment, self._metrics)
 
-    def _counting(self, run: Callable[[Plan], Sweep]) -> Callable[[Plan], Results]:
-        """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails."""
+    def _counting(self, run: Callable[[Plan], Sweep], *, may_fail: bool = False) -> Callable[[Plan], Results]:
+        """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails that may not."""
 
         def run_and_open(plan: Plan) -> Results:
             sweep = run(plan)
-            sweep.raise_failures()
+            if not (may_fail and (sweep.result.done or sweep.result.kept)):
+                sweep.raise_failures()
             self.run_ids += sweep.result.done
             return sweep.results
 

@@ -31,6 +31,7 @@ from ksched.traces.replaying.submission_order import lacks_arrival_times
 from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.times import first_submission, recorded_stays, services, usage_span
 from ksched.traces.trace import Trace, valid, workload_rows
+from ksched.traces.usage_windows import has_pod_usage
 from ksched.units import US_PER_HOUR
 
 ONE_REPLAY = {"draws": 0}
@@ -181,18 +182,13 @@ class Request:
         self.compares_policies = given.baseline.keys() == {"policy"}
         self.baseline = ""
         self._subjects = listed
-        if self.compares_policies:
-            labels = [label for label in listed if label not in (given.rivals or ())]
-            self._subjects = list(given.focus or labels)
-            if self.keys.get("baseline"):
-                self.baseline = given.baseline["policy"]
-            elif len(labels) > 1 and labels[0] not in given.focus:
-                self.baseline = labels[0]
 
-    def with_baseline(self, label: str) -> Request:
-        """Return a copy in which the baseline has been chosen."""
+    def with_roles(self, baseline: str, subjects: Iterable[str] | None = None) -> Request:
+        """Return a copy with a baseline, and with the policies that may be under study."""
         chosen = copy(self)
-        chosen.baseline = label
+        chosen.baseline = baseline
+        if subjects is not None:
+            chosen._subjects = list(subjects)
         return chosen
 
     @property
@@ -234,6 +230,12 @@ class Request:
         if self.traits.has_speeds or self.cluster_values("run_time.factors") or self.cluster_values("run_time.model"):
             inputs.add(BY_RUN_TIMES.input)
         return frozenset(inputs)
+
+    @cached_property
+    def replays_usage(self) -> bool:
+        """Whether its pods have a usage besides their requests."""
+        has_usage = any(has_pod_usage(given.trace) for given in self.traces) or self.cluster_values("usage")
+        return self.is_timed and bool(has_usage)
 
     @property
     def sets_requests(self) -> bool:

@@ -50,6 +50,7 @@ from ksched.report.analysis.primary import (
 )
 from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
+from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, WorkBySeed
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
@@ -495,6 +496,8 @@ def change_between(comparison: Comparison, workload: str, key: Key, policy: str,
         replicates.append(comparison.paired_values(owner, workload, *key)[name])
         overall.append((comparison.row(owner, workload, *key) or {}).get(name, math.nan))
     paired = pd.concat(replicates, axis=1, join="inner", ignore_index=True)
+    ties = [is_tie(metric, value, other) for value, other in paired.itertuples(index=False)]
+    paired[0] = paired[0].mask(np.array(ties, dtype=np.bool_), paired[1])
     values, reference = paired.to_numpy(dtype=np.float64).T
     untested = PairedTest(TypicalChange(), paired)
     grid = comparison._grid

@@ -16,6 +16,7 @@ from ksched.report.analysis import periods, unmeasured
 from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
+from ksched.report.analysis.ties import is_tie
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
 from ksched.report.statistics import samples, trace_bootstrap
@@ -93,12 +94,13 @@ def pair_values(
     collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str], baseline: str
 ) -> tuple[float, float]:
     """Return (the policy's value, the baseline's) of one pair; of common pods where the metric asks for them."""
-    if metric.common is not None:
-        return collected.common.get(cell, {}).get(metric.name, {}).get(part, (math.nan, math.nan))
     workload, pair, _ = cell
-    default = metric.parts_default
-    base = collected.values[workload, pair, baseline]
-    return collected.values[cell][metric.name].get(part, default), base[metric.name].get(part, default)
+    if metric.common is not None:
+        value, base = collected.common.get(cell, {}).get(metric.name, {}).get(part, (math.nan, math.nan))
+    else:
+        value = collected.values[cell][metric.name].get(part, metric.parts_default)
+        base = collected.values[workload, pair, baseline][metric.name].get(part, metric.parts_default)
+    return (base, base) if metric.unit == "s" and is_tie(metric, value, base) else (value, base)
 
 
 def typical_of(metric: Metric, values: Floats, baseline: Floats) -> TypicalChange:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ksched.common.nouns import did_you_mean
+from ksched.common.result_directory.axes import first_as_baseline
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.errors import InputError
 from ksched.report.analysis.axes import axis_effect, varied_axes
@@ -39,7 +40,7 @@ def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict
 
 def _default_baseline(axes: Mapping[str, Sequence[str]]) -> dict[str, str]:
     if len(axes.get(POLICY_AXIS, ())) > 1:
-        return {POLICY_AXIS: axes[POLICY_AXIS][0]}
+        return first_as_baseline(axes[POLICY_AXIS])
     varied = [name for name, values in axes.items() if len(values) > 1 and name != SEED_AXIS]
     name = varied[0] if len(varied) == 1 else POLICY_AXIS if POLICY_AXIS in axes else next(iter(axes))
     return {name: axes[name][0]}

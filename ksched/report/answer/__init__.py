@@ -6,6 +6,7 @@
 - ``columns.py``: the metric of the headline.
 - ``guardrails.py``: the rows of the summary table, and the regressions among them.
 - ``differences.py``: a policy against the baseline or a rival, and the bound and the record beside them.
+- ``grid_estimates.py``: the one difference over all workloads, and the policies that lead.
 - ``crossings.py``: where a swept policy crosses the baseline.
 - ``assumptions.py``: what the runs took for granted.
 - ``leaders.py``: which policies may win, and their ranks over many workloads.

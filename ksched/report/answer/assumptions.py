@@ -57,7 +57,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
     if topic is SNAPSHOT or (topic is TRAFFIC and not comparison.timed):
         assumptions = _about_snapshot(comparison, assumptions)
     runs = [own[0] for by_policy in comparison.runs.values() for own in list(by_policy.values())[:1]]
-    if not runs or comparison.metrics[column.metric].topic not in ("placement", "cost"):
+    if not runs or comparison.metrics[column.metric].topic not in ("placement", "preferences", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
 

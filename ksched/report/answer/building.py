@@ -11,6 +11,7 @@ from ksched.common import features
 from ksched.question import FILL, WAITS, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs, rule_conflict
+from ksched.report.analysis.panel import stored_ranking
 from ksched.report.analysis.risks import Harm, risk_metrics
 from ksched.report.analysis.work import COUNTS_OF_JOBS, harmed_services
 from ksched.report.answer.assumptions import assumptions_of
@@ -21,12 +22,12 @@ from ksched.report.answer.columns import (
 )
 from ksched.report.answer.crossings import curves_of
 from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
+from ksched.report.answer.grid_estimates import GridEstimates
 from ksched.report.answer.guardrails import largest_gain, regressions, summary_rows, trade_off_metrics
 from ksched.report.answer.leaders import (
     focused_policies,
     gains,
     gaps_beside,
-    leading_by_rank,
     overtakers,
     standings,
 )
@@ -35,6 +36,7 @@ from ksched.report.answer.record import (
     Bar,
     Difference,
     Finding,
+    GridResult,
     MetricColumn,
     Obstacle,
     Significance,
@@ -70,6 +72,10 @@ def build_answer(comparison: Comparison) -> Answer:
 
     subjects = [finding.result.policy for finding in findings]
     rows = tuple(summary_rows(comparison, column))
+    estimates = GridEstimates(comparison, column)
+    is_grid = bool(findings) and len(comparison.workloads) > 1
+    members = _panel_members(comparison, column)
+    shown_members = estimates.best_first([policy for policy in comparison.policies if policy in members])
     return Answer(
         column,
         comparison.baseline,
@@ -81,7 +87,7 @@ def build_answer(comparison: Comparison) -> Answer:
         details=details,
         bars=tuple(_bars(comparison, column)),
         refusals=comparison.refusals,
-        leading=leading_by_rank(comparison, column) if findings else (),
+        leading=estimates.leading() if is_grid else (),
         assumptions=assumptions_of(comparison, column, findings),
         compared=() if POLICY_AXIS in comparison.compared else comparison.compared,
         columns=rows,
@@ -89,7 +95,52 @@ def build_answer(comparison: Comparison) -> Answer:
         service_columns=rows if _is_about_services(comparison, findings) else (),
         curves=curves_of(comparison, column, subjects) if subjects else (),
         missing_inputs=tuple(missing_inputs(comparison)),
+        grid_results=tuple(_grid_results(comparison, estimates, findings, studied)) if is_grid else (),
+        workload_noun="workload"
+        if len(comparison.results.axes.get("trace", ())) == len(comparison.workloads)
+        else "setting",
+        best_built_in=next((policy for policy in shown_members if not estimates.is_barred(policy)), ""),
+        panel_size=len(members),
     )
+
+
+def _panel_members(comparison: Comparison, column: MetricColumn) -> list[str]:
+    """List the built-in policies that have a value in the panel, unless that ranked them in another metric."""
+    ranking = stored_ranking(comparison.results)
+    if ranking is None or ranking.metric != column.metric:
+        return []
+    return [one.policy for one in ranking.standings if one.part == column.part and one.value is not None]
+
+
+def _grid_results(
+    comparison: Comparison, estimates: GridEstimates, findings: Sequence[Finding], studied: Sequence[str]
+) -> Iterator[GridResult]:
+    """Compare each policy of the summary with the baseline, and one under study with the best of the others too."""
+    baseline = comparison.baseline
+    rivals = estimates.best_first([name for name in comparison.policies[1:] if name not in studied])
+    for policy in dict.fromkeys(finding.result.policy for finding in findings):
+        own = [finding for finding in findings if finding.result.policy == policy]
+        # The best of several policies or variants has had several chances.
+        variants = [policy] if studied and own[0].chosen_from == 1 else studied or comparison.policies[1:]
+        tests = max(1, *(finding.result.evidence.tests for finding in own))
+        result = estimates.result((policy, baseline), [(variant, baseline) for variant in variants], tests)
+        if result is None:
+            continue
+        results = [_without_winner(result) if any(finding.opposite for finding in own) else result]
+        if studied and rivals and result.difference.metric.better != "none":
+            pairs = [(variant, rival) for variant in variants for rival in rivals]
+            results += filter(None, [estimates.result((policy, rivals[0]), pairs, tests)])
+            is_stronger = estimates.gain(rivals[0]) > 0 and not estimates.is_barred(rivals[0])
+            if is_stronger and not result.difference.is_worse:
+                results.reverse()
+        yield from results
+
+
+def _without_winner(result: GridResult) -> GridResult:
+    """Withdraw a verdict on the capacity in one resource, since only prices can weigh it against another."""
+    reason = "another resource changes the other way"
+    evidence = replace(result.difference.evidence, significance=Significance.CONTRADICTED, reason=reason)
+    return result._replace(difference=replace(result.difference, verdict="undecided", evidence=evidence))
 
 
 def _is_about_services(comparison: Comparison, findings: Sequence[Finding]) -> bool:
@@ -199,7 +250,17 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
         harms=_harms(comparison, result),
         measured_risks=_measured_risks(comparison, result),
         patches=next(filter(None, (module.patches(comparison, result) for module in features.advisers())), None),
+        is_rival_stronger=is_study and rival is not None and _is_stronger(comparison, rival.other, result),
     )
+
+
+def _is_stronger(comparison: Comparison, rival: str, result: Difference) -> bool:
+    """Return whether a rival may win, and beats the baseline, on which the policy under study gains."""
+    if result.is_worse or result.is_zero or not result.is_comparable:
+        return False
+    if gaps_beside(comparison, rival, result.workload, result.column):
+        return False
+    return gains(comparison, result.workload, result.column)[rival] > 0
 
 
 def _measured_risks(comparison: Comparison, result: Difference) -> tuple[str, ...]:
@@ -234,6 +295,8 @@ def _opposite(comparison: Comparison, result: Difference) -> Difference | None:
 
 def _against_rival(comparison: Comparison, result: Difference, is_study: bool) -> Difference | None:
     """Compare a policy with the best of those that are neither under study nor the baseline."""
+    if result.metric.better == "none":  # no rival is the best
+        return None
     studied = focused_policies(comparison) if is_study else [result.policy]
     rivals = [name for name in standings(comparison, result.workload, result.column) if name not in studied]
     rivals = [name for name in rivals if not lacks_input(comparison, name, result.workload)]

@@ -14,6 +14,7 @@ from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_b
 from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.reasons import NO_INTERVAL, Reason
 from ksched.report.analysis.risks import Risk
+from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
@@ -85,7 +86,11 @@ def is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
     """Return whether a row has only the pods, jobs and replicates with a value under both policies."""
     key = (row["workload"], row["metric"], row["part"])
     sides = ((row["policy"], row["value"]), (comparison.baseline, row["baseline"]))
-    return not all(math.isclose(comparison.mean(policy, *key), value, abs_tol=1e-9) for policy, value in sides)
+    for policy, value in sides:
+        own = comparison.mean(policy, *key)
+        if not (math.isclose(own, value, abs_tol=1e-9) or is_tie(comparison.metrics[row["metric"]], own, value)):
+            return True
+    return False
 
 
 def differs_visibly(comparison: Comparison, workload: str, column: MetricColumn) -> bool:
@@ -149,7 +154,7 @@ def from_rival(
     untested = Evidence(Significance.UNTESTED)
     difference = replace(own, other=rival.policy, other_value=rival.value, is_comparable=True, overall=None)
     difference = replace(difference, verdict="undecided", evidence=untested)
-    if not gap:
+    if not gap or is_tie(own.metric, rival.value + gap, rival.value):
         return replace(difference, verdict="equal", evidence=Evidence(Significance.EQUAL))
     has_direction = own.metric.better != "none"
     is_ahead = (gap < 0) == (own.metric.better == "lower")

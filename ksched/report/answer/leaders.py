@@ -6,7 +6,6 @@ import math
 from collections import Counter
 from collections.abc import Iterable
 
-from ksched.common.significance import SIGNIFICANT
 from ksched.question import IDLE
 from ksched.report import statistics
 from ksched.report.analysis.comparison import Comparison
@@ -45,8 +44,13 @@ def gains(comparison: Comparison, workload: str, column: MetricColumn) -> dict[s
 
 
 def standings(comparison: Comparison, workload: str, column: MetricColumn) -> list[str]:
-    """Order the policies other than the baseline, the best first. Those that may not win come last."""
+    """Order the policies other than the baseline, the best first. Those that may not win come last.
+
+    A metric without a direction ranks nothing, so its policies keep their order.
+    """
     gain = gains(comparison, workload, column)
+    if comparison.metrics[column.metric].better == "none":
+        return list(gain)
     return sorted(gain, key=lambda policy: (bool(gaps_beside(comparison, policy, workload, column)), -gain[policy]))
 
 
@@ -79,21 +83,6 @@ def mostly_did_less(comparison: Comparison, policy: str) -> bool:
         count > sum(policy in comparison.shortfalls(other, w) for w in comparison.workloads)
         for other, count in behind.items()
     )
-
-
-def leading_by_rank(comparison: Comparison, column: MetricColumn) -> tuple[str, ...]:
-    """List the policies whose mean rank is not significantly behind the first; none if the ranks show nothing."""
-    found = ranks(comparison, column)
-    if found is None or not found.p_f < SIGNIFICANT:
-        return ()
-    first = found.policies[0]
-    if mostly_did_less(comparison, first):
-        return ()
-    if any(overtakers(comparison, workload, column, first, found.policies) for workload in comparison.workloads):
-        return ()
-    last_rank = found.ranks[0] + found.critical_difference
-    level = [policy for policy, rank in zip(found.policies, found.ranks, strict=True) if rank <= last_rank]
-    return tuple(policy for policy in level if not mostly_did_less(comparison, policy))
 
 
 def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankComparison | None:

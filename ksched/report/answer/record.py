@@ -14,6 +14,7 @@ from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.rules import MissingInput
+from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import COUNTED, Metric, without_code
 from ksched.report.page.numbers import FEW, Change, rounds_away
@@ -142,8 +143,8 @@ class Difference:
 
     @property
     def is_zero(self) -> bool:
-        """Whether the values differ by no more than a rounding error."""
-        return math.isclose(self.value, self.other_value, rel_tol=1e-12)
+        """Whether the values differ by no more than a rounding error, or the resolution of the clock."""
+        return is_tie(self.metric, self.value, self.other_value)
 
     @property
     def is_noise(self) -> bool:
@@ -222,6 +223,7 @@ class Finding:
         patches: What its requests alone give, if it rolled out any.
         measured_risks: The risk metrics that have a value. Only these can be said not to have risen.
         gain: The row in which a policy under study gains most, if its result is worse or unchanged.
+        is_rival_stronger: Whether the rival beats the baseline too, so that a gain has to be stated against the rival.
     """
 
     result: Difference
@@ -239,6 +241,7 @@ class Finding:
     patches: Patches | None = None
     measured_risks: tuple[str, ...] = ()
     gain: Difference | None = None
+    is_rival_stronger: bool = False
 
     @property
     def matches_record(self) -> bool:
@@ -254,6 +257,23 @@ class Finding:
             if cost.is_notable:
                 largest.setdefault(cost.metric.name, cost)  # wasted GPU and CPU time are the same work
         return list(largest.values())[:MAX_NAMED_REGRESSIONS]
+
+
+class GridResult(NamedTuple):
+    """A policy against another, over all workloads.
+
+    Attributes:
+        difference: The mean change, and its test. Its ``other_value`` is the mean over the workloads, and its
+            ``value`` differs from that by the mean change, which is geometric for ratios.
+        cells: The difference on each workload.
+        covered: How many of these the mean covers. It leaves out those that have no test, if others have one.
+        replicate_name: What the test is across, such as "draw" or "trace".
+    """
+
+    difference: Difference
+    cells: tuple[Difference, ...]
+    covered: int
+    replicate_name: str
 
 
 class SweepPoint(NamedTuple):
@@ -461,7 +481,7 @@ class Answer:
         obstacle: Why there are no findings, with its ``details``.
         bars: The disqualified policies, which did less work than another or broke a rule.
         refusals: Why a policy placed no pod, by (policy, workload).
-        leading: The policies that lead by their mean rank over many workloads.
+        leading: The best policy over several workloads, and those that are not significantly behind it.
         assumptions: What the runs took for granted.
         compared: The axes whose values are compared, if these are not policies.
         columns: The metrics of the summary table, one for each row. ``key_columns`` is the same.
@@ -469,6 +489,10 @@ class Answer:
         warnings: What may make the result wrong, the most important first. Each has a ``kind`` and a ``text``.
         curves: The sweeps of a decision time, and the other sweeps that cross the baseline.
         missing_inputs: What policies read and the workloads lack. These policies get no verdict.
+        grid_results: With several workloads, each policy of the summary against the baseline and against its best
+            rival. The stronger of the two comes first.
+        workload_noun: What a workload is: a "workload" if only the traces differ, and otherwise a "setting".
+        best_built_in: The strongest policy shown of the ``panel_size`` built-in ones that were replayed, if any.
 
     Examples:
         >>> results = ksched.open_results("results/example")
@@ -497,6 +521,10 @@ class Answer:
     warnings: tuple[WarningRecord, ...] = ()
     curves: tuple[Curve, ...] = ()
     missing_inputs: tuple[MissingInput, ...] = ()
+    grid_results: tuple[GridResult, ...] = ()
+    workload_noun: str = "workload"
+    best_built_in: str = ""
+    panel_size: int = 0
 
     @property
     def policies(self) -> list[str]:

@@ -6,7 +6,6 @@ These functions see only the :class:`Answer`. None of them claims more than its 
 from __future__ import annotations
 
 import math
-import statistics
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -23,6 +22,7 @@ from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.rules import INPUT_ADVICE, Violation
 from ksched.report.analysis.work import Shortfall
+from ksched.report.answer.differences import VERDICTS
 from ksched.report.answer.record import (
     MAX_NAMED_REGRESSIONS,
     Answer,
@@ -30,6 +30,7 @@ from ksched.report.answer.record import (
     Curve,
     Difference,
     Finding,
+    GridResult,
     Obstacle,
     Rollout,
     Significance,
@@ -140,9 +141,9 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
         others += _beside_others(answer, _findings_of(answer, policy))
     others += _curves([curve for curve in answer.curves if not curve.is_decision_time])
     if len(answer.leading) == 1:
-        others.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
+        others.append(f"{answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
-        others.append(f"By mean rank, {listed(answer.leading)} lead; their differences are not significant.")
+        others.append(f"{listed(answer.leading)} lead; none is significantly behind {answer.leading[0]}.")
     return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits(answer))))
 
 
@@ -200,13 +201,16 @@ def _words(sentences: Sequence[Sentence]) -> int:
 
 def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> list[Sentence]:
     result = finding.result
-    sentences: list[Sentence] = [f"{_qualified_result(result)}."]
+    sentences: list[Sentence] = [*_against_stronger(answer, finding), f"{_qualified_result(answer, result)}."]
     # An exceeded limit opens the answer, and has said why there is no winner.
     if result.is_comparable or not _exceeded_limit(answer, result.policy):
         sentences += _evidence(result, answer.replicate_name)
     if finding.is_offset:
         name = result.metric.noun(result.part)
-        sentences = [f"No winner in {name}: the jobs that are not measured offset the lead.", f"{_result(result)}."]
+        sentences = [
+            f"No winner in {name}: the jobs that are not measured offset the lead.",
+            f"{_result(answer, result)}.",
+        ]
     elif finding.opposite:
         sentences = [
             Advised(_disagreement(result, finding.opposite), "to decide, give the pools prices with `--price`")
@@ -269,32 +273,68 @@ def _in_brief(answer: Answer, finding: Finding, with_values: bool) -> list[Sente
     # Why there is no winner takes more than a clause.
     if finding.is_offset or finding.opposite or result.overall or not result.is_comparable:
         return _on_one_workload(answer, finding, with_values)
-    text = _qualified_result(result)
+    text = _qualified_result(answer, result)
     if caveat(result) and not _failed_test(result):
         text += f": {caveat(result)}"
     if finding.named_costs:
         text += f"; it has {costs_text(finding.named_costs, with_values=with_values)}"
     if finding.gain:
         text += f"; its largest gain is {costs_text([finding.gain], with_values=with_values)}"
-    return [f"{text}.", *_details(answer, finding, [*_money(finding), *_risk(answer, finding)])]
+    details = _details(answer, finding, [*_money(finding), *_risk(answer, finding)])
+    return [*_against_stronger(answer, finding), f"{text}.", *details]
+
+
+def _leads_with_rival(finding: Finding) -> bool:
+    """Return whether a gain on the baseline is stated, and a rival is stronger than that."""
+    return finding.is_rival_stronger and not (finding.is_offset or finding.opposite)
+
+
+def _against_stronger(answer: Answer, finding: Finding) -> list[str]:
+    """Begin with the strongest policy shown, since a gain on a weaker baseline would flatter."""
+    rival = finding.rival
+    if rival is None or not _leads_with_rival(finding):
+        return []
+    text = _qualified_result(answer, rival)
+    if not rival.is_comparable:
+        text = f"No winner: {text}, but the two are incomparable"
+    elif caveat(rival) and not _failed_test(rival) and caveat(finding.result) == "":
+        text += f": {caveat(rival)}"
+    return [f"{text}."]
+
+
+def _opponent(answer: Answer, name: str, following: str = "") -> str:
+    """Name the other side of a difference. ``following`` is the text in brackets after its name."""
+    text = f"{name} ({following})" if following else name
+    if name == answer.best_built_in and answer.panel_size > 1:
+        return f"{text}, the best of {answer.panel_size} built-in policies"
+    return text
 
 
 def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
     """Set one policy against its rivals and the record."""
     first = findings[0]
     is_only = len(answer.policies) == 1
+    costs = [cost for finding in findings for cost in finding.rival_costs]
     if len(answer.workloads) == 1:
-        if first.rival and not first.opposite:
-            yield f"{_rival(first.rival, is_only)}{_with_costs(first.rival_costs[:MAX_NAMED_REGRESSIONS])}."
+        if first.rival and _leads_with_rival(first):
+            if costs:
+                subject = "it" if is_only else first.result.policy
+                yield f"Against {first.rival.other}, {subject} has {costs_text(costs[:MAX_NAMED_REGRESSIONS])}."
+        elif first.rival and not (first.opposite or _is_outclassed(answer, first.rival)):
+            yield f"{_rival(answer, first.rival, is_only)}{_with_costs(costs[:MAX_NAMED_REGRESSIONS])}."
         yield from _today(answer, first)
         return
-    opening = "Against" if is_only else f"{first.result.policy} against"
-    rivals = [finding.rival for finding in findings if finding.rival]
-    for name in dict.fromkeys(rival.other for rival in rivals):
-        text = f"{opening} {name}: {_outcomes(answer, [rival for rival in rivals if rival.other == name])}"
-        if costs := [cost for finding in findings for cost in finding.rival_costs if cost.other == name]:
-            text += f"; with {_counted_costs(answer, costs)}"
-        yield f"{text}."
+    for result in _grid_results_of(answer, first.result.policy)[1:]:
+        if result.difference.other != answer.baseline and not _is_outclassed(answer, result.difference):
+            yield f"{_in_grid_briefly(answer, result)}."
+    for name in dict.fromkeys(cost.other for cost in costs):
+        subject = "it" if is_only else first.result.policy
+        yield f"Against {name}, {subject} has {_counted_costs(answer, [one for one in costs if one.other == name])}."
+
+
+def _is_outclassed(answer: Answer, rival: Difference) -> bool:
+    """Return whether a lead over a rival says nothing, since the panel has shown the baseline to be stronger."""
+    return answer.best_built_in == answer.baseline and not rival.is_worse
 
 
 def _whole_bills(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
@@ -337,20 +377,25 @@ def _failed_test(result: Difference) -> bool:
     return significance in (Significance.CONTRADICTED, Significance.FEW)
 
 
-def _qualified_result(result: Difference) -> str:
+def _qualified_result(answer: Answer, result: Difference, scope: str = "") -> str:
     """State a result. One that is not significant says so before its size can impress a reader."""
     if _failed_test(result):
-        return f"{capitalised(caveat(result))}: {_result(result)}"
-    return _result(result)
+        return f"{capitalised(caveat(result))}: {scope}{_result(answer, result)}"
+    return capitalised(scope) + _result(answer, result)
 
 
-def _result(result: Difference) -> str:
+def _result(answer: Answer, result: Difference) -> str:
+    """State a difference with its two values. A mean over several workloads has none."""
+    has_values = bool(result.workload)
     if result.is_zero:
         value = pair_scale(result.unit, result.value, result.value).value(result.value)
-        return f"{result.policy} has the same {result.metric.noun(result.part)} as {result.other} ({value})"
+        other = _opponent(answer, result.other, value if has_values else "")
+        return f"{result.policy} has the same {result.metric.noun(result.part)} as {other}"
     if result.verdict in ("better", "worse"):
-        return f"{result.policy} is {result.verdict} than {result.other}: {clause(result)} ({_values(result)})"
-    return f"{result.policy} has {clause(result)} than {result.other} ({_values(result)})"
+        values = f" ({_values(result)})" if has_values else ""
+        return f"{result.policy} is {result.verdict} than {_opponent(answer, result.other)}: {clause(result)}{values}"
+    other = _opponent(answer, result.other, _values(result) if has_values else "")
+    return f"{result.policy} has {clause(result)} than {other}"
 
 
 def clause(difference: Difference) -> str:
@@ -493,8 +538,8 @@ def _change(difference: Difference, change: Change) -> str:
     return change_text(change, pair_scale(difference.unit, difference.value, difference.other_value))
 
 
-def _rival(rival: Difference, is_only: bool) -> str:
-    opening = f"Against {rival.other} ({_value_texts(rival)[1]})"
+def _rival(answer: Answer, rival: Difference, is_only: bool) -> str:
+    opening = f"Against {_opponent(answer, rival.other, _value_texts(rival)[1])}"
     subject = "it" if is_only else rival.policy
     if rival.verdict == "equal":
         return f"{opening}, {subject} is equal"
@@ -578,11 +623,9 @@ def _point_caveats(curve: Curve) -> Iterator[str]:
 
 def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
     first = findings[0].result
-    results = [replace(one.result, verdict=_DISAGREE) if one.opposite else one.result for one in findings]
-    # A curve through all workloads says more than their count and median.
+    # A curve through all workloads says more than their mean.
     if not _has_whole_curve(answer, first.policy) or any(finding.opposite for finding in findings):
-        outcomes = _outcomes(answer, results)
-        yield f"{first.policy} against {first.other} in {first.metric.noun(first.part)}: {outcomes}."
+        yield from _grid_lead(answer, findings)
     if costs := [cost for finding in findings for cost in finding.costs if cost.is_notable]:
         opening = "Trade-off" if len(answer.policies) == 1 else f"Trade-off of {first.policy}"
         yield f"{opening}: {_counted_costs(answer, costs)}."
@@ -593,25 +636,99 @@ def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str
         yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
 
 
+def _grid_results_of(answer: Answer, policy: str) -> list[GridResult]:
+    return [result for result in answer.grid_results if result.difference.policy == policy]
+
+
+def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
+    """State the overall estimate against the strongest policy, then its cells, and then that against the baseline."""
+    results = _grid_results_of(answer, findings[0].result.policy)
+    if not results:
+        return
+    strongest, *others = results
+    overall = strongest.difference
+    scope = f"over all {len(answer.workloads)} {answer.workload_noun}s, "
+    if strongest.covered < len(answer.workloads):
+        scope = f"over the {strongest.covered} of {len(answer.workloads)} {answer.workload_noun}s that have a test, "
+    elif len(answer.workloads) == 2:
+        scope = f"over both {answer.workload_noun}s, "
+    yield f"{_qualified_result(answer, overall, scope)}."
+    yield from _evidence(overall, strongest.replicate_name)
+
+    cells = list(strongest.cells)
+    if overall.other == answer.baseline:
+        disputed = {finding.result.workload for finding in findings if finding.opposite}
+        cells = [replace(cell, verdict=_DISAGREE) if cell.workload in disputed else cell for cell in cells]
+    if len(cells) <= _MOST_NAMED and overall.verdict != "equal":
+        yield f"By {answer.workload_noun}: {_outcomes(answer, cells)}."
+    elif overall.verdict != "equal":
+        yield from _range(answer, overall, cells)
+    for result in others:
+        if result.difference.other == answer.baseline:
+            yield f"{_in_grid_briefly(answer, result)}."
+
+
+def _in_grid_briefly(answer: Answer, result: GridResult) -> str:
+    overall = result.difference
+    text = _qualified_result(answer, overall, "overall, ")
+    if not overall.is_comparable:
+        return f"{text}, but the two are incomparable"
+    if overall.evidence.typical is not None:
+        text += f" (95% CI: {_interval(overall.evidence.typical, overall.unit)})"
+    if losses := [cell for cell in result.cells if cell.verdict == "worse" and not overall.is_worse]:
+        text += f"; it is worse on {_with_changes(answer, losses)}"
+    return text
+
+
+def _range(answer: Answer, overall: Difference, cells: Sequence[Difference]) -> Iterator[str]:
+    """Give the extremes over many cells, and name those on the other side of the policy that it is compared with."""
+    changes = [cell.change for cell in cells if not cell.is_zero]
+    if not all(change.is_relative for change in changes):  # a change from zero has no ratio
+        changes = [Change(cell.value - cell.other_value) for cell in cells if not cell.is_zero]
+    sizes = [change.size for change in changes] + [0.0] * (len(cells) - len(changes))
+    extremes = Change(math.nan, min(sizes), max(sizes), any(change.is_relative for change in changes))
+    yield f"The change ranges from {_interval(extremes, overall.unit)}."
+
+    is_higher = overall.value > overall.other_value
+    opposite = [cell for cell in cells if not cell.is_zero and (cell.value > cell.other_value) != is_higher]
+    for verdict in VERDICTS:
+        # Where the mean has no verdict, a cell that is worse is news on either side of it.
+        news = cells if verdict == "worse" and overall.verdict != "worse" else opposite
+        if named := [cell for cell in news if cell.verdict == verdict]:
+            yield f"Tested alone, it is significantly {verdict} on {_with_changes(answer, named)}."
+    if crossed := [cell for cell in opposite if cell.verdict not in VERDICTS]:
+        yield f"It crosses {overall.other} on {_with_changes(answer, crossed)}, without a verdict."
+    if disputed := [cell.workload for cell in cells if cell.verdict == _DISAGREE]:
+        yield f"There is {_DISAGREE} on {_places(answer, disputed)}."
+
+
+def _with_changes(answer: Answer, cells: Sequence[Difference]) -> str:
+    """Name the workloads with the largest changes, and count the others."""
+    largest_first = sorted(cells, key=lambda cell: -abs(cell.change.size))
+    texts = [f"{answer.workloads[cell.workload]} ({_change(cell, cell.change)})" for cell in largest_first]
+    if len(texts) > _MOST_NAMED + 1:
+        texts[_MOST_NAMED:] = [f"{len(texts) - _MOST_NAMED} more"]
+    return listed(texts)
+
+
 def _counted_costs(answer: Answer, costs: Sequence[Difference]) -> str:
     """Name the metrics with the largest regressions, and count the workloads on which each is worse."""
     largest_first = sorted(costs, key=lambda cost: -cost.share)
     counts = Counter(_direction(cost.overall or cost) for cost in largest_first)
     named = list(counts)[:MAX_NAMED_REGRESSIONS]
-    return listed([f"{name} on {counts[name]} of {len(answer.workloads)} workloads" for name in named])
+    return listed([f"{name} on {counts[name]} of {len(answer.workloads)} {answer.workload_noun}s" for name in named])
 
 
 def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
-    """Group workloads by their verdict. A few are named with their changes, and many are counted."""
+    """Group a few workloads by their verdict, and name them with their changes."""
     groups: dict[str, list[Difference]] = {}
     for difference in differences:
         has_verdict = difference.verdict not in ("undecided", "untested", "exploratory")
         groups.setdefault(difference.verdict if has_verdict else "no verdict", []).append(difference)
     parts = []
     for outcome, group in groups.items():
-        if len(group) > _MOST_NAMED or outcome == "equal":
+        if outcome == "equal":
             places = _places(answer, [one.workload for one in group])
-            places += "" if outcome == "equal" else _median(group)
         else:
             places = listed([f"{answer.workloads[one.workload]} ({_change(one, one.change)})" for one in group])
         caveats = {caveat(one) for one in group}
@@ -620,18 +737,9 @@ def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
     return "; ".join(parts)
 
 
-def _median(differences: Sequence[Difference]) -> str:
-    if len({one.change.is_relative for one in differences}) > 1:
-        return ""
-    middle = sorted(differences, key=lambda one: one.change.size)[len(differences) // 2]
-    # No workload's interval is that of the median.
-    median = Change(statistics.median(one.change.size for one in differences), is_relative=middle.change.is_relative)
-    return f" (median {_change(middle, median)})"
-
-
 def _places(answer: Answer, workloads: Sequence[str]) -> str:
     if len(workloads) > _MOST_NAMED:
-        return f"{len(workloads)} of {len(answer.workloads)} workloads"
+        return f"{len(workloads)} of {len(answer.workloads)} {answer.workload_noun}s"
     return listed([answer.workloads[workload] for workload in workloads])
 
 

@@ -114,7 +114,7 @@ def _mean_amount(run: RunTables, intervals: Arrays, amounts: Ints) -> float:
     unit="%",
     better="higher",
     is_plural=True,
-    topic="placement",
+    topic="preferences",
     tested_by="separate_periods",
     needs=(_PREFERRED_AFFINITY,),
 )
@@ -138,7 +138,7 @@ def preferences_met(run: RunTables) -> float:
     unit="%",
     better="lower",
     is_plural=True,
-    topic="placement",
+    topic="preferences",
     tested_by="separate_periods",
     needs=(_SOFT_TAINTS,),
 )

@@ -222,8 +222,8 @@ def metric(
         covers: What the value describes: "jobs", or the state of the cluster as a mean or peak over the "run" or over
             the time of "arrivals", or as a "total" over the run. A policy cannot win the last three by idling.
         term: Its name in a sentence, in which ``{part}`` stands for the part. By default it is made from the title.
-        topic: The metric's category, which selects the baseline, the rival and the main figure: "waits",
-            "fill", "placement", "cost", "snapshot", "overload" or "other".
+        topic: The metric's category, which selects the baseline, the usual rival and the main figure: "waits",
+            "fill", "placement" (nodes in use), "preferences", "cost", "snapshot", "overload" or "other".
         tested_by: The replicates that test it on a recorded trace. Choose "periods" or "separate_periods" only if
             their false positive rate has been measured for it.
         is_plural: Whether a share is of countable things, so that a policy has "fewer" of them.

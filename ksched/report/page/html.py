@@ -34,6 +34,7 @@ from ksched.report.page.overview import (
     scope,
     table_notes,
 )
+from ksched.report.page.panel_table import panel_table
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.summary_table import summary_table
 from ksched.report.page.tables import (
@@ -102,6 +103,7 @@ def render(
         policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MOST_CARDS + 1]],
         unlisted=max(0, len(comparison.policies) - 1 - MOST_CARDS),
         matrices=_matrices(comparison, others),
+        panel=panel_table(comparison),
         notes=table_notes(comparison, [*main, *others]),
         described=describe_workloads(comparison),
         job_counts=job_counts(comparison),

@@ -59,7 +59,7 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     found += of_kind("no-values", _without_values(comparison))
     found += of_kind("new-question", _new_question(comparison))
     found += [*effect_warnings(results, _chosen_variants(comparison, answer)), *preference_warnings(results)]
-    if comparison.metrics[answer.column.metric].topic == "placement":
+    if comparison.metrics[answer.column.metric].topic in ("placement", "preferences"):
         found += of_kind("unscored-placement", unscored_placements(results, comparison.baseline), Rank.DECISIVE)
     found += _of_imports(comparison, select)
     found += of_kind("unequal-rules", rule_warnings(comparison), Rank.DECISIVE)

@@ -16,7 +16,7 @@ from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_v
 from ksched.report.answer.columns import answer_column
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import Difference, MetricColumn
-from ksched.report.answer.sentences import _median, clause
+from ksched.report.answer.sentences import clause
 from ksched.report.page import validity
 from ksched.report.page.numbers import Change, change, range_text, scale
 from ksched.report.page.tables import metric_cell
@@ -64,7 +64,7 @@ CHANGES = [
     ("80% lower", "−80.0%", fact(*WAIT, 2, 10, NAN, NAN, "undecided", typical=-95)),
     ("1.1% higher", "+1.07% [+0.00003, +5.91]", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
     ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
-    ("under 0.01%", "0.0%", fact(*SPAN, 100 + 1e-8, 100, NAN, NAN, "untested", n=1)),
+    ("the same", "0.0%", fact(*SPAN, 100 + 1e-8, 100, NAN, NAN, "untested", n=1)),
 ]
 
 
@@ -416,14 +416,3 @@ def test_reasons_are_averaged_over_all_runs_of_a_policy(found: Comparison) -> No
 @pytest.mark.parametrize(("low", "text"), [(-54.2, "54%"), (-55.2, "54 to 55%")])
 def test_an_interval_whose_ends_round_alike_is_one_number(low, text):
     assert range_text(Change(-54, low, -53.9, is_relative=True), "nodes", signed=False) == text
-
-
-@pytest.mark.parametrize(("sizes", "median"), [((-90, -8, -80, -20), "−50.0%"), ((5, -90, -8, -80, -20), "−20.0%")])
-def test_the_median_of_an_even_number_of_workloads_lies_between_two(sizes, median):
-    differences = [
-        SimpleNamespace(
-            change=Change(size, is_relative=True), unit="s", value=100 + size, other_value=100, is_negligible=False
-        )
-        for size in sizes
-    ]
-    assert _median(differences) == f" (median {median})"

@@ -113,8 +113,8 @@ def test_a_cheap_variant_that_did_less_work_is_not_chosen_and_dominates_nothing(
 def test_a_lead_over_a_rival_names_its_cost():
     nodes = {"base": 2 * BASE, "rival": 1.2 * BASE, "mover": BASE}
     words = headline(compared(nodes, {"lost_pods": [0, 10, 108]}, focus=["mover"]).answer)
-    assert "is better" in words.others and "(108 against 10)" in words.others
-    assert len(words.lead.split(". ")) == 3
+    assert words.lead.startswith("mover is better than rival") and "(108 against 10)" in words.others
+    assert len(words.lead.split(". ")) == 4
 
 
 def test_several_policies_under_study_get_a_sentence_each():

@@ -6,6 +6,7 @@ Each module has the steps of one topic. A step is given what it needs, and retur
 - ``setting.py``: the cluster and the replay.
 - ``policies.py``: the baseline and the rivals.
 - ``node_order.py``: a warning about first fit.
+- ``panel.py``: the built-in policies from which a rival is chosen.
 - ``replicates.py``: what a verdict is tested on.
 """
 
@@ -44,6 +45,7 @@ class Study(NamedTuple):
         sizers: The labels of the policies under study that set requests.
         unused_rollout: How it would roll out requests, if a policy set any; None if it does so already, or cannot.
         without_baseline: The policies under study that got the scores of the user's baseline, as they were given.
+        panel: The built-in policies among which a first replay finds the strongest, by label.
     """
 
     experiment: Experiment
@@ -56,6 +58,7 @@ class Study(NamedTuple):
     sizers: tuple[str, ...]
     unused_rollout: dict[str, str] | None
     without_baseline: policies.Fragments
+    panel: policies.Fragments
 
 
 def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
@@ -79,7 +82,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         draft.apply(setting.choose_replay(request, asked, trace))
 
     baseline = Baseline("", {}, {}, {}, {})
-    rivals = policies.Rivals({}, (), [])
+    rivals = policies.Rivals({}, (), {}, [])
     without_baseline: policies.Fragments = {}
     if request.compares_policies:
         baseline, choices = policies.choose_baseline(request, facts, asked)
@@ -87,7 +90,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         listed = draft.policies
         if not request.baseline:
             listed = {baseline.label: baseline.keys, **listed}
-            request = request.with_baseline(baseline.label)
+            request = request.with_roles(baseline.label)
         elif baseline.scores:
             without_baseline = {label: listed[label] for label, one in request.studied.items() if one.lacks_scores}
         rivals = policies.choose_rivals(request, facts, asked.question, baseline, scaler)
@@ -122,4 +125,5 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         sizers=tuple(label for label, policy in request.studied.items() if policy.sizing),
         unused_rollout=None if request.rolls_out_requests else request.usual_rollout,
         without_baseline=without_baseline,
+        panel=rivals.panel,
     )

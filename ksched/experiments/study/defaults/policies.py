@@ -1,7 +1,4 @@
-"""A study's baseline and rivals.
-
-Each rival is the best of its kind in a measurement, which docs/guides/public-traces.md lists.
-"""
+"""The role of each policy in a study: its baseline, those under study, and their rivals."""
 
 from __future__ import annotations
 
@@ -9,6 +6,7 @@ from typing import Any, NamedTuple
 
 from ksched.common.nouns import rounded
 from ksched.common.warning_record import WarningRecord
+from ksched.experiments.study.defaults.panel import PACKING, Kind, Panel, panel_of
 from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
 from ksched.experiments.study.defaults.setting import choose_estimates, measures_a_saving
 from ksched.experiments.study.draft import Explained, Setting, Step
@@ -16,23 +14,26 @@ from ksched.experiments.study.facts import Fact, Facts, Moves, RecordMatch
 from ksched.experiments.study.flags import advice, unused_label
 from ksched.experiments.study.policy_traits import (
     Baseline,
-    PolicyTraits,
     orders_jobs,
     preference_scores,
     with_preferences,
 )
 from ksched.experiments.study.request import Request
 from ksched.framework.protocols import REQUESTS
-from ksched.question import BY_WATTS, PLACEMENT, Goal, Question
+from ksched.question import PLACEMENT, PREFERENCES, Question
+from ksched.report.analysis.panel import Ranking
 from ksched.report.analysis.recorded import is_clearly_nearer
-from ksched.runs.policies.names import DEFAULT, DIKTYO, SURVEYED_QUEUE_POLICIES, WITH_PREFERENCES, fragment_of_names
-from ksched.traces.usage_windows import has_pod_usage
+from ksched.runs.policies.names import (
+    DEFAULT,
+    DIKTYO,
+    ESTIMATING_POLICIES,
+    SURVEYED_QUEUE_POLICIES,
+    WITH_PREFERENCES,
+    fragment_of_names,
+)
+from ksched.traces.named.named_workloads import is_named_workload
 
-PACKING = PLACEMENT.baseline
 _PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PACKING}}}}
-_ORDERING_RIVALS = {"requested": "shortest-first+Backfill", "run-time": "shortest-oracle+Backfill"}
-"""By the source of the run time estimates."""
-_PREEMPTIVE_RIVAL = "shortest-remaining-time"
 _SIZING_RIVALS = ("VerticalPodAutoscaler", "KRR")
 """The second is for a study that has the first already."""
 _MOVER = "Consolidate"
@@ -47,6 +48,19 @@ Fragments = dict[str, dict[str, Any]]
 """Policies by label."""
 
 
+def with_given_roles(request: Request) -> Request:
+    """Assign the roles that follow from the user's keys. A single policy is under study, and needs a baseline."""
+    if not request.compares_policies:
+        return request
+    given = request.given
+    labels = [label for label in request.policies if label not in (given.rivals or ())]
+    baseline = given.baseline["policy"]
+    is_one_of_several = len(labels) > 1 and baseline not in given.focus
+    if not (request.keys.get("baseline") or is_one_of_several):
+        baseline = ""
+    return request.with_roles(baseline, given.focus or labels)
+
+
 def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Baseline, list[Step]]:
     """Return the policy that the others are compared with."""
     label = request.baseline
@@ -59,7 +73,7 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
         baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler, listed.sizing)
     else:
         name, reason = _usual_baseline(request, facts, asked)
-        if name not in (DEFAULT, asked.question.baseline) or facts.measured.get(Fact.OVERLOAD):
+        if (name == PACKING and not _is_about_packing(request, asked.question)) or facts.measured.get(Fact.OVERLOAD):
             choices.append(f"{reason}, so that is the baseline; {option} sets it")
         label = _listed_as(request, name) or unused_label(name, request.policies)
         choices.append(Setting("baseline", {"policy": label}, reason))
@@ -76,9 +90,9 @@ def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, 
         return DEFAULT, "it has the recorded quotas"
     if _listed_as(request, PACKING) in request.studied:
         return usual
-    if asked.question.baseline == PACKING:
+    if _is_about_packing(request, asked.question):
         # A baseline sets the limits on risks, so one that overloads its nodes would win by that alone.
-        if _replays_usage(request) and facts.get(Fact.OVERLOAD, ""):
+        if request.replays_usage and facts.get(Fact.OVERLOAD, ""):
             return DEFAULT, f"{PACKING} overloads nodes, and {DEFAULT} spreads the pods"
         return PACKING, "the default profile spreads pods, so anything would beat it"
     # After a switch, the record shows the policy under study, and not the scheduler that it replaced.
@@ -98,9 +112,9 @@ def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, 
     return usual
 
 
-def _replays_usage(request: Request) -> bool:
-    has_usage = any(has_pod_usage(given.trace) for given in request.traces) or request.cluster_values("usage")
-    return request.is_timed and bool(has_usage)
+def _is_about_packing(request: Request, question: Question) -> bool:
+    """Return whether the nodes in use are in question. The saving in a running cluster is measured against today."""
+    return question.topic is PLACEMENT and not request.traits.is_running_today
 
 
 def _listed_as(request: Request, name: str) -> str:
@@ -120,142 +134,206 @@ def complete_all(request: Request, baseline: Baseline, fragments: Fragments) -> 
 
 
 class Rivals(NamedTuple):
-    """The policies that a study adds, the labels of those that move pods, and the choices behind them."""
+    """The policies that a study adds, and the choices behind them.
+
+    Attributes:
+        movers: The labels of those that move pods.
+        panel: The built-in policies to replay once, if any. The first sets the rules for the others.
+    """
 
     fragments: Fragments
     movers: tuple[str, ...]
+    panel: Fragments
     choices: list[Step]
 
 
 def choose_rivals(request: Request, facts: Facts, question: Question, baseline: Baseline, scaler: str) -> Rivals:
-    """Return the policies to beat, unless the user listed them."""
-    names, reason = _rival_names(request, facts, question, baseline, scaler)
-    fragments: Fragments = {}
-    movers = []
-    choices: list[Step] = []
-    rivals_by_goal = {name for policy in request.schedulers for name in _rivals_by_goal(policy, question.goal)}
-    for name in names:
-        shown, fragment = _rival(request, baseline, name)
-        if fragment == baseline.keys or fragment in fragments.values():
-            continue
-        label = unused_label(shown, {baseline.label, *request.policies, *fragments})
-        if name == _SIZING_RIVALS[0] and reason and not any(one.replaces_pods for one in request.studied.values()):
-            args: dict[str, Any] = {name: {"mode": "Initial"}}
-            fragment["args"] = fragment.get("args", {}) | args
-            choices.append(Explained(f"axes.policy.{label}.args", args, "the policy under study sizes a pod only once"))
-        if name == BY_WATTS.rival and reason and isinstance(energy := request.keys.get("energy"), dict):
-            args = {name: {"energy": energy}}
-            fragment["args"] = fragment.get("args", {}) | args
-            choices.append(Explained(f"axes.policy.{label}.args", args, "it gets the power model that judges it"))
-        if _MOVER in name.split("+") and request.studied:
-            movers.append(label)
-            if matched := _match_moves(facts, label):
-                fragment["args"] = fragment.get("args", {}) | matched.value
-                choices.append(matched)
-        if reason and not request.is_survey and name in rivals_by_goal:
-            option = advice(request.given, "--rival", "rivals")
-            choices.append(f"the rival is {shown}, which aims at the primary metric; {option} sets another")
-        fragments[label] = fragment
-    if fragments and reason:
-        choices.append(Explained("rivals", list(fragments), reason))
-    return Rivals(fragments, tuple(movers), choices)
-
-
-def _rival_names(
-    request: Request, facts: Facts, question: Question, baseline: Baseline, scaler: str
-) -> tuple[list[str], str]:
-    """Name the rivals to add, with the reason if the user did not name them."""
-    named = request.given.rivals
-    if named is not None:
-        return [name.removesuffix(WITH_PREFERENCES) for name in named if name not in request.policies], ""
+    """Return the default profile and the policies to beat, unless the user listed them."""
+    lineup = _Lineup(request, baseline)
+    if _shows_default(request):
+        lineup.add(DEFAULT)
+    if (named := request.given.rivals) is not None:
+        for name in named:
+            if name not in request.policies:
+                lineup.add(name.removesuffix(WITH_PREFERENCES), is_named=True)
+        return lineup.rivals(facts, {}, "")
     if request.is_search or request.policies.keys() - {baseline.label, *request.studied}:
-        return [], ""
+        return lineup.rivals(facts, {}, "")
 
-    def is_taken(name: str) -> bool:
-        return bool(_listed_as(request, name)) or fragment_of_names(name.split("+")) == baseline.keys
-
+    panel = panel_of(request, facts, question)
+    if question.topic is PREFERENCES:  # programs look up this baseline of earlier releases
+        lineup.add(PACKING)
     if request.is_survey:
-        names = _shipped_policies(request, question)
-        if question.goal is not None:
-            names += filter(None, (question.goal.rival, question.goal.delaying_rival))
-        reason = "no policy is under study, so built-in ones are compared"
-    else:
-        schedulers = [policy for policy in request.schedulers if not policy.only_scales]
-        names = []
-        for policy in schedulers:
-            same_goal = next((name for name in _rivals_by_goal(policy, question.goal) if not is_taken(name)), "")
-            names.append(same_goal or _rival_of(policy, request, facts, question, baseline))
-        if not request.studied:  # the baseline is under study
-            names = [question.goal.rival if question.goal else question.rival]
-        # The usual rival may be the baseline, or under study itself.
-        names = [question.topic.rival if is_taken(name) else name for name in names]
-        # An autoscaler's settings have only today's to beat.
-        by_point = {"consolidation": _CONSOLIDATION_RIVAL, "offeringScore": _BUYING_RIVALS[scaler]}
-        points = {point for policy in request.schedulers for point in policy.points}
-        names += [name for point, name in by_point.items() if point in points]
-        reason = "each is a strong published policy of the same kind"
-    if any(instances != 1 for instances in request.cluster_values("scheduler.instances")):
-        # A shipped order of jobs needs to see all of them, so the run would be refused.
-        names = [name for name in names if not _needs_all_jobs(name)]
-    return [name for name in dict.fromkeys(names) if not is_taken(name)], reason
+        for name in _surveyed_policies(request, question, panel):
+            lineup.add(name)
+        return lineup.rivals(facts, {}, "no policy is under study, so built-in ones are compared")
+
+    usual = _usual_rivals(request, facts, question, lineup, panel, scaler)
+    for name in usual:
+        lineup.add(name)
+    members: Fragments = {}
+    reason = "each is a strong published policy of the same kind"
+    if _measures_panel(request, question):
+        members, ranking = _ranked_panel(request, facts, baseline, panel, usual)
+        if ranking is not None:
+            for label in ranking.winners:
+                lineup.add(label.removesuffix(WITH_PREFERENCES))
+            best = " and ".join(ranking.winners)
+            reason = f"the usual rival, and the best of {len(members)} built-in policies in one replay each: {best}"
+    return lineup.rivals(facts, members, reason)
 
 
-def _needs_all_jobs(rival: str) -> bool:
-    if rival == DIKTYO:  # each scheduler can sort its own queue
+def _shows_default(request: Request) -> bool:
+    """Return whether to add the default profile, which is what a cluster runs today."""
+    if request.is_search or (request.keys.get("baseline") and request.given.rivals is not None):
         return False
-    return any(orders_jobs(part, "rivals") for part in rival.split("+"))
+    for label, policy in request.policies.items():
+        if policy.keys.keys() <= {"autoscaler"} or (label == DEFAULT and not policy.points):
+            return False
+    return True
 
 
-def _shipped_policies(request: Request, question: Question) -> list[str]:
+class _Lineup:
+    """Built-in policies by label, each completed from the baseline. A policy that a study has is not added again."""
+
+    def __init__(self, request: Request, baseline: Baseline) -> None:
+        self._request = request
+        self.baseline = baseline
+        self._movers: list[str] = []
+        self._choices: list[Step] = []
+        self.fragments: Fragments = {}
+
+    def is_taken(self, name: str) -> bool:
+        """Return whether a built-in policy is the baseline, or was listed by the user."""
+        return bool(_listed_as(self._request, name)) or fragment_of_names(name.split("+")) == self.baseline.keys
+
+    def add(self, name: str, *, is_named: bool = False) -> None:
+        """Add a policy. One that the user did not name gets the arguments that make the comparison fair."""
+        request = self._request
+        if not is_named and (self.is_taken(name) or _is_refused(request, name)):
+            return
+        shown, fragment = _completed(request, self.baseline, name)
+        if fragment == self.baseline.keys or fragment in self.fragments.values():
+            return
+        label = unused_label(shown, {self.baseline.label, *request.policies, *self.fragments})
+        self.fragments[label] = fragment
+        if name == _SIZING_RIVALS[0] and not (is_named or any(one.replaces_pods for one in request.studied.values())):
+            args = {name: {"mode": "Initial"}}
+            fragment["args"] = fragment.get("args", {}) | args
+            reason = "the policy under study sizes a pod only once"
+            self._choices.append(Explained(f"axes.policy.{label}.args", args, reason))
+        if _MOVER in name.split("+") and request.studied:
+            self._movers.append(label)
+
+    def rivals(self, facts: Facts, panel: Fragments, reason: str) -> Rivals:
+        """Return the policies that were added, with the ``reason`` if ksched chose them."""
+        for label in self._movers:
+            if matched := _match_moves(facts, label):
+                self.fragments[label]["args"] = self.fragments[label].get("args", {}) | matched.value
+                self._choices.append(matched)
+        if self.fragments and reason:
+            self._choices.append(Explained("rivals", list(self.fragments), reason))
+        return Rivals(self.fragments, tuple(self._movers), panel, self._choices)
+
+
+def _is_refused(request: Request, name: str) -> bool:
+    """Return whether a policy has to see all jobs, which several schedulers do not."""
+    if all(instances == 1 for instances in request.cluster_values("scheduler.instances")):
+        return False
+    return name != DIKTYO and _orders_jobs(name)  # Diktyo sorts each scheduler's own queue
+
+
+def _orders_jobs(name: str) -> bool:
+    return any(orders_jobs(part, "rivals") for part in name.removesuffix(WITH_PREFERENCES).split("+"))
+
+
+def _measures_panel(request: Request, question: Question) -> bool:
+    """Return whether a replay can rank the panel at a small cost."""
+    metric = request.metrics.known.get(question.metric)
+    if metric is None or metric.better == "none":
+        return False
+    if request.workload.has_node_groups or request.sets_requests:
+        return False
+    if request.studied and not request.schedulers:  # only quotas are studied
+        return False
+    return not any(is_named_workload(given.trace) for given in request.traces)
+
+
+def _ranked_panel(
+    request: Request, facts: Facts, baseline: Baseline, panel: Panel, usual: list[str]
+) -> tuple[Fragments, Ranking | None]:
+    """Return the members of a study's panel by label, and their ranking once that has been measured."""
+    orders = [policy for policy in request.schedulers if policy.orders_jobs and request.is_timed]
+    names = panel.names(with_orders=bool(orders))
+    if any(None in given.values("replay.estimates") for given in request.traces):
+        names = [name for name in names if name not in ESTIMATING_POLICIES]  # they would get the true run times
+    lineup = _Lineup(request, baseline)
+    # Of equal members, the first wins, so a tie adds no policy to the study.
+    for name in (DEFAULT, *usual, *names):
+        if _MOVER not in name.split("+"):
+            lineup.add(name)
+    is_built_in = any(fragment_of_names(name.split("+")) == baseline.keys for name in (DEFAULT, *names))
+    first = {baseline.label: baseline.keys} if is_built_in else {}
+
+    ranking: Ranking | None = facts.get(Fact.PANEL, None)
+    if ranking is not None and any(policy.chooses_nodes for policy in orders):
+        lineup.add(_best_order_and_score(ranking, panel, usual[0] if usual else DEFAULT))
+        ranking = facts.get(Fact.JOINED_PANEL, ranking)
+    return first | lineup.fragments, ranking
+
+
+def _best_order_and_score(ranking: Ranking, panel: Panel, otherwise: str) -> str:
+    """Join the best order of a ranking with its best score."""
+    kinds = {member.name: member.kind for member in panel.members}
+    ranked = [label.removesuffix(WITH_PREFERENCES) for label in ranking.best_first()]
+    orders = [name for name in ranked if kinds.get(name) in (Kind.DELAY, Kind.ORDER)]
+    scores = [name for name in ranked if name in kinds and not _orders_jobs(name)]
+    return f"{orders[0]}+{scores[0]}" if orders and scores else otherwise
+
+
+def _usual_rivals(
+    request: Request, facts: Facts, question: Question, lineup: _Lineup, panel: Panel, scaler: str
+) -> list[str]:
+    """Name a rival that sizes pods, orders jobs, places pods or moves them, as each policy under study does."""
+    choices = [] if request.studied else [panel.usual_rivals(orders_jobs=False, chooses_nodes=True)]
+    for policy in request.schedulers:
+        if policy.only_scales:
+            continue
+        is_order = request.is_timed and policy.orders_jobs
+        similar = panel.usual_rivals(orders_jobs=is_order, chooses_nodes=policy.chooses_nodes)
+        if policy.sizing:
+            taken = {name for other in request.policies.values() for name in other.sizing.get(REQUESTS, ())}
+            similar = [*(name for name in _SIZING_RIVALS if name not in taken), panel.usual[Kind.SCORE], panel.of_topic]
+        elif is_order and not question.topic.is_about_times and stops(request, facts).moves:
+            # Two movers without a score both get the baseline's. Otherwise the rival packs, which makes it strong.
+            has_packing = policy.lacks_scores or lineup.baseline.scores == _PACKING_SCORES
+            similar = [_MOVER if has_packing else f"{PACKING}+{_MOVER}", panel.of_topic]
+        choices.append(similar)
+    # The usual rival may be the baseline, or under study itself.
+    names = [next((name for name in similar if not lineup.is_taken(name)), similar[0]) for similar in choices]
+    # An autoscaler's settings have only today's to beat.
+    by_point = {"consolidation": _CONSOLIDATION_RIVAL, "offeringScore": _BUYING_RIVALS[scaler]}
+    points = {point for policy in request.schedulers for point in policy.points}
+    return names + [name for point, name in by_point.items() if point in points]
+
+
+def _surveyed_policies(request: Request, question: Question, panel: Panel) -> list[str]:
     if request.workload.has_node_groups:  # these replays are slow, and a spreading score cannot win
         scores = ["best-fit"]
     elif request.traits.is_running_today:
         scores = [PACKING, "best-fit"]
-    elif question.topic is PLACEMENT:
+    elif question.topic in (PLACEMENT, PREFERENCES):
         scores = ["free-memory", "best-fit", "DotProduct", "L2Norm"]
     else:
         scores = ["free-memory", "best-fit"]
-    names = [DEFAULT, *scores, question.topic.rival, question.rival]
+    names = [*scores, panel.of_topic, panel.usual[Kind.SCORE]]
     if has_queue_policies(request, question):
         estimates, _ = choose_estimates(request)
         names += [name for name, policy in SURVEYED_QUEUE_POLICIES.items() if policy.estimates in (None, estimates)]
-    return names
+    return names + [panel.usual[kind] for kind in (Kind.SPECIALIST, Kind.DELAY) if kind in panel.usual]
 
 
-def _rivals_by_goal(policy: PolicyTraits, goal: Goal | None) -> list[str]:
-    """Name the built-in policies with the same goal, the most similar first."""
-    if goal is None or policy.sizing:
-        return []
-    if not (goal.delaying_rival and policy.orders_jobs):
-        return [goal.rival]
-    if policy.chooses_nodes:
-        return [f"{goal.delaying_rival}+{goal.rival}", goal.rival]
-    return [goal.delaying_rival, goal.rival]
-
-
-def _rival_of(policy: PolicyTraits, request: Request, facts: Facts, question: Question, baseline: Baseline) -> str:
-    """Name a rival that sizes pods, orders jobs, places pods or moves them, as the policy does."""
-    if policy.sizing:
-        taken = {name for other in request.policies.values() for name in other.sizing.get(REQUESTS, ())}
-        return next((name for name in _SIZING_RIVALS if name not in taken), question.rival)
-    if not (request.is_timed and policy.orders_jobs):
-        return question.rival
-    stopped = stops(request, facts)
-    if question.topic.is_about_times:
-        estimates, _ = choose_estimates(request)
-        order = _ORDERING_RIVALS.get(estimates, "ShortestJobFirst+Backfill")
-        if stopped.suspensions:
-            order = _PREEMPTIVE_RIVAL
-        return f"{order}+{question.rival}" if policy.chooses_nodes else order
-    if not stopped.moves:
-        return question.rival
-    # Two movers without a score both get the baseline's. Otherwise the rival packs, which makes it strong.
-    if policy.lacks_scores or baseline.scores == _PACKING_SCORES:
-        return _MOVER
-    return f"{PACKING}+{_MOVER}"
-
-
-def _rival(request: Request, baseline: Baseline, name: str) -> tuple[str, dict[str, Any]]:
+def _completed(request: Request, baseline: Baseline, name: str) -> tuple[str, dict[str, Any]]:
     """Return a rival's name as it is shown, and its completed keys."""
     names = name.split("+")
     fragment = fragment_of_names(names, request.given.folder, request.given.document.where(("rivals",)))
@@ -267,7 +345,8 @@ def _rival(request: Request, baseline: Baseline, name: str) -> tuple[str, dict[s
         if (fair := with_preferences(fragment, preferences)) != fragment:
             name += WITH_PREFERENCES
             fragment = fair
-    keys = {*fragment, REQUESTS} if name.removesuffix(WITH_PREFERENCES) in _SIZING_RIVALS else fragment
+    has_own_requests = name.removesuffix(WITH_PREFERENCES) in (DEFAULT, *_SIZING_RIVALS)
+    keys = {*fragment, REQUESTS} if has_own_requests else fragment
     return name, baseline.complete(fragment, keys, lacks_scores)[0]
 
 

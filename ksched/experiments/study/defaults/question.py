@@ -44,7 +44,7 @@ class Asked(NamedTuple):
 def ask(request: Request, facts: Facts) -> Asked:
     """Return a study's question. A fact is looked up only if the question depends on it, since it costs a replay."""
     asked = _ask_inputs(request, facts) or _ask_experiment(request, facts)
-    return asked._replace(question=_with_goal(request, facts, asked.question))
+    return asked._replace(question=_with_goal(request, asked.question))
 
 
 def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
@@ -56,20 +56,18 @@ def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
         return None
     metric = goal.metric
     # A replay submits a workflow's jobs one after another, so their JCTs leave out most of its time.
-    if goal.batch and (request.traits.is_workflow or facts.get(Fact.AT_ONCE, False)):
-        metric = goal.batch[0]
+    if goal.batch_metric and (request.traits.is_workflow or facts.get(Fact.AT_ONCE, False)):
+        metric = goal.batch_metric
     elif goal is BY_WATTS and not request.workload.takes_time:
         metric = "power_final"
     return Asked(choose_question([metric], request.workload, request.metrics.known), goal.reason)
 
 
-def _with_goal(request: Request, facts: Facts, question: Question) -> Question:
-    """Add the goal of a question's metric, unless the workload lacks the input that its rival reads."""
+def _with_goal(request: Request, question: Question) -> Question:
+    """Add the goal of a question's metric, unless the workload lacks its input."""
     goal = goal_of((), question.metric)
     if goal is None or goal.input not in request.inputs or request.is_search:
         return question
-    if goal.batch and question.metric == goal.batch[0] and facts.get(Fact.AT_ONCE, False):
-        goal = goal._replace(rival=goal.batch[1])
     # Periods test waits, and the choice of a node matters even if no job waits.
     return question._replace(goal=goal, replicates="draws")
 
@@ -183,7 +181,7 @@ def title(request: Request, question: Question, baseline: str) -> str:
     subject = " or ".join(request.studied)
     workload = request.workload
     metric = request.metrics.known.get(question.metric)
-    if metric and metric.topic in ("placement", "cost", "overload", "outages", "traffic"):
+    if metric and metric.topic in ("placement", "preferences", "cost", "overload", "outages", "traffic"):
         setting = "under an autoscaler" if workload.has_node_groups else "on this trace"
         return f"Is {subject or 'another policy'} better than {baseline} in {metric.noun()} {setting}?"
     if subject:
