@@ -49,7 +49,7 @@ COMPARE_SECTIONS = {
     "Policies": ("policy", "arg", "baseline", "rival"),
     "Workload and cluster": ("load", "quota", "autoscale", "price", "calls", "round_trips", "overrides", "data"),
     "Reading a job table": tuple(TABLE_FLAGS),
-    "Metrics and evidence": ("metric", "energy", "draws", "until"),
+    "Metrics and evidence": ("metric", "energy", "draws", "by_size", "until"),
     "Running": ("only", "dry_run", "jobs", "executor", "yes"),
     "Output": ("output", "figures", "verbose", "profile_plugins"),
 }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -38,7 +38,13 @@ def report(
         Path | None,
         typer.Option(metavar="FOLDER", help="Published load-curves files to plot and compare with the results."),
     ] = None,
-    figures: Annotated[bool, typer.Option(help="Also write the figures as SVG and PDF files.")] = True,
+    figures: Annotated[
+        bool | None,
+        typer.Option(
+            help="Also write the figures as SVG and PDF files, and every workload's details.",
+            show_default="the figures, but no details of several workloads",
+        ),
+    ] = None,
     figure_width: Annotated[
         float | None, typer.Option(metavar="INCHES", help="Width of the figure files.", show_default="3.33, one column")
     ] = None,
@@ -46,15 +52,25 @@ def report(
     run_code: Annotated[
         bool | None,
         typer.Option(
-            help="Run the custom metrics that DIR names, and its policies for --baseline.",
+            help="Run the custom metrics that DIR names, and its policies to find first divergences.",
             show_default="yes; if DIR has moved, list them first and ask on a terminal",
+        ),
+    ] = None,
+    details: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="AXIS=VALUE",
+            help="Add the sections, first divergences and figures of the workloads with this value; repeat to add "
+            "values or axes.",
         ),
     ] = None,
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
+    from ksched.common.result_directory.axes import axis_filter
     from ksched.common.result_directory.named_code import may_run
     from ksched.report import find_metric, open_results, write_report
     from ksched.report.analysis.comparison import compare_for_report
+    from ksched.report.analysis.divergence import FILE as DIVERGENCE_FILE
     from ksched.report.cache import is_cacheable, store_summary
     from ksched.report.charts.figure import COLUMN_WIDTH, check_width
     from ksched.report.data.measurements import Measurements
@@ -65,15 +81,26 @@ def report(
     check_width(inches)
     own = [find_metric(reference, where="--metric") for reference in metric or ()]
     results = open_results(directory)
-    run_code = may_run(directory, _named_code(results, simulates=baseline is not None), run_code)
+    is_wanted = axis_filter(results.axes, details or (), "--details")
+    lacks_divergences = bool(details or figures) and not (directory / DIVERGENCE_FILE).is_file()
+    simulates = baseline is not None or bool(details) or lacks_divergences
+    run_code = may_run(directory, _named_code(results, simulates=simulates), run_code)
     with Console(stderr=True).status("reading results"):
         measurements = Measurements(replace(results, _run_code=run_code))
         comparison = compare_for_report(measurements.results, baseline=baseline, metrics=own)
         _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
-    printed = _print_table(comparison, verbose, None if baseline is None else [])
-    # Another baseline needs new simulations, which must not delay the verdict.
-    divergence = _divergence(directory, comparison.compared[0], baseline, run_code) if baseline is not None else None
+    printed = _print_table(comparison, verbose, [] if simulates else None)
+
+    detailed: Collection[str] = ()
+    if details:
+        detailed = {workload for (_, workload), cell in comparison.cells.items() if is_wanted(cell)}
+    elif figures or published is not None or len(comparison.workloads) == 1:
+        detailed = comparison.workloads
+    # Divergences need new simulations, which must not delay the verdict.
+    divergence = None
+    if simulates and detailed:
+        divergence = _divergence(comparison, baseline, is_wanted if details else None, run_code)
     for line in divergence_lines(comparison, divergence or []) if verbose else ():
         Console().print(line, width=printed.width)
     with Console(stderr=True).status("drawing the report"):
@@ -82,27 +109,30 @@ def report(
             comparison=comparison,
             divergence=divergence,
             published=beside,
-            figures=figures,
+            figures=figures is not False,
             figure_width=inches,
+            details=detailed,
         )
     measurements.save()
     if beside is not None:
         Console().print(f"\npublished: {beside.sentence()} {beside.left_out()}".rstrip(), highlight=False)
     _print_page(page)
     _raise_failed_metrics(comparison)
-    has_defaults = (
-        baseline is None and published is None and figure_width is None and figures and not own and not verbose
-    )
-    if has_defaults and not any_printed() and is_cacheable(comparison.results.experiment):
-        store_summary(directory, printed)
+    has_defaults = baseline is None and published is None and figure_width is None and figures is not False
+    is_plain = has_defaults and not (own or verbose or details)
+    if is_plain and not any_printed() and is_cacheable(comparison.results.experiment):
+        store_summary(directory, printed._replace(has_all_details=bool(detailed)))
 
 
-def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 1, verbose: bool = False) -> None:
+def report_if_changed(
+    sweep: Sweep, *, figures: bool | None = None, details: bool = False, jobs: int = 1, verbose: bool = False
+) -> None:
     """Print the verdict, then find the first divergences and write the report; or print its cached summary.
 
     Args:
         sweep: The finished runs.
         figures: Whether to write figure files; by default, only to replace existing ones.
+        details: Whether each of several workloads gets its own sections, first divergences and figures.
         jobs: The number of processes that look for divergences.
         verbose: Whether to print the full summary, which is not cached.
     """
@@ -117,7 +147,7 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
     has_figures = (directory / "report" / "figures").is_dir()
     before = None if verbose or (figures and not has_figures) else load_summary(directory)
     results = sweep.own_results()
-    if before is not None:
+    if before is not None and (before.has_all_details or not details):
         if before.text and before.width == _width(Console()) and not any_printed():
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
@@ -128,18 +158,25 @@ def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 
         measurements = Measurements(results)
         comparison = compare_for_report(measurements.results)
     printed = _print_table(comparison, verbose, [])
-    with Console(stderr=True).status("finding where the policies diverge"):
-        lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
-    for line in lines if verbose else ():
-        Console().print(line, width=printed.width)
+    details = details or len(comparison.workloads) == 1
+    if details or verbose:
+        with Console(stderr=True).status("finding where the policies diverge"):
+            lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
+        for line in lines if verbose else ():
+            Console().print(line, width=printed.width)
     with Console(stderr=True).status("writing the report"):
-        page = write_report(directory, comparison=comparison, figures=has_figures if figures is None else figures)
+        page = write_report(
+            directory,
+            comparison=comparison,
+            figures=has_figures if figures is None else figures,
+            details=comparison.workloads if details else (),
+        )
     measurements.save()
     _print_page(page)
     _raise_failed_metrics(comparison)
     # This summary leaves out the warnings that were printed before it, which a later command has to show.
     if not verbose and not any_printed() and is_cacheable(comparison.results.experiment):
-        store_summary(directory, printed)
+        store_summary(directory, printed._replace(has_all_details=details))
 
 
 def report_unfinished(directory: Path) -> None:
@@ -154,7 +191,7 @@ def report_unfinished(directory: Path) -> None:
         return
     if comparison.answer.findings:
         _print_table(comparison, verbose=False)
-        _print_page(write_report(directory, comparison=comparison, figures=False, divergence=[]))
+        _print_page(write_report(directory, comparison=comparison, figures=False, divergence=[], details=()))
 
 
 def _named_code(results: Results, *, simulates: bool) -> Iterator[str]:
@@ -205,18 +242,26 @@ def _print_page(page: Path) -> None:
     Console().print(f"\nreport: {page}", highlight=False, soft_wrap=True)
 
 
-def _divergence(directory: Path, axis: str, baseline: str, run_code: bool) -> list[dict[str, Any]]:
-    """Find the first divergences from another baseline; none if the traces are gone."""
-    from ksched.experiments.inspection.divergence import divergences
+def _divergence(
+    comparison: Comparison, baseline: str | None, is_wanted: Callable[[Mapping[str, str]], bool] | None, run_code: bool
+) -> list[dict[str, Any]] | None:
+    """Find the first divergences in the wanted cells, or in all. None leaves the report with those that are stored."""
+    from ksched.experiments.inspection.divergence import divergences, some_divergences
 
+    directory = comparison.results.directory
+    omitted = f"divergence from {comparison.baseline} omitted"
     if not run_code:
-        Console(stderr=True).print(f"divergence from {baseline} omitted: finding it would run the policies")
-        return []
+        Console(stderr=True).print(f"{omitted}: finding it would run the policies")
+        return None
+    reference = None if baseline is None else {comparison.compared[0]: baseline}
     try:
-        return divergences(directory, {axis: baseline})
-    except InputError as error:
-        Console(stderr=True).print(f"divergence from {baseline} omitted: {error.message}")
-        return []
+        with Console(stderr=True).status("finding where the policies diverge"):
+            if is_wanted is None:
+                return divergences(directory, reference)
+            return some_divergences(directory, reference, is_wanted)
+    except InputError as error:  # the traces may be gone
+        Console(stderr=True).print(f"{omitted}: {error.message}")
+        return None
 
 
 def _raise_failed_metrics(comparison: Comparison) -> None:

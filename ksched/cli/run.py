@@ -68,7 +68,7 @@ Figures = Annotated[
     bool | None,
     typer.Option(
         "--figures/--no-figures",
-        help="Also write the page's figures as SVG and PDF files.",
+        help="Also write the figures as SVG and PDF files, and every workload's details.",
         show_default="the experiment's key figures",
     ),
 ]
@@ -118,6 +118,13 @@ Metrics = Annotated[
 Loads = Annotated[
     list[str] | None,
     typer.Option(metavar="FACTOR", help="For a trace: multiply its arrival rate. Several, as in 0.8,1,1.2, are swept."),
+]
+BySize = Annotated[
+    bool,
+    typer.Option(
+        "--by-size",
+        help="For several job tables: plot against their number of jobs. Tables of equal size are replicates.",
+    ),
 ]
 Quotas = Annotated[
     list[str] | None,
@@ -198,6 +205,7 @@ def run(
     yes: Yes = False,
 ) -> None:
     """Run an experiment. Finished runs are reused; interrupted and failed runs are repeated."""
+    from ksched.experiments.expand import has_one_workload
     from ksched.experiments.study.loading import purpose_of
 
     planner = _planner(experiment, None, data, yes, purpose_of(experiment))
@@ -206,6 +214,8 @@ def run(
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "events": events}
+    # The report of several workloads finds their first divergences on request.
+    options["find_divergences"] = has_one_workload(plan.experiment)
     with _checked_and_reserved(plan, output, executor):
         sweep = _run(planner, only, output, options)
     if profile_plugins:
@@ -248,6 +258,7 @@ def compare(
     round_trips: RoundTrips = None,
     energy: Energy = None,
     overrides: Overrides = None,
+    by_size: BySize = False,
     *,
     reading: TableOptions,
 ) -> None:
@@ -280,6 +291,7 @@ def compare(
         round_trips=round_trips,
         energy=tuple(energy or ()),
         overrides=parse_overrides(overrides or ()),
+        by_size=by_size,
     )
     given = compared_input(experiment, reading, study, output, dry_run=dry_run, verbose=verbose)
     with given as (path, study):
@@ -303,9 +315,10 @@ def compare(
             with _reporting_if_interrupted(plan, output):
                 sweep = _run(planner, only, output, options | {"find_divergences": False}, target)
             if sweep.result.done or sweep.result.kept:
+                details = figures is not False and (figures or plan.experiment.asks_for_figures)
                 figures = (plan.experiment.figures or None) if figures is None else figures
                 jobs = jobs or min(default_jobs(), len(plan.selected))
-                report_if_changed(sweep, figures=figures, jobs=jobs, verbose=verbose)
+                report_if_changed(sweep, figures=figures, details=details, jobs=jobs, verbose=verbose)
     if policy or load or quota or autoscale or metric or price or baseline or calls or study.overrides:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:

@@ -12,6 +12,7 @@ from typing import Any
 from ksched.common.documents import Document, KeyPath, merge
 from ksched.errors import InputError, nearest
 from ksched.experiments.file import LATER_TARGETS, SEED, Axis, AxisValue, Experiment
+from ksched.experiments.table_replicates import SIZE_AXIS
 
 PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
 _KINDS = ("policy", "trace", "cluster")
@@ -86,6 +87,7 @@ def expand(experiment: Experiment) -> list[Cell]:
         _cell(experiment, dict(zip(experiment.axes, values, strict=True)), used)
         for values in itertools.product(*(axis.values for axis in axes))
     ]
+    cells = [cell for cell in cells if not _lacks_table(cell)]
     for axis in axes:
         if axis.target is None and axis.name != SEED and axis.name not in used:
             raise InputError(
@@ -96,10 +98,24 @@ def expand(experiment: Experiment) -> list[Cell]:
     return cells
 
 
+def _lacks_table(cell: Cell) -> bool:
+    """Return whether the cell's size has fewer job tables than another, and none for its seed."""
+    trace = cell.trace.data
+    if SIZE_AXIS not in cell.axes or not trace.get("by_size"):
+        return False
+    return cell.seed > len(trace.get("jobs") or trace.get("path") or ())
+
+
 def expand_first_seed(experiment: Experiment) -> list[Cell]:
     """List the cells of the first seed."""
     seeds = experiment.axes[SEED]
     return expand(replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=seeds.values[:1])}))
+
+
+def has_one_workload(experiment: Experiment) -> bool:
+    """Return whether the baseline runs on only one trace and cluster."""
+    cells = [cell for cell in expand_first_seed(experiment) if experiment.baseline.items() <= cell.axes.items()]
+    return all((cell.trace.data, cell.cluster.data) == (cells[0].trace.data, cells[0].cluster.data) for cell in cells)
 
 
 def _place_of(document: Document, axis: Axis) -> KeyPath:

@@ -128,6 +128,11 @@ class Experiment:
         return {name: axis.names for name, axis in self.axes.items()}
 
     @property
+    def asks_for_figures(self) -> bool:
+        """Whether the file itself says ``figures: true``, which stands for ``--figures``."""
+        return self.figures and self.document.has(("figures",))
+
+    @property
     def folder(self) -> Path:
         """The folder that paths in the file are relative to."""
         return self.path.resolve().parent
@@ -183,7 +188,11 @@ class ExperimentKeys(Options):
     metrics: list[str] = Field([], description="custom metrics: `file.py:function` or `module:function`")
     probes: list[str] = Field([], description="further measures to record, each a result table: `fragmentation`")
     exports: list[str] = Field([], description="files written beside the results: `load-curves`")
-    figures: bool = Field(True, description="whether `ksched compare` also writes the figures as SVG and PDF files")
+    figures: bool = Field(
+        True,
+        description="whether `ksched compare` also writes the figures as SVG and PDF files; "
+        "each of several workloads gets its own only if you set this key",
+    )
     primary: list[str] = Field(
         [],
         description="the primary metrics, such as `pending_p99` or `file.py:function`; the report "

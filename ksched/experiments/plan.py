@@ -34,6 +34,7 @@ from ksched.experiments.external import check_cluster, external_scheduler
 from ksched.experiments.file import SEED, AxisValue, Choice, Experiment
 from ksched.experiments.identity import canonical_json, canonical_policy, installed_ksched, run_id, run_identity
 from ksched.experiments.reuse import apart_from_copies
+from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration, TieBreak
@@ -192,6 +193,7 @@ def make_plan(
         raise InputError(problem, where=experiment.document.where(("defaults",)), hint="remove this key")
     check_size(experiment, many)
     resolver = _Resolver(experiment, data, workloads or Workloads(experiment.folder, data))
+    experiment = with_size_axis(experiment, resolver.workloads)
     experiment = experiment if only_draws else _with_recorded_seed(experiment, resolver.workloads)
     wanted = axis_filter(experiment.axis_values, only)
     specs: dict[str, RunSpec] = {}

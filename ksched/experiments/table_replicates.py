@@ -10,6 +10,8 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.trace import Trace, content_hash
 
+SIZE_AXIS = "jobs"
+"""The axis that ``by_size`` adds."""
 OTHER_TABLES = "give the node table with --nodes FILE, and measured usage with --usage FILE"
 
 
@@ -52,20 +54,20 @@ class TableSample:
     """The tables of one trace fragment that have been read so far."""
 
     def __init__(self) -> None:
-        self._tables: dict[int, _Table] = {}
+        self._tables: list[_Table] = []
 
-    def add(self, seed: int, label: str, trace: Trace, where: str) -> list[WarningRecord]:
+    def add(self, label: str, trace: Trace, where: str) -> list[WarningRecord]:
         """Compare a table with the earlier ones, and return the warnings. Raise InputError if it is no replicate."""
         new = _Table(label, trace.content_hash, trace.manifest.replay_mode, content_hash({"nodes": trace.nodes}))
-        for other in self._tables.values():
+        for other in self._tables:
             if other.content_hash == new.content_hash:
                 problem = f"{other.label} and {label} have the same jobs, which would count twice as evidence"
                 raise InputError(problem, where=where, hint="leave out one of them")
             if other.mode != new.mode:
                 problem = f"only one of {other.label} and {label} has times, so they are no replicates"
                 raise InputError(problem, where=where, hint=OTHER_TABLES)
-        clusters = {other.nodes_hash for other in self._tables.values()}
-        self._tables[seed] = new
+        clusters = {other.nodes_hash for other in self._tables}
+        self._tables.append(new)
         # The first difference is enough.
         if len(clusters) != 1 or new.nodes_hash in clusters:
             return []

@@ -67,6 +67,9 @@ class TraceFragment(Options):
     jobs: str | list[str] | None = Field(
         None, description="a job table, read with the keys from `nodes` on; several are replicates"
     )
+    by_size: bool = Field(
+        False, description="make the number of jobs in several tables the axis `jobs`; equal sizes are its replicates"
+    )
     edit: TraceEdits = Field(default_factory=TraceEdits, description="edits to apply first (see trace-edits)")
     replicates: ReplicateOptions | None = Field(None, description="give each seed its own period, cell, window or draw")
     replay: ReplayOptions = Field(default_factory=ReplayOptions, description="how its pods arrive")
@@ -208,7 +211,7 @@ class Workloads:
         model = validated(TraceFragment, fragment)
         _require_one_source(model, fragment.where())
         edits, options = model.edit.located(self._folder), model.replicates
-        if len(model.files) > 1:
+        if len(model.files) > 1 or model.by_size:
             return self._one_of_tables(fragment, model, seed)
         with _located(fragment):
             unit = self._resampled_unit(model)
@@ -261,10 +264,11 @@ class Workloads:
             hint = "leave it out: the test is across the tables"
             raise InputError("several tables are replicates already", where=fragment.where(("replicates",)), hint=hint)
         _check_seed(seed, len(model.files), "tables", fragment.where((key,)))
-        whole = self._resolve(fragment.with_keys({key: model.files[seed - 1]}), seed)
+        whole = self._resolve(fragment.with_keys({key: model.files[seed - 1], "by_size": False}), seed)
         label = table_label(model.files, seed)
-        sample = self._samples[canonical_json(fragment.data)]
-        warnings = sample.add(seed, label, self.load(whole.trace), fragment.where((key,)))
+        # The tables of all sizes are checked together: a curve over them should not also vary the nodes.
+        sample = self._samples[canonical_json(fragment.data | {key: None} if model.by_size else fragment.data)]
+        warnings = sample.add(label, self.load(whole.trace), fragment.where((key,)))
         summary = replace(whole.trace, name=shared_name(model.files), records=(*whole.trace.records, *warnings))
         return replace(whole, trace=summary, replicate={"kind": TABLE, "index": seed, "label": label})
 

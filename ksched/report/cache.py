@@ -28,11 +28,14 @@ class Printed(NamedTuple):
 
     text: str
     width: int
+    has_all_details: bool = True
+    """Whether the report that goes with it shows every workload in detail."""
 
 
 def store_summary(directory: Path, printed: Printed) -> None:
     """Record the inputs of a report that was just written with default options."""
     note = {"of": _digest(directory), "width": printed.width, "printed": printed.text}
+    note["has_all_details"] = printed.has_all_details
     (directory / "report" / FILE).write_text(json.dumps(note, indent=1) + "\n", encoding="utf-8")
 
 
@@ -42,7 +45,7 @@ def load_summary(directory: Path) -> Printed | None:
     page = directory / "report" / "index.html"
     if not note or not page.is_file() or note.get("of") != _digest(directory):
         return None
-    return Printed(str(note["printed"]), int(note["width"]))
+    return Printed(str(note["printed"]), int(note["width"]), bool(note["has_all_details"]))
 
 
 def is_cacheable(experiment: Mapping[str, Any]) -> bool:

@@ -12,7 +12,6 @@ from ksched.report.charts import Figure
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import Results
 from ksched.report.page.sections import workload_sections
-from ksched.report.views import series
 
 _NAMES = {"completion": "jct_cdf", "pending": "wait_cdf", "allocated": "utilisation", "stranded": "fragmentation"}
 """File name -> usual name, where they differ. Both are accepted."""
@@ -24,7 +23,8 @@ def plot(source: Comparison | Results | Path | str, name: str, *, workload: str 
     Args:
         source: A comparison, opened results or a result directory.
         name: ``change``, ``trade_off``, ``jct_cdf``, ``wait_cdf``, ``queue_length``, ``utilisation``, ``imbalance``,
-            ``fragmentation``, or the name of any other file in a report's ``figures`` folder.
+            ``fragmentation``, ``sweep-AXIS`` for the curves against an axis, or the name of any other file
+            in a report's ``figures`` folder.
         workload: Required if there are several, except for figures that span all workloads.
 
     Returns:
@@ -66,4 +66,4 @@ def _figures(comparison: Comparison, workload: str | None) -> Iterator[Figure]:
         for section in workload_sections(comparison, workload):
             yield from section.figures
         yield from charts.workload_figures(comparison, workload)
-    yield from charts.overview_figures(comparison, {w: series.progress(comparison, w) for w in comparison.workloads})
+    yield from charts.overview_figures(comparison)

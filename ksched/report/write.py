@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import chain
 from pathlib import Path
@@ -27,9 +27,6 @@ from ksched.report.metrics.registry import Function, Metric
 from ksched.report.page.sections import all_sections
 from ksched.report.page.tables import Section, file_name
 
-MOST_WORKLOADS_AS_FILES = 20
-"""Figures of the first so many workloads are written as files; the page has them all."""
-
 
 def write_report(
     directory: Path | str,
@@ -41,6 +38,7 @@ def write_report(
     published: Published | None = None,
     figures: bool = True,
     figure_width: float = COLUMN_WIDTH,
+    details: Collection[str] | None = None,
 ) -> Path:
     """Write the folder ``report`` of a result directory, atomically and reproducibly.
 
@@ -56,6 +54,8 @@ def write_report(
         published: Published load curves to show beside ours.
         figures: Whether to write the figure files.
         figure_width: Their width in inches.
+        details: The workloads that get their own sections and figures, by their names in ``Comparison.workloads``.
+            By default all do, and so does the only one.
 
     Returns:
         The path of ``index.html``.
@@ -71,7 +71,9 @@ def write_report(
     check_width(figure_width)
     if comparison is None:
         comparison = compare_for_report(open_results(directory), baseline=baseline, metrics=metrics)
-    divergences, parts = first_divergences(comparison, divergence), all_sections(comparison)
+    detailed = _detailed_workloads(comparison, details)
+    divergences = first_divergences(comparison, divergence)
+    parts = all_sections(comparison, detailed)
     with _replacing(directory / "report") as folder:
         tables = report_tables(comparison, divergences) | _section_tables(parts)
         if published is not None:
@@ -79,8 +81,23 @@ def write_report(
         _write_tables(folder / "tables", tables)
         (folder / "tables" / "main.tex").write_text(main_table(comparison), encoding="utf-8", newline="\n")
         _write_files(folder, chain(*parts.values()))
-        _write_page(folder, comparison, divergences, parts, published, figure_width if figures else None)
+        shown = {workload: parts[workload] for workload in detailed}
+        _write_page(folder, comparison, divergences, shown, published, figure_width if figures else None)
     return directory / "report" / "index.html"
+
+
+def _detailed_workloads(comparison: Comparison, names: Collection[str] | None) -> Sequence[str]:
+    if names is None:
+        return comparison.workloads
+    if isinstance(names, str):
+        names = [names]
+    for name in names:
+        if name not in comparison.workloads:
+            hint = f"choose among {', '.join(map(repr, comparison.workloads))}"
+            raise InputError(f"there is no workload {name!r}", where="details", hint=hint)
+    if len(comparison.workloads) == 1:
+        return comparison.workloads
+    return [workload for workload in comparison.workloads if workload in names]
 
 
 @renamed_argument("departed", "divergences")
@@ -124,12 +141,13 @@ def _write_page(
     published: Published | None,
     figure_width: float | None,
 ) -> None:
+    """Write the pages and the figure files. ``parts`` has the sections of the workloads that are shown in detail."""
     from ksched.report import charts
     from ksched.report.page import html
 
-    drawn = charts.all_figures(comparison)
+    drawn = charts.all_figures(comparison, list(parts))
     if published is not None:
-        for workload in comparison.workloads:
+        for workload in parts:
             drawn[workload] += charts.published_curves(comparison, published, workload)
     page = html.render(comparison, drawn, divergences, parts)
     (folder / "index.html").write_text(page, encoding="utf-8", newline="\n")
@@ -138,11 +156,11 @@ def _write_page(
         return
     (folder / "figures").mkdir()
     multiple = len(comparison.workloads) > 1
-    for position, workload in enumerate(("", *comparison.workloads[:MOST_WORKLOADS_AS_FILES])):
+    for position, workload in enumerate(("", *comparison.workloads)):
         # The position keeps two workloads apart whose names differ only in characters no file name can have.
         prefix = f"{position:02d}-{file_name(workload)}-" if multiple and workload else ""
         of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
-        for figure in (*drawn[workload], *of_sections):
+        for figure in (*drawn.get(workload, ()), *of_sections):
             svg = figure.svg(figure_width)
             path = folder / "figures" / f"{prefix}{figure.name}.svg"
             path.write_text(svg, encoding="utf-8", newline="\n")

@@ -16,6 +16,7 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import INPUTS
 from ksched.experiments.study.loading import given_experiment, is_experiment_file, load_experiment
 from ksched.experiments.study.metrics import experiment_metrics
+from ksched.experiments.table_replicates import SIZE_AXIS
 from ksched.report.metrics.registry import Function, Metric
 from ksched.sizing.pools.snapshots import ALL_PLACED, size_pools, why_not_pools
 from ksched.sizing.replays.probes import search_replays
@@ -148,4 +149,7 @@ def _plan(experiment: Experiment, data: Path | None) -> Plan:
     if others := [name for name in experiment.document.data.get("axes", ()) if name not in ("policy", SEED)]:
         hint = "give one trace and cluster as top-level keys"
         raise InputError(f"only policies and seeds can be axes here, not {others[0]!r}", hint=hint)
-    return make_plan(experiment, data=data)
+    plan = make_plan(experiment, data=data)
+    if SIZE_AXIS in plan.experiment.axes:
+        raise InputError("only policies and seeds can be axes here, not the tables' size", hint="leave out by_size")
+    return plan

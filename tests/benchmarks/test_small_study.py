@@ -1,4 +1,4 @@
-"""Cost of a first comparison: one score on 150 or 3,000 jobs that queue, with default settings and one worker.
+"""Cost of a first comparison with default settings and one worker: one score on 150 or 3,000 jobs, and a small grid.
 
     pytest tests/benchmarks/test_small_study.py --benchmark-columns=mean
 
@@ -26,6 +26,18 @@ class Mine:
 
     def score(self, cycle, pod, nodes):
         return -nodes.free("memory")
+"""
+GRID = """name: grid
+defaults: auto
+rivals: []
+primary: [job_wait_mean]
+axes:
+  policy: {default: {}, mine: mine.py}
+  load: [1, 2]
+  nodes: [4, 8]
+trace:
+  generate: {nodes: "${nodes}", pods: 100, load: {cpu: "${load}"}}
+  replicates: {draws: DRAWS}
 """
 
 
@@ -64,3 +76,13 @@ def test_small_study(benchmark: BenchmarkFixture, tmp_path: Path, count: int, ga
     facts = [json.loads(file.read_text(encoding="utf-8")) for file in tmp_path.glob("out/runs/*/run.json")]
     benchmark.extra_info["runs"] = len(facts)
     assert {run["path_reason"] for run in facts} == {"the table loop covers the run"}
+
+
+def test_small_grid(benchmark: BenchmarkFixture, tmp_path: Path) -> None:
+    draws = 1 if benchmark.disabled else 8
+    (tmp_path / "mine.py").write_text(POLICY, encoding="utf-8")
+    (tmp_path / "grid.yaml").write_text(GRID.replace("DRAWS", str(draws)), encoding="utf-8")
+    cpu_s = benchmark.pedantic(run_command, (tmp_path, "compare grid.yaml -j 1 -o out"), rounds=1)
+    benchmark.extra_info["cpu_s"] = round(cpu_s, 1)
+    assert len(list(tmp_path.glob("out/runs/*/run.json"))) == 8 * draws
+    assert (tmp_path / "out/report/figures/sweep-load.pdf").is_file()

@@ -1464,3 +1464,8 @@ def cell_of_trace(s, rng):
 @feature(0.1, group="rival")
 def several_tables(s, rng):
     """List the trace as the second of two replicates, as ``compare`` does with imported tables."""
+
+
+@feature(0.5, needs="several_tables")
+def tables_by_size(s, rng):
+    """Make the trace the only replicate of its size instead."""

@@ -182,7 +182,10 @@ class Scenario:
         if self.replicates:
             axes["seed"] = [1]
             experiment["trace"]["replicates"] = self.replicates
-        if self.has("several_tables"):
+        if self.has("tables_by_size"):
+            axes["seed"] = [1]
+            experiment["trace"] |= {"path": ["trace"], "by_size": True}
+        elif self.has("several_tables"):
             write_trace(base_scenario(self.seed + 1, ())._trace(), folder / "other", force=True)
             axes["seed"] = [2]
             experiment["trace"]["path"] = ["other", "trace"]

@@ -44,16 +44,18 @@ def first_as_baseline(policies: Iterable[str]) -> dict[str, str]:
     return {"policy": next(iter(policies))}
 
 
-def axis_filter(axes: Mapping[str, Collection[str]], only: Iterable[str]) -> Callable[[Mapping[str, str]], bool]:
+def axis_filter(
+    axes: Mapping[str, Collection[str]], only: Iterable[str], option: str = "--only"
+) -> Callable[[Mapping[str, str]], bool]:
     """Whether a cell, given as axis -> value name, matches every ``axis=value`` of ``only``.
 
     ``axes`` maps each axis to the names of its values. Several values of one axis are alternatives; an axis the cell
     does not have makes no difference to it, so every value matches. InputError for an unknown axis or value.
     """
     wanted: dict[str, set[str]] = {}
-    for name, value in axis_values(only):
-        check_axis(axes, name, where=f"--only {name}={value}")
-        check_value(name, axes[name], value, where=f"--only {name}={value}")
+    for name, value in axis_values(only, option):
+        check_axis(axes, name, where=f"{option} {name}={value}")
+        check_value(name, axes[name], value, where=f"{option} {name}={value}")
         wanted.setdefault(name, set()).add(value)
     return lambda cell: all(cell[name] in values for name, values in wanted.items() if name in cell)
 

@@ -42,7 +42,7 @@ from ksched.runs.policies import names_of
 from ksched.runs.policies.names import WITH_PREFERENCES
 
 _CALLER = "ksched.evaluate"
-_TRACE_KEYS = ("edit", "replay", "replicates")
+_TRACE_KEYS = ("edit", "replay", "replicates", "by_size")
 _FEW_PODS = 200
 
 
@@ -79,8 +79,9 @@ def evaluate(
         progress: Whether to show progress and warnings.
         isolate: Whether each run gets its own copy of the policy. With False, your own objects run in this process,
             one run after another, for debugging and online learning. Such runs are never reused or simulated again.
-        **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
-            a list or range. A job table also takes its import options, such as ``columns``; its table of ``usage``
+        **keys: Any key of an experiment file, and the trace's ``edit``, ``replay``, ``replicates`` and ``by_size``.
+            ``seed`` may be a list or range.
+            A job table also takes its import options, such as ``columns``; its table of ``usage``
             goes into the mapping, beside ``jobs``. With ``defaults="auto"``, ksched chooses the other keys as
             ``ksched compare TRACE`` does, and ``baseline`` and ``rivals`` may name policies that are not listed.
 

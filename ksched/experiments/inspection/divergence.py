@@ -36,7 +36,7 @@ Runs with ``decisions: none`` are simulated again up to their first different bi
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -135,6 +135,13 @@ def divergences(
         store.partial.mkdir(exist_ok=True)
         store.write(directory.root / FILE, pretty_json(kept))
     return list(kept["entries"])
+
+
+def some_divergences(
+    directory: Path, baseline: Mapping[str, str] | None, is_wanted: Callable[[Mapping[str, str]], bool]
+) -> list[dict[str, Any]]:
+    """Find the entries of :func:`divergences` for the cells whose axes are wanted. They are not cached."""
+    return _entries([pair for pair in _pairs(ResultDirectory(directory), baseline) if is_wanted(pair.run.axes)])
 
 
 def _pairs(directory: ResultDirectory, given: Mapping[str, str] | None) -> Iterator[Pair]:

@@ -25,6 +25,8 @@ from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, fin
 from ksched.experiments.inspection.reopen import RecordedRun
 from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated
+from ksched.experiments.size_axis import with_size_axis
+from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.private_copy import own_copy
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
@@ -146,6 +148,7 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
     facts = run.facts
     kept = run.directory.root / FILE
     experiment = read_experiment_file(kept if kept.is_file() else file)
+    experiment = with_size_axis(experiment, Workloads(file.resolve().parent, None if data is None else Path(data)))
     # A run of an earlier version of the experiment may have axis values that are gone.
     axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
     (cell,) = expand(one_cell(experiment, axes))

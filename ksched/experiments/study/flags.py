@@ -51,6 +51,7 @@ class TraceStudy:
         energy: Options of the power model, as for ``--energy``.
         overrides: Further keys of the experiment, as for ``--set``.
         replicates: The folders of further traces, which are replicates together with the first.
+        by_size: Whether their numbers of jobs are an axis.
     """
 
     policies: tuple[str, ...] = ()
@@ -69,6 +70,7 @@ class TraceStudy:
     energy: tuple[str, ...] = ()
     overrides: tuple[Override, ...] = ()
     replicates: tuple[Path, ...] = ()
+    by_size: bool = False
 
     @property
     def buys_nodes(self) -> bool:
@@ -104,6 +106,8 @@ class TraceStudy:
             hints["--round-trips"] = "write 'traffic: {round_trips: FILE}'"
         if self.energy:
             hints["--energy"] = "write 'energy: {KEY: VALUE}'"
+        if self.by_size:
+            hints["--by-size"] = "write 'by_size: true' under 'trace'"
         return hints
 
 
@@ -180,6 +184,8 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
     _set_energy(keys, study)
     if study.metrics:
         keys.set("--metric", ("primary",), list(study.metrics))
+    if study.by_size:
+        keys.set("--by-size", ("trace", "by_size"), True)
     if study.draws is not None:
         keys.set("--draws", ("trace", "replicates"), {"draws": study.draws})
     if study.loads or study.autoscales or study.prices or study.quotas:

@@ -14,6 +14,7 @@ from ksched.experiments.file import FILE, Experiment, experiment_document, read_
 from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.specs import one_cell
 from ksched.experiments.plan import make_plan
+from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.store import ResultStore
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.flags import FIRST_LINE, TraceStudy, experiment_of_trace
@@ -21,6 +22,7 @@ from ksched.experiments.study.overrides import Overridden
 from ksched.experiments.study.planner import Planner, run_in_scratch, to_stderr
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, default_output, warn_of_private_changes
+from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.traces.known_files import is_cluster_dump, is_job_table, refuse_known_file
 from ksched.traces.sources import is_known_trace
@@ -174,8 +176,10 @@ def start_run(
     """
     from ksched.experiments.inspection.session import RunSession  # a sweep does without
 
-    loaded = load_experiment(experiment, data=None if data is None else Path(data))
+    data = None if data is None else Path(data)
+    loaded = load_experiment(experiment, data=data)
+    loaded = with_size_axis(loaded, Workloads(loaded.folder, data))
     chosen = {axis: str(value) for axis, value in axes.items()}
     chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
-    plan = make_plan(one_cell(loaded, chosen), data=None if data is None else Path(data), only_draws=True)
+    plan = make_plan(one_cell(loaded, chosen), data=data, only_draws=True)
     return RunSession(plan.selected[0])

@@ -29,7 +29,7 @@ class AxisEffect(NamedTuple):
 
 
 class AxisScale(NamedTuple):
-    """The position of each value of an axis, by its name. ``unit`` is "s" for durations, and "" for numbers."""
+    """The position of each value of an axis, by its name. ``unit`` is "s" for durations, "%" for shares, or else ""."""
 
     positions: Mapping[str, float]
     unit: str
@@ -71,6 +71,8 @@ def _axis_scale(results: Results, axis: str) -> AxisScale | None:
     names = results.axes[axis]
     if all(map(is_number, names)):
         return AxisScale({name: float(name) for name in names}, "")
+    if all(name.endswith("%") and is_number(name[:-1]) for name in names):
+        return AxisScale({name: float(name[:-1]) for name in names}, "%")
     if is_decision_time(results, axis):
         return _duration_scale(names) or _decision_scale(results, axis)
     # Without another unit beside it, "500m" may be a quantity of CPU.

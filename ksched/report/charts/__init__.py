@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
-import pandas as pd
+from collections.abc import Sequence
 
 from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
@@ -18,15 +16,16 @@ from ksched.report.views import series
 __all__ = ["Figure", "all_figures", "overview_figures", "pdf", "published_curves", "theme", "workload_figures"]
 
 
-def all_figures(comparison: Comparison) -> dict[str, list[Figure]]:
-    """Draw the figures of each workload; the key "" holds the overview."""
-    progress = {workload: series.progress(comparison, workload) for workload in comparison.workloads}
-    drawn = {"": overview_figures(comparison, progress)}
-    return drawn | {w: workload_figures(comparison, w, progress[w]) for w in comparison.workloads}
+def all_figures(comparison: Comparison, workloads: Sequence[str] | None = None) -> dict[str, list[Figure]]:
+    """Draw the figures of all workloads, or of some; the key "" holds the overview."""
+    if workloads is None:
+        workloads = comparison.workloads
+    drawn = {workload: workload_figures(comparison, workload) for workload in workloads}
+    return {"": overview_figures(comparison), **drawn}
 
 
-def overview_figures(comparison: Comparison, progress: Mapping[str, pd.DataFrame]) -> list[Figure]:
-    """Draw figures over all workloads; ``progress``: workload -> its curves (series.progress)."""
+def overview_figures(comparison: Comparison) -> list[Figure]:
+    """Draw the figures over all workloads."""
     if len(comparison.policies) < 2 or len(comparison.workloads) < 2 or not len(comparison.frame):
         return sweeps(comparison)
     return [
@@ -34,18 +33,18 @@ def overview_figures(comparison: Comparison, progress: Mapping[str, pd.DataFrame
         *heat_maps.matrix(comparison),
         *by_policy.rank_plot(comparison),
         *by_policy.over_workloads(comparison),
-        *curves.load(comparison, progress),
+        *curves.load(comparison),
     ]
 
 
-def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFrame | None = None) -> list[Figure]:
+def workload_figures(comparison: Comparison, workload: str) -> list[Figure]:
     """Draw the figures of one workload that have data, most informative first."""
     figures = by_policy.by_seed(comparison, workload)
     if len(comparison.policies) > 1:
         figures = [*by_policy.change(comparison, workload), *trade_off(comparison, workload), *figures]
         figures += by_policy.over_metrics(comparison, workload)
     timed = any(r.pending_time_meaningful for runs in comparison.runs[workload].values() for r in runs)
-    lines = series.progress(comparison, workload) if progress is None else progress
+    lines = series.progress(comparison, workload)
     faults = curves.collect_marks(comparison, workload)
     pending = series.queue_length(comparison, workload)
     figures += curves.time_figures(comparison, workload, pending, "queue_length", "Queue length over time")

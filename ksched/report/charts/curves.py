@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
 import pandas as pd
@@ -88,8 +87,11 @@ def time_unit(longest_s: float) -> tuple[float, str]:
     return 1.0, "seconds"
 
 
-def load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> list[Figure]:
+def load(comparison: Comparison) -> list[Figure]:
     """Draw the gain over the baseline against load, over all workloads; nothing for timed replays."""
+    if comparison.timed:
+        return []
+    curves = {workload: series.progress(comparison, workload) for workload in comparison.workloads}
     frame = series.gain_by_load(comparison, curves)
     if not len(frame):
         return []

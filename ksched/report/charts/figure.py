@@ -6,6 +6,7 @@ For export a chart is laid out for a column of a paper, and one unit of its spec
 from __future__ import annotations
 
 import json
+import math
 import re
 import textwrap
 from collections.abc import Callable
@@ -96,7 +97,8 @@ def _resized(spec: dict[str, Any], width: float, panel: float, columns: int) -> 
 def _wrap_legend(channel: dict[str, Any], width: float) -> dict[str, Any]:
     if "columns" not in (channel.get("legend") or {}):
         return channel
-    entry = 28 + _CHARACTER * max(map(len, channel["scale"]["domain"]))
+    symbol = max(21, math.sqrt(channel["legend"].get("symbolSize", 0)))
+    entry = symbol + 7 + _CHARACTER * max(map(len, channel["scale"]["domain"]))
     return channel | {"legend": channel["legend"] | {"columns": max(1, int(width // entry)), "clipHeight": FONT_SIZE}}
 
 

@@ -7,9 +7,9 @@ import math
 
 import pandas as pd
 
-from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import rows_of
+from ksched.report.answer.differences import VERDICTS
 from ksched.report.charts.curves import DEMAND, time_unit, with_faults
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
@@ -21,10 +21,9 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.numbers import capitalised, change, has_typical
+from ksched.report.page.numbers import MINUS, Change, capitalised, change, has_typical, size_text
 from ksched.report.views.node_use import NodeUse, node_use
 
-MOST_WORKLOADS = 80
 _MOST_HEIGHT = 240
 _SHADES = {"domain": [0, 25, 100], "range": ["#f6c445", "#7fbf9e", "#1f3f9e"], "clamp": True}
 """Nearly empty nodes stand out against both the full ones and the page."""
@@ -88,28 +87,29 @@ def matrix(comparison: Comparison) -> list[Figure]:
     column = comparison.answer.column
     rows = rows_of(comparison.frame, column)
     better = comparison.metrics[column.metric].better
-    if not len(rows) or better == "none" or len(comparison.workloads) > MOST_WORKLOADS:
+    if not len(rows):
         return []
-    relative = bool(rows["unit"].iloc[0] != "%" and rows["relative"].notna().all())
+    unit = str(rows["unit"].iloc[0])
+    relative = bool(unit != "%" and rows["relative"].notna().all())
     frame = rows[["policy", "workload", "verdict"]].copy()
     frame["difference"] = rows["relative" if relative else "diff"]
     frame["change"] = [change(row) if has_typical(row) else "no CI" for row in rows.to_dict("records")]
-    frame["gain"] = frame["difference"] * (1 if better == "higher" else -1) * rows["comparable"]
-    frame["text"] = [
-        f"{difference:+.2g}{'*' if p < SIGNIFICANT and verdict not in ('equal', 'undecided') else ''}".replace(
-            "-", "\N{MINUS SIGN}"
-        )
-        for difference, p, verdict in zip(frame["difference"], rows["p_holm"], frame["verdict"], strict=True)
-    ]
+    frame["gain"] = frame["difference"] * {"higher": 1, "lower": -1, "none": 0}[better] * rows["comparable"]
+    stars = ["*" if verdict in VERDICTS else "" for verdict in frame["verdict"]]
+    texts = [_signed(Change(difference, is_relative=relative), unit) for difference in frame["difference"]]
+    frame["text"] = [text + star for text, star in zip(texts, stars, strict=True)]
     extreme = float(frame["gain"].abs().max()) or 1.0
-    unit = "% of the baseline" if relative else "in the metric's unit"
+    if relative:  # one manifold increase would leave all other cells pale
+        extreme = min(extreme, 100.0)
     x = category("policy", comparison.policies, axis={"orient": "top", "labelAngle": -30, "labelAlign": "left"})
     y = category("workload", comparison.workloads)
-    details = tooltip("workload", "policy", difference=unit)
+    details = tooltip("workload", "policy", difference="change (%)" if relative else "difference")
     details.append({"field": "change", "type": "nominal", "title": f"{change_name(comparison)}, with 95% CI"})
     shades = {
         "domain": [-extreme, 0, extreme],
-        "range": [VERDICT_COLOURS["worse"], "#f4f5f7", VERDICT_COLOURS["better"]],
+        "range": [VERDICT_COLOURS["worse"], "#f5f5f5", VERDICT_COLOURS["better"]],
+        "interpolate": "rgb",  # by default the hue turns, through colours that have no meaning here
+        "clamp": True,
     }
     layers = [
         mark("rect", {"stroke": "white"}, x=x, y=y, color=number("gain", scale=shades, legend=None), tooltip=details),
@@ -117,8 +117,16 @@ def matrix(comparison: Comparison) -> list[Figure]:
     ]
     spec = chart(frame, layers, 26 * frame["workload"].nunique())
     spec["width"] = max(200, min(860, 130 * frame["policy"].nunique()))
-    caption = (
-        f"Mean paired difference from {comparison.baseline}, {unit}; green is better, orange worse, a star marks p < "
-        f"{SIGNIFICANT} after Holm's correction. No colour where the favoured side did less work."
-    )
+    caption = f"Mean paired change from {comparison.baseline}; a star marks a significant one."
+    if better != "none":
+        caption += " Green is better and orange worse, with no colour where the favoured side did less work."
     return [Figure("matrix", f"{column.title} by policy and workload", caption, spec)]
+
+
+def _signed(change: Change, unit: str) -> str:
+    """Format a change as the sentences do, with its sign: "+260%"."""
+    if not change.size:
+        return "0"
+    sign = "+" if change.size > 0 else MINUS
+    size = size_text(change, unit)
+    return sign + size if size[0].isdigit() else "\N{ALMOST EQUAL TO}0"

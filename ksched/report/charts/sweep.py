@@ -1,21 +1,20 @@
-"""Sweep plots: the headline metrics against an axis of numbers or durations, with the intervals of the differences."""
+"""Sweep plots: metrics against an axis of numbers or durations, with a line and a confidence band for each policy."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import pandas as pd
 
-from ksched.report.analysis.axes import AxisScale, axis_scales, varied_axes
+from ksched.report.analysis.axes import AxisScale, axis_scales
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.grid import joined
-from ksched.report.answer.columns import HEADLINES, columns_of, heading, rows_of
-from ksched.report.answer.differences import is_resampled
+from ksched.report.answer.columns import HEADLINES, other_primary_columns, rows_of
 from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
+from ksched.report.charts.markers import marked_line_styles
 from ksched.report.charts.spec import (
+    DASHES,
     change_name,
     chart,
     line_styles,
@@ -24,112 +23,199 @@ from ksched.report.charts.spec import (
     tooltip,
     with_unit,
 )
-from ksched.report.page.numbers import has_typical, rounds_away, scale
+from ksched.report.page.numbers import rounds_away, scale
+from ksched.report.views.sweep_points import changes_workload, sweep
 
-COLUMNS = [
-    "line",
-    "x",
-    "metric",
-    "part",
-    "y",
-    "lo",
-    "hi",
-    "baseline",
-    "own",
-    "verdict",
-    "objection",
-    "less_work",
-    "swept",
-]
-
-
-def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) -> pd.DataFrame:
-    """Return one row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the
-    value of ``axis``, ``y`` the baseline's mean plus the typical change, ``lo`` and ``hi`` its interval (equal
-    to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
-    ``objection`` where one withholds its verdict, and ``less_work`` where it did less work than another. ``swept`` is 0
-    for a policy that does not use the axis.
-
-    The interval is that of the change in the tables, so read it against the baseline it was paired with.
-    """
-    others = [name for name in varied_axes(comparison.results) if name != axis]
-    positions = axis_scales(comparison.results)[axis].positions
-    rows = []
-    for (policy, workload), cell in comparison.cells.items():
-        if axis not in cell and axis not in comparison.variants:
-            continue
-        # A policy that does not use the axis has the same result at all its values.
-        values = [cell[axis]] if axis in cell else comparison.results.axes[axis]
-        named = [name for name in others if name in cell]
-        line = joined(cell, named) if named else axis
-        less_work = int(bool(comparison.shortfalls(policy, workload)))
-        for column in columns:
-            point = _point(comparison, policy, workload, column)
-            if point is not None:
-                rest = (column.metric, column.part, *point, less_work, int(axis in cell))
-                rows += [(line, positions[value], *rest) for value in values]
-    frame = pd.DataFrame(rows, columns=COLUMNS)
-    lines = list(dict.fromkeys(frame["line"]))
-    order = frame["line"].map(lines.index) if len(frame) else frame["line"]
-    return frame.assign(order=order).sort_values(["order", "metric", "part", "x"], kind="stable").drop(columns="order")
-
-
-def _point(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> tuple[float | str, ...] | None:
-    key = (workload, column.metric, column.part)
-    base, own = comparison.mean(comparison.baseline, *key), comparison.mean(policy, *key)
-    if policy == comparison.baseline:
-        return None if math.isnan(base) else (base, base, base, 1, own, "baseline", 0)
-    row = comparison.row(policy, *key)
-    estimate = comparison.estimate(policy, *key)
-    if row is None or estimate is None or math.isnan(base):
-        return None
-    has_objection = estimate.objection is not None
-    y = low = high = base + row["diff"]
-    if has_typical(row) and not has_objection and not _mostly_ties(row):
-        unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
-        y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
-    if min(row["value"], row["baseline"], y) >= 0:
-        low = max(low, 0.0)
-    if row["unit"] == "%" and max(row["value"], row["baseline"]) <= 100:
-        y, low, high = (min(share, 100.0) for share in (y, low, high))
-    return y, low, high, 0, own, str(row["verdict"]), int(has_objection)
-
-
-def _mostly_ties(row: Mapping[str, Any]) -> bool:
-    """Return whether the typical change, which drops ties, describes at most half of the replicates."""
-    return not is_resampled(row) and bool(2 * row["n_tied"] >= row["n"])
-
-
-def _panels(comparison: Comparison, axis: str) -> tuple[list[MetricColumn], pd.DataFrame]:
-    """Choose the headline's metric, and the other rows of the summary table that the axis changes."""
-    answer = comparison.answer
-    columns = list(dict.fromkeys([*answer.columns, *columns_of(comparison, comparison.primary)]))
-    frame = sweep(comparison, axis, columns)
-
-    def is_flat(column: MetricColumn) -> bool:
-        lines = rows_of(frame, column).groupby("line")["y"]
-        return all(map(rounds_away, lines.min(), lines.max()))
-
-    shown = [answer.column] if len(rows_of(frame, answer.column)) else []
-    shown += [column for column in columns if column != answer.column and not is_flat(column)]
-    return shown[:HEADLINES], frame
-
-
-MOST_LINES = 12
-"""Maximum number of lines per panel; larger grids are shown as a matrix."""
-WIDE_RATIO = 20
-"""Ratio of largest to smallest value from which the axis is logarithmic."""
+GUARDRAILS = "guardrails"
+"""The name of the figure with the other metrics of a grid."""
+_MAX_LINES = len(DASHES)
+"""The lines of a panel besides the baseline's. More are divided among several panels."""
+_WIDE_RATIO = 20
+"""Ratio of largest to smallest value from which the x axis is logarithmic."""
+_MAX_SHARED_RATIO = 5
+"""Panels share their y axis unless their largest values differ by more than this factor."""
 
 
 def sweeps(comparison: Comparison) -> list[Figure]:
-    """Draw a figure for each axis with several values that lie on a scale."""
-    if not len(comparison.frame):
-        return []
+    """Draw the primary metric against each axis that has a scale, and a grid's other metrics against the first.
+
+    The axis with the most values comes first.
+    """
+    primary = comparison.answer.column
+    others = [column for column in comparison.answer.columns if column != primary]
+    others += [column for column in other_primary_columns(comparison) if column != primary]
+    scales = sorted(axis_scales(comparison.results).items(), key=lambda item: -len(item[1].positions))
+
     figures = []
-    for axis, axis_scale in axis_scales(comparison.results).items():
+    for position, (axis, axis_scale) in enumerate(scales):
+        points = sweep(comparison, axis, [primary, *others])
         figures += _crossing_figure(comparison, axis, axis_scale)
-        figures += _figure(comparison, axis, axis_scale.unit)
+        if len(comparison.workloads) == 1:
+            changed = [column for column in others if not _is_flat(rows_of(points, column))]
+            figures += _by_metric(comparison, axis, points, [primary, *changed][:HEADLINES])
+            continue
+        figures += _by_setting(comparison, axis, points)
+        if position == 0:
+            figures += _guardrails(comparison, axis, points, others)
     return figures
+
+
+def _is_flat(points: pd.DataFrame) -> bool:
+    lines = points.groupby("line")["y"]
+    return all(map(rounds_away, lines.min(), lines.max()))
+
+
+def _by_metric(
+    comparison: Comparison, axis: str, points: pd.DataFrame, columns: Sequence[MetricColumn]
+) -> list[Figure]:
+    """Draw the sweep of one workload, with a panel for each metric."""
+    data = _metric_panels(comparison, points, columns)
+    if not len(data):
+        return []
+    spec = _curves(comparison, axis, data, 170)
+    return [Figure(f"sweep-{axis}", f"Sweep of {axis}", _caption(comparison, axis, data), spec)]
+
+
+def _by_setting(comparison: Comparison, axis: str, points: pd.DataFrame) -> list[Figure]:
+    """Draw the primary metric, with a panel for each combination of the workload's other axes."""
+    column = comparison.answer.column
+    data, title = _in_readable_unit(comparison, points, column)
+    if not len(data):
+        return []
+    data["panel"] = data["setting"]
+    largest = data["hi"].abs().groupby(data["panel"]).max()
+    shares_y = bool(largest.max() <= _MAX_SHARED_RATIO * largest.min())
+    caption = _caption(comparison, axis, data)
+    if not shares_y:
+        caption += " The panels have different scales."
+    spec = _curves(comparison, axis, data, 260, y_title=title, shares_y=shares_y)
+    return [Figure(f"sweep-{axis}", f"{column.title} against {axis}", caption, spec)]
+
+
+def _guardrails(
+    comparison: Comparison, axis: str, points: pd.DataFrame, columns: Sequence[MetricColumn]
+) -> list[Figure]:
+    """Draw a small panel for each metric and setting."""
+    data = _metric_panels(comparison, points, columns)
+    if not len(data):
+        return []
+    spec = _curves(comparison, axis, data, 95)
+    if data["setting"].nunique() == 2:  # keep each metric in one row
+        spec["columns"] = 2
+        spec["spec"]["width"] = 400
+    caption = f"Drawn like the primary metric against {axis}. Each panel has its own scale."
+    return [Figure(GUARDRAILS, f"Guardrail metrics against {axis}", caption, spec)]
+
+
+def _metric_panels(comparison: Comparison, points: pd.DataFrame, columns: Sequence[MetricColumn]) -> pd.DataFrame:
+    """Select the points of some metrics, and name their panels by metric and setting."""
+    panels = []
+    for column in columns:
+        data, title = _in_readable_unit(comparison, points, column)
+        names = [f"{title}, {setting}" if setting else title for setting in data["setting"]]
+        if names:
+            panels.append(data.assign(panel=names))
+    return pd.concat(panels) if panels else pd.DataFrame()
+
+
+def _in_readable_unit(comparison: Comparison, points: pd.DataFrame, column: MetricColumn) -> tuple[pd.DataFrame, str]:
+    """Return a metric's points in a unit that suits their size, and its title with that unit."""
+    data = rows_of(points, column).drop(columns=["metric", "part"])
+    unit = comparison.metrics[column.metric].unit_of(column.part)
+    shown = scale(unit, *data["y"])
+    data[["y", "lo", "hi", "own"]] /= shown.factor
+    return data, with_unit(column.title, shown.suffix.strip() or unit)
+
+
+def _curves(
+    comparison: Comparison,
+    axis: str,
+    data: pd.DataFrame,
+    height: int,
+    *,
+    y_title: str | None = None,
+    shares_y: bool = False,
+) -> Spec:
+    """Draw points as lines with markers and bands, in the panels that their column ``panel`` names."""
+    x, x_factor = _x_encoding(axis, axis_scales(comparison.results)[axis].unit, data["x"].tolist())
+    y = number("y", y_title, scale={"zero": False, "padding": 8, "nice": False}, axis={"tickCount": 5})
+    lines = list(dict.fromkeys(data["line"]))
+    styles = marked_line_styles("line", _in_policy_order(comparison, lines), comparison.baseline, lines)
+    if len(lines) == 1:
+        styles["color"]["legend"] = styles["strokeDash"]["legend"] = None
+    colour = styles["color"]
+
+    details = tooltip("line", x=x["title"], y="value", lo="95% CI, lower", hi="95% CI, upper", own="mean")
+    marker = {"filled": True, "size": 55, "opacity": 1}
+    layers = [
+        mark("area", {"opacity": 0.14}, x=x, y=y | {"field": "lo"}, y2={"field": "hi"}, color=colour),
+        mark("line", {"strokeWidth": 1.8}, x=x, y=y, color=colour, strokeDash=styles["strokeDash"]),
+        mark("point", marker, where="datum.swept", x=x, y=y, color=colour, shape=styles["shape"], tooltip=details),
+    ]
+    if axis in comparison.compared:  # otherwise the baseline is a line of its own
+        diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
+        layers.append(mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour))
+        layers.append(mark("point", diamond, where="datum.baseline", x=x, y=y, color=colour))
+    for flag, shape in (("less_work", "circle"), ("objection", "square")):
+        if data[flag].any():
+            outline = {"shape": shape, "size": 260, "color": VERDICT_COLOURS["incomparable"]}
+            layers.append(mark("point", outline, where=f"datum.{flag}", x=x, y=y))
+
+    data = _divided(data.assign(x=data["x"] / x_factor), comparison.baseline).drop(columns="setting")
+    if not any(data["panel"]):
+        return chart(data, layers, height) | {"width": 620}
+    spec = chart(data, layers, height, panels="panel", independent="" if shares_y else "y")
+    spec["resolve"]["axis"] = {"x": "independent"}
+    return spec
+
+
+def _in_policy_order(comparison: Comparison, lines: Sequence[str]) -> Sequence[str]:
+    """Return the names by whose order lines are styled, so that a policy looks the same in every figure."""
+    return comparison.policies if set(lines) <= set(comparison.policies) else lines
+
+
+def _divided(data: pd.DataFrame, baseline: str) -> pd.DataFrame:
+    """Divide panels that have too many lines into several, each of which has the baseline."""
+    lines = [line for line in dict.fromkeys(data["line"]) if line != baseline]
+    count = math.ceil(len(lines) / _MAX_LINES)
+    if count <= 1:
+        return data
+    size = math.ceil(len(lines) / count)
+    parts = []
+    for panel, points in data.groupby("panel", sort=False):
+        for part in range(count):
+            shown = [baseline, *lines[part * size : (part + 1) * size]]
+            name = ", ".join(filter(None, [str(panel), f"part {part + 1} of {count}"]))
+            parts.append(points[points["line"].isin(shown)].assign(panel=name))
+    return pd.concat(parts)
+
+
+def _caption(comparison: Comparison, axis: str, data: pd.DataFrame) -> str:
+    if changes_workload(comparison, axis):
+        sentences = _describe_bands(comparison, data)
+    else:
+        sentences = [f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean."]
+        if axis in comparison.compared:
+            sentences.append(f"Diamond and dashed line: the baseline, {comparison.baseline}.")
+        else:
+            sentences.append(f"Every point is paired with {comparison.baseline}.")
+    if data["less_work"].any():
+        sentences.append("A ringed point did less work than another or exceeds a risk limit, and cannot be the best.")
+    if data["objection"].any():
+        sentences.append("A boxed point has no verdict because its test is unreliable; its cell in the table says why.")
+    return " ".join(sentences)
+
+
+def _describe_bands(comparison: Comparison, data: pd.DataFrame) -> list[str]:
+    has_band = data["lo"] < data["hi"]
+    if not has_band.any():
+        return ["There are no bands, since the replicates give no confidence interval."]
+    sentences = [f"Bands are 95% confidence intervals over {comparison.replicate_name}s."]
+    if not has_band.all():
+        sentences.append("A band closes where the replicates are equal, or give no interval.")
+    if len(comparison.policies) > 1:
+        sentences.append("Tests are paired, so policies can differ significantly where their bands overlap.")
+    return sentences
 
 
 def _x_encoding(axis: str, unit: str, positions: Sequence[float]) -> tuple[Spec, float]:
@@ -151,13 +237,11 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
     column = comparison.answer.column
     frame = sweep(comparison, axis, [column])
     lines = list(dict.fromkeys(frame["line"]))
-    if len(lines) > MOST_LINES:
-        return []
     unit = comparison.metrics[column.metric].unit_of(column.part)
     shown = scale(unit, *frame["own"][frame["baseline"] == 1])
     x, x_factor = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
-    data = frame[["line", "swept"]].assign(x=frame["x"] / x_factor, y=frame["own"] / shown.factor)
-    title = with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
+    data = frame[["line", "setting", "swept"]].assign(x=frame["x"] / x_factor, y=frame["own"] / shown.factor)
+    title = with_unit(column.title, shown.suffix.strip() or unit)
     y = number("y", title, scale=_scale(data["y"].tolist()), axis={"tickCount": 5, "grid": False})
     styles = line_styles("line", lines, comparison.baseline, lines)
     details = tooltip("line", x=x["title"], y=title)
@@ -174,79 +258,14 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
         shade = {"color": "gray", "opacity": 0.15}
         layers.insert(0, mark("rect", shade, where="datum.until > 0", x=x, x2={"field": "until"}))
         caption += f" In the shaded range, the mean of {curves[0].name} crosses that of {comparison.baseline}."
-    return [Figure(f"crossing-{axis}", "Effect of the decision time", caption, chart(data, layers, 240))]
-
-
-def _figure(comparison: Comparison, axis: str, axis_unit: str) -> list[Figure]:
-    shown, frame = _panels(comparison, axis)
-    lines = list(dict.fromkeys(frame["line"]))
-    if not shown or len(lines) > MOST_LINES:
-        return []
-    panels = []
-    for column in shown:
-        selected = rows_of(frame, column)
-        unit = comparison.metrics[column.metric].unit_of(column.part)
-        chosen = scale(unit, *selected["y"])
-        title = heading(comparison, column, marked=False)
-        suffix = chosen.suffix.strip() or unit
-        panels.append(
-            selected[["line", "x", "baseline", "verdict", "objection", "less_work", "swept"]]
-            .assign(**{name: selected[name] / chosen.factor for name in ("y", "lo", "hi", "own")})
-            .assign(panel=with_unit(title, suffix))
-        )
-    data = pd.concat(panels)
-    x, x_factor = _x_encoding(axis, axis_unit, data["x"].tolist())
-    data["x"] /= x_factor
-    y = number("y", scale={"zero": False, "padding": 8}, axis={"tickCount": 5})
-    styles = line_styles("line", lines, comparison.baseline, lines)
-    if len(lines) == 1:
-        styles = {"color": styles["color"] | {"legend": None}}
-    colour = styles["color"]
-    details = tooltip("line", x=x["title"], y="baseline + change", lo="95% CI, lower", hi="95% CI, upper", own="mean")
-    diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
-    layers = [
-        mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour),
-        mark("line", {"strokeWidth": 1.6}, x=x, y=y, **styles),
-        mark(
-            "rule",
-            {"strokeWidth": 2},
-            where="datum.swept",
-            x=x,
-            y=y | {"field": "lo"},
-            y2={"field": "hi"},
-            color=colour,
-        ),
-        mark("circle", {"size": 55, "opacity": 1}, where="datum.swept", x=x, y=y, color=colour, tooltip=details),
-        mark("point", diamond, where="datum.baseline", x=x, y=y, color=colour),
-    ]
-    if axis not in comparison.compared:
-        layers = layers[1:-1]  # the baseline is a line of its own
-    ringed = bool(data["less_work"].any())
-    if ringed:
-        ring = {"size": 260, "color": VERDICT_COLOURS["incomparable"]}
-        layers.append(mark("point", ring, where="datum.less_work", x=x, y=y))
-    boxed = bool(data["objection"].any())
-    if boxed:
-        box = {"shape": "square", "size": 260, "color": VERDICT_COLOURS["incomparable"]}
-        layers.append(mark("point", box, where="datum.objection", x=x, y=y))
-    spec = chart(data, layers, 170, panels="panel", independent="y")
-    spec["resolve"]["axis"] = {"x": "independent"}
-    marked = f"Diamond and dashed line: the baseline, {comparison.baseline}."
-    if axis not in comparison.compared:
-        place = "" if axis in comparison.variants else f" at the same {axis}"
-        marked = f"Every point is paired with {comparison.baseline}{place}."
-    if ringed:
-        marked += " A ringed point did less work than another or exceeds a risk limit, and cannot be the best."
-    if boxed:
-        marked += " A boxed point has no verdict because its test is unreliable; the table of all metrics says why."
-    caption = f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean. {marked}"
-    return [Figure(f"sweep-{axis}", f"Sweep of {axis}", caption, spec)]
+    spec = chart(data, layers, 240, panels="setting" if any(data["setting"]) else "")
+    return [Figure(f"crossing-{axis}", "Effect of the decision time", caption, spec)]
 
 
 def _scale(points: Sequence[float]) -> Spec:
     """Choose a logarithmic scale if the numbers span decades, linear around zero if they include it."""
     sizes = [abs(p) for p in points if p]
-    if len(sizes) < 2 or max(sizes) / min(sizes) < WIDE_RATIO:
+    if len(sizes) < 2 or max(sizes) / min(sizes) < _WIDE_RATIO:
         return {"zero": False, "padding": 12}
     if min(points) > 0:
         return {"type": "log", "padding": 12, "nice": False}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
@@ -15,6 +16,7 @@ from markupsafe import Markup, escape
 from ksched._compat import renamed_argument
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.report import charts
+from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.answer.building import cannot_separate
@@ -23,12 +25,12 @@ from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
+from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
 from ksched.report.page import validity
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import (
     describe_workload,
-    describe_workloads,
     notation,
     policy_descriptions,
     scope,
@@ -47,10 +49,10 @@ from ksched.report.page.tables import (
     metric_rows,
     policy_table,
     whole,
-    workload_table,
 )
 from ksched.report.views.node_use import gantt
 from ksched.report.views.series import unscheduled_table
+from ksched.report.views.sweep_points import changes_workload
 from ksched.shipped import shipped
 
 if TYPE_CHECKING:
@@ -74,18 +76,26 @@ def render(
     divergences: Sequence[Divergence] = (),
     sections: Mapping[str, Sequence[Section]] | None = None,
 ) -> str:
-    """Render the page. ``figures``: workload -> its figures; those under "" are about all workloads. ``divergences``:
-    where each policy first diverges from the baseline. ``sections``: workload -> its sections."""
+    """Render the page.
+
+    Args:
+        comparison: The comparison.
+        figures: The figures of each workload that is shown in detail; those under "" are about all workloads.
+        divergences: Where each policy first diverges from the baseline.
+        sections: The sections of those workloads.
+    """
     multiple = len(comparison.workloads) > 1
     main = comparison.answer.columns
     others = other_primary_columns(comparison)[:MOST_HEADS]
     known = policy_descriptions(comparison)
     sections = sections or {}
+    detailed = [workload for workload in comparison.workloads if workload in figures or not multiple]
     figures = _within_budget(figures, sections)
     overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
     own: Sequence[charts.Figure] = () if multiple else figures.get(comparison.workloads[0], ())
     own_figures = [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own]
-    picture = _first_screen(comparison, overview[:1], own_figures)
+    leading = _leading(overview)
+    picture = _first_screen(comparison, leading, own_figures)
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
     specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
     return _template("report.html.j2").render(
@@ -105,15 +115,15 @@ def render(
         matrices=_matrices(comparison, others),
         panel=panel_table(comparison),
         notes=table_notes(comparison, [*main, *others]),
-        described=describe_workloads(comparison),
+        described=[describe_workload(comparison, workload) for workload in comparison.workloads],
         job_counts=job_counts(comparison),
         legends=legends(comparison),
         picture=picture,
-        overview=overview[1:],
+        overview=[one for one in overview if one not in leading],
         workloads=[
-            _workload(comparison, w, figures.get(w), sections.get(w, ()), divergences, picture)
-            for w in comparison.workloads
+            _workload(comparison, w, figures.get(w), sections.get(w, ()), divergences, picture) for w in detailed
         ],
+        details_options=_details_options(comparison, detailed),
         many=multiple,
         columns=metric_headers(comparison),
         whole=whole(comparison),
@@ -135,6 +145,20 @@ def render(
     )
 
 
+def _leading(overview: Sequence[tuple[str, charts.Figure]]) -> list[tuple[str, charts.Figure]]:
+    """Choose the figures over all workloads that are not folded away: the first, and the guardrail metrics."""
+    return [*overview[:1], *(one for one in overview[1:] if one[1].name == GUARDRAILS)]
+
+
+def _details_options(comparison: Comparison, detailed: Sequence[str]) -> str:
+    """Return the options that ask for the first workload whose details are missing; "" if there is none."""
+    for (_, workload), cell in comparison.cells.items():
+        if workload not in detailed:
+            axes = [axis for axis in varied_axes(comparison.results) if changes_workload(comparison, axis)]
+            return " ".join(f"--details {shlex.quote(f'{axis}={cell[axis]}')}" for axis in axes)
+    return ""
+
+
 def _first_screen(
     comparison: Comparison, overview: list[tuple[str, charts.Figure]], own: Sequence[tuple[str, charts.Figure]]
 ) -> list[tuple[str, charts.Figure]]:
@@ -153,12 +177,12 @@ def _first_screen(
 def _within_budget(
     figures: Mapping[str, Sequence[charts.Figure]], sections: Mapping[str, Sequence[Section]]
 ) -> dict[str, Sequence[charts.Figure]]:
-    """Select the workloads whose figures fit the page's budget, in order and each in full."""
+    """Select the workloads whose figures fit the page's budget, in order and each in full. The overview stays."""
     kept, used = {}, 0
     for workload, group in figures.items():
         everything = [*group, *(figure for part in sections.get(workload, ()) for figure in part.figures)]
         used += sum(len(_script_json(figure.spec)) for figure in everything)
-        if used > SPEC_BUDGET:
+        if workload and used > SPEC_BUDGET:
             break
         kept[workload] = group
     return kept
@@ -215,14 +239,20 @@ def _moved(comparison: Comparison, policy: str) -> str:
 
 
 def _matrices(comparison: Comparison, others: Sequence[MetricColumn]) -> list[Matrix]:
-    """Build the summary table and that of the other primary metrics; with several workloads, also one per metric."""
-    tables = [summary_table(comparison)]
+    """Build the main table, and then those that are folded away."""
     if len(comparison.workloads) > 1:
-        columns = dict.fromkeys([comparison.answer.column, *others])
-        return tables + [workload_table(comparison, column) for column in columns]
+        # The summary table of a grid would have a row for each workload and metric.
+        main, *rest = dict.fromkeys([comparison.answer.column, *comparison.answer.columns, *others])
+        return [_by_workload(comparison, column) for column in (main, *rest)]
+    tables = [summary_table(comparison)]
     if others:
         tables.append(replace(policy_table(comparison, others, comparison.workloads), title="Other tested metrics"))
     return tables
+
+
+def _by_workload(comparison: Comparison, column: MetricColumn) -> Matrix:
+    rows = [(workload, column) for workload in comparison.workloads]
+    return replace(summary_table(comparison, rows), title=column.title)
 
 
 def _workload(

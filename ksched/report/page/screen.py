@@ -27,11 +27,12 @@ from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.summary_table import Row, all_rows, summary_table, text_lines
 from ksched.report.page.tables import column_scale, legends
 from ksched.report.page.terminal import step_lines
+from ksched.report.views.sweep_points import is_grid
 
 _MAX_POLICIES = 8
 _MAX_VARIANTS = 12
 _MAX_FULL_TABLES = 3
-"""With more workloads, the terminal has only the primary metric and the regressions."""
+"""With more workloads, or in a grid, the terminal has only the primary metric and the regressions."""
 _MAX_WORKLOADS = 20
 _MAX_WARNINGS = 6
 """Decisive warnings are all shown, however many there are."""
@@ -67,9 +68,13 @@ def _table_lines(comparison: Comparison, width: int) -> Iterator[Text]:
         yield Text()
 
 
+def _has_full_tables(comparison: Comparison) -> bool:
+    return len(comparison.workloads) <= _MAX_FULL_TABLES and not is_grid(comparison)
+
+
 def _shown_rows(comparison: Comparison, policies: Sequence[str]) -> list[list[Row]]:
     """List the rows of each table. Among many workloads, a regression is shown where it is largest."""
-    if len(comparison.workloads) <= _MAX_FULL_TABLES:
+    if _has_full_tables(comparison):
         return [all_rows(comparison, [workload]) for workload in comparison.workloads]
     answer = comparison.answer
     regressions = []
@@ -129,7 +134,7 @@ def _footnotes(comparison: Comparison, table: Sequence[Text]) -> Iterator[str]:
             yield f"{legend}."
     if len(_shown_policies(comparison)) < len(comparison.policies):
         yield f"The report has all {len(comparison.policies)} policies."
-    if len(comparison.workloads) > _MAX_FULL_TABLES:
+    if not _has_full_tables(comparison):
         yield f"The report has all rows of the {len(comparison.workloads)} workloads."
     yield from _lower_bound(comparison)
     yield from _objections(comparison)

@@ -111,14 +111,6 @@ def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], worklo
     return shown
 
 
-def workload_table(comparison: Comparison, column: MetricColumn) -> Matrix:
-    """Tabulate one metric by workload and policy, in one unit."""
-    policies, workloads = comparison.policies, comparison.workloads
-    shown = column_scale(comparison, [column], workloads)
-    rows = [(w, [metric_cell(comparison, p, w, column, shown) for p in policies]) for w in workloads]
-    return Matrix(column.title, policies, rows, "workload")
-
-
 def metric_columns(comparison: Comparison, metrics: Iterable[str], workload: str | None = None) -> list[MetricColumn]:
     """Select the metrics that are nonzero in some run (of the workload); a name without a part selects all parts."""
     runs = comparison.per_run if workload is None else comparison.per_run[comparison.per_run["workload"] == workload]

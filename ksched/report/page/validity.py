@@ -37,6 +37,8 @@ NEEDS_DAYS = (
 _USE_DRAWS = "for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
 """The default primary metrics, less the two counts of pods that usually tie."""
+_MAX_SIZE_RATIO = 1.25
+"""Job tables whose numbers of jobs differ by more than this factor are hardly samples of one workload."""
 Selection = Callable[[Iterable[WarningRecord]], Iterable[WarningRecord]]
 
 
@@ -64,6 +66,7 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     found += _of_imports(comparison, select)
     found += of_kind("unequal-rules", rule_warnings(comparison), Rank.DECISIVE)
     found += of_runs(comparison, select)
+    found += of_kind("different-sizes", _different_sizes(comparison), Rank.DECISIVE)
     found += of_kind("no-difference", _no_difference(comparison))
     found += of_kind("lost-jobs", _lost(comparison), Rank.DECISIVE)
     found += of_kind("separate-windows", method_warnings(results), Rank.DECISIVE)
@@ -96,6 +99,17 @@ def _chosen_variants(comparison: Comparison, answer: Answer) -> dict[str, list[R
         if comparison.cells[policy, workload].keys() & comparison.variants:
             runs.setdefault(policy, []).extend(comparison.runs[workload][policy])
     return runs
+
+
+def _different_sizes(comparison: Comparison) -> Iterator[str]:
+    for workload, profiles in comparison.profiles.items():
+        sizes = [profile.jobs for profile in profiles]
+        if comparison.replicate_kinds.get(workload) == TABLE and max(sizes) > _MAX_SIZE_RATIO * min(sizes):
+            yield (
+                f"The job tables differ in size, from {min(sizes):,} to {max(sizes):,} jobs, but are averaged as "
+                "replicates. To plot against the number of jobs, use --by-size, or `by_size: true` in the trace."
+            )
+            return
 
 
 def _has_signals(comparison: Comparison) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +15,9 @@ import pytest
 from ksched.report import Comparison, charts, compare, open_results, write_report
 from ksched.report.analysis.axes import axis_scales
 from ksched.report.answer.record import MetricColumn
-from ksched.report.charts.sweep import sweep, sweeps
+from ksched.report.charts.heat_maps import matrix
+from ksched.report.charts.sweep import sweeps
+from ksched.report.views.sweep_points import sweep
 
 from .fabricated import Effect, Plan, fabricate
 from .invented import invented
@@ -72,7 +75,7 @@ def test_a_point_shows_the_typical_change_unless_that_misleads() -> None:
     }
     comparison = invented({weight: {"job_wait_mean": values} for weight, values in waits.items()})
     comparison.results.axes = {"weight": list(waits)}
-    comparison = replace(comparison, cells={(weight, "demo"): {"weight": weight} for weight in waits})
+    comparison = replace(comparison, compared=("weight",), cells={(w, "demo"): {"weight": w} for w in waits})
     frame = sweep(comparison, "weight", [MetricColumn("job_wait_mean", "", "")])
     # Of the 210 Walsh averages, 55 are 0.4, 100 are 0.6 and 55 are 0.9. The interval leaves out 52 at each end.
     assert frame[["lo", "y", "hi"]].iloc[1].tolist() == pytest.approx(base.mean() * np.array([0.4, 0.6, 0.9]))
@@ -114,3 +117,53 @@ def test_policies_are_lines_where_the_baseline_is_a_policy(tmp_path: Path) -> No
 
 def test_names_and_seeds_are_no_sweep(found: Comparison, swept: Comparison) -> None:
     assert axis_scales(found.results) == {} and list(axis_scales(swept.results)) == ["weight"]
+
+
+def grid_of(policies: int, loads: dict[str, float], sizes: list[str]) -> Comparison:
+    """Invent a grid in which policy i waits 10 + i times the load's factor in the mean."""
+    spread = np.array([-1.0, 0.0, 1.0])
+    axes = {f"{load} {size}": {"load": load, "nodes": size} for load in loads for size in sizes}
+    names = [f"p{i}" for i in range(policies)]
+    values = {
+        workload: {name: {"job_wait_mean": (10 + i) * loads[cell["load"]] + spread} for i, name in enumerate(names)}
+        for workload, cell in axes.items()
+    }
+    comparison = invented(values)
+    comparison.results.axes = {"policy": names, "load": list(loads), "nodes": sizes}
+    cells = {(name, workload): {"policy": name, **cell} for name in names for workload, cell in axes.items()}
+    return replace(comparison, cells=cells)
+
+
+def test_no_number_of_policies_drops_a_curve() -> None:
+    figure = sweeps(grid_of(14, {"0.5": 1, "1": 2, "2": 3}, ["4", "8"]))[0]
+    assert figure.name == "sweep-load"
+    drawn = pd.read_csv(io.StringIO(figure.spec["data"]["values"]))
+    lines = drawn.groupby("panel", sort=False)["line"].agg(set)
+    assert len(lines) == 4 and all("p0" in panel and len(panel) <= 9 for panel in lines)
+    assert len(drawn.drop_duplicates(["line", "x"])) == 14 * 3
+    # The baseline has a band too: t(2) = 4.303 standard errors of 1 / sqrt(3).
+    first = drawn.iloc[0]
+    assert [first["lo"], first["y"], first["hi"]] == pytest.approx([10 - 2.484, 10, 10 + 2.484], abs=1e-3)
+
+
+def test_each_line_has_its_own_marker_in_a_printed_figure() -> None:
+    svg = sweeps(grid_of(5, {"1": 1, "2": 2}, ["4"]))[0].svg(7)
+    markers = re.search(r'class="mark-symbol role-mark.*?</g>', svg)[0]
+    assert len(set(re.findall(r' d="([^"]+)"', markers))) == 5
+    assert len(set(re.findall(r'stroke-dasharray="([^"]+)"', svg))) == 5
+
+
+def test_shares_of_a_cluster_lie_on_a_scale() -> None:
+    comparison = grid_of(2, {"1": 1}, ["50%", "100%"])
+    assert axis_scales(comparison.results) == {"nodes": ({"50%": 50, "100%": 100}, "%")}
+
+
+def test_the_heat_map_shades_every_loss_towards_orange() -> None:
+    factors = {"a": 1.02, "b": 1.3, "c": 3.6}
+    base = np.array([10.0, 20.0])
+    waits = {name: {"base": {"job_wait_mean": base}, "p": {"job_wait_mean": f * base}} for name, f in factors.items()}
+    (figure,) = matrix(invented(waits))
+    svg = figure.svg(7)
+    colours = [tuple(map(int, one)) for one in re.findall(r'fill="rgb\((\d+), ?(\d+), ?(\d+)\)"', svg)]
+    assert len(set(colours)) == 3 and all(red >= green >= blue for red, green, blue in colours)
+    assert re.findall(r">(\+[^<]*)<", svg) == ["+2.0%", "+30%", "+260%"]

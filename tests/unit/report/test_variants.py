@@ -229,3 +229,10 @@ def test_variants_that_differ_negligibly_have_no_best(factor, expected):
     cells = {(policy, "demo"): values for policy, values in axes.items()}
     (sentence,) = best_variants(replace(comparison, cells=cells, variants=("weight",)))
     assert expected in sentence
+
+
+def test_a_shortened_list_of_best_variants_counts_the_others():
+    values = {"base": BASE, "w0": BASE} | {f"w{weight}": BASE / 2 for weight in range(1, 6)}
+    cells = {(f"w{weight}", "demo"): {"policy": "a", "weight": str(weight)} for weight in range(6)}
+    (sentence,) = best_variants(replace(compared(values), cells=cells, variants=("weight",)))
+    assert "weight 3 or 2 other variants" in sentence

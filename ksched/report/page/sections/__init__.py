@@ -21,8 +21,9 @@ To add one, write such a function in a module of this package, and put it into :
         )
 
 It is called once for each workload (runs that share trace, cluster and all else but the policy and the seed), and its
-result appears on the page, or in that workload's part of it where there are several. ``metric_table`` has the policies'
-means and their differences to the baseline, and is empty where no run has the metrics; empty sections are omitted.
+result appears on the page, or in that workload's part of it where there are several, on request.
+``metric_table`` has the policies' means and their differences to the baseline, and is empty where no run has the
+metrics; empty sections are omitted.
 ``comparison.runs[workload]`` gives policy -> its runs, ``comparison.tables(run).optional("groups")`` one of their
 tables, or None. The name of a figure is unique in the page and names its files.
 
@@ -37,7 +38,7 @@ Where to change what:
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
@@ -59,15 +60,28 @@ SECTIONS = (
     costs.energy_section,
 )
 """The core's sections, in page order. Those of the features follow them."""
+_ONLY_ON_PAGE = (
+    times.jct_section,
+    fairness.classes_section,
+    times.times_section,
+    costs.interruptions_section,
+    costs.energy_section,
+)
+"""The sections that export nothing, and so are built only for the workloads that the page shows in detail."""
 
 
-def all_sections(comparison: Comparison) -> dict[str, list[Section]]:
-    """Build the sections of every workload."""
-    return {workload: list(workload_sections(comparison, workload)) for workload in comparison.workloads}
+def all_sections(comparison: Comparison, detailed: Collection[str] | None = None) -> dict[str, list[Section]]:
+    """Build the sections of every workload. Those that are not ``detailed`` get only what the exported tables need."""
+    return {
+        workload: list(workload_sections(comparison, workload, is_shown=detailed is None or workload in detailed))
+        for workload in comparison.workloads
+    }
 
 
-def workload_sections(comparison: Comparison, workload: str) -> Iterator[Section]:
+def workload_sections(comparison: Comparison, workload: str, *, is_shown: bool = True) -> Iterator[Section]:
     """Build a workload's non-empty sections: the core's, then the features'."""
     for build in (*SECTIONS, *(module.section for module in features.modules("report"))):
+        if not is_shown and build in _ONLY_ON_PAGE:
+            continue
         if (section := build(comparison, workload)) is not None and section.has_content:
             yield section

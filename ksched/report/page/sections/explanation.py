@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 import pandas as pd
 
-from ksched.common import features
+from ksched.common import features, nouns
 from ksched.report.analysis.causes import SPLIT, TIME_ON_NODES
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
@@ -200,7 +200,7 @@ def best_variants(comparison: Comparison) -> Iterator[str]:
     name = column_name(comparison, column)
     for workload in comparison.workloads[:MOST_NAMED]:
         place = f" on {workload}" if len(comparison.workloads) > 1 else ""
-        for family, losses in list(_variants(comparison, workload).items())[:MOST_NAMED]:
+        for family, losses in _variants(comparison, workload).items():
             least = min(losses.values())
             best = [policy for policy, loss in losses.items() if math.isclose(loss, least, rel_tol=_TIE)]
             chosen = best_of(comparison, list(losses), column, [workload])
@@ -212,9 +212,14 @@ def best_variants(comparison: Comparison) -> Iterator[str]:
                 yield f"The variants of {family} have equal {name}{place}."
             else:
                 values = " or ".join(_values(comparison, policy, workload) for policy in best[:MOST_NAMED])
+                if len(best) > MOST_NAMED:
+                    values += f" or {nouns.count(len(best) - MOST_NAMED, 'other variant')}"
                 mean = comparison.mean(best[0], workload, column.metric, column.part)
                 value = column_scale(comparison, [column], [workload]).value(mean)
                 yield f"In {name}, {family}{place} is best with {values} ({value})."
+    unnamed = len(comparison.workloads) - MOST_NAMED
+    if comparison.variants and unnamed > 0:
+        yield f"The table has the variants on the {nouns.count(unnamed, 'other workload')}."
 
 
 def _values(comparison: Comparison, policy: str, workload: str) -> str:

@@ -1,0 +1,144 @@
+"""The points of a sweep's curves: each cell's value and interval, by line, setting and position on an axis."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+import pandas as pd
+
+from ksched.report.analysis.axes import axis_scales, varied_axes
+from ksched.report.analysis.comparison import KEYS, Comparison
+from ksched.report.analysis.grid import joined
+from ksched.report.analysis.own_intervals import own_interval
+from ksched.report.answer.differences import is_resampled
+from ksched.report.answer.record import MetricColumn
+from ksched.report.data.results import POLICY_AXIS
+from ksched.report.page.numbers import has_typical
+from ksched.report.statistics.samples import Floats
+
+
+class _Point(NamedTuple):
+    y: float
+    lo: float
+    hi: float
+    own: float
+    baseline: int = 0
+    objection: int = 0
+
+
+_COLUMNS = ["line", "setting", "x", "metric", "part", *_Point._fields, "less_work", "swept"]
+
+
+def changes_workload(comparison: Comparison, axis: str) -> bool:
+    """Return whether the values of an axis are workloads, and not policies or their variants."""
+    return axis not in (*comparison.compared, *comparison.variants)
+
+
+def is_grid(comparison: Comparison) -> bool:
+    """Return whether the workloads differ along an axis of numbers or durations."""
+    return any(changes_workload(comparison, axis) for axis in axis_scales(comparison.results))
+
+
+def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) -> pd.DataFrame:
+    """Return one row for each cell of the grid and metric, with these columns:
+
+    - ``line`` names the policy, ``setting`` the values of the workload's other axes, and ``x`` is that of ``axis``.
+    - ``own`` is the cell's value in the tables.
+    - ``y`` is the point to draw, and ``lo`` and ``hi`` are its 95% CI, or equal to it if it has none. Along workloads,
+      that is ``own``. Along the variants of a policy, it is the baseline's value plus the typical change.
+    - ``baseline`` is 1 for the baseline itself, ``objection`` where one withholds the verdict on a change,
+      ``less_work`` where the cell did less work than another, and ``swept`` where its policy uses the axis.
+    """
+    policy_axes = dict.fromkeys([*comparison.compared, *comparison.variants, POLICY_AXIS])
+    varied = [name for name in varied_axes(comparison.results) if name != axis]
+    line_axes = [name for name in policy_axes if name in varied]
+    setting_axes = [name for name in varied if name not in policy_axes]
+    positions = axis_scales(comparison.results)[axis].positions
+    replicates = _replicates(comparison, columns)
+
+    rows = []
+    for (policy, workload), cell in comparison.cells.items():
+        if axis not in cell and axis not in comparison.variants:
+            continue
+        # A policy that does not use the axis has the same result at all its values.
+        values = [cell[axis]] if axis in cell else comparison.results.axes[axis]
+        line = joined(cell, [name for name in line_axes if name in cell]) or comparison.baseline
+        setting = ", ".join(_labelled(name, cell[name]) for name in setting_axes)
+        less_work = int(bool(comparison.shortfalls(policy, workload)))
+        for column in columns:
+            if changes_workload(comparison, axis):
+                sample = replicates.get((policy, workload, column.metric, column.part), np.zeros(0))
+                point = _own_point(comparison, policy, workload, column, sample)
+            else:
+                point = _paired_point(comparison, policy, workload, column)
+            if point is not None:
+                rest = (column.metric, column.part, *point, less_work, int(axis in cell))
+                rows += [(line, setting, positions[value], *rest) for value in values]
+
+    frame = pd.DataFrame(rows, columns=_COLUMNS)
+    order = frame.groupby("line", sort=False).ngroup()
+    return frame.assign(order=order).sort_values(["order", "metric", "part", "x"], kind="stable").drop(columns="order")
+
+
+def _labelled(axis: str, value: str) -> str:
+    return value if axis in ("trace", "cluster") else f"{axis} {value}"
+
+
+def _replicates(comparison: Comparison, columns: Sequence[MetricColumn]) -> dict[Any, Floats]:
+    """Map each (policy, workload, metric, part) to its value in each replicate."""
+    runs = comparison.per_run
+    runs = runs[runs["metric"].isin([column.metric for column in columns])]
+    values = runs["value"].to_numpy(dtype=np.float64)
+    return {key: values[rows] for key, rows in runs.groupby(KEYS, sort=False).indices.items()}
+
+
+def _own_point(
+    comparison: Comparison, policy: str, workload: str, column: MetricColumn, replicates: Floats
+) -> _Point | None:
+    own = comparison.mean(policy, workload, column.metric, column.part)
+    if math.isnan(own):
+        return None
+    low, high = own_interval(comparison, policy, workload, (column.metric, column.part), replicates)
+    if math.isnan(low):
+        low = high = own
+    point = _Point(own, low, high, own, baseline=int(policy == comparison.baseline))
+    unit = comparison.metrics[column.metric].unit_of(column.part)
+    return _within_range(point, unit, [own, *replicates[np.isfinite(replicates)]])
+
+
+def _paired_point(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> _Point | None:
+    key = (workload, column.metric, column.part)
+    base = comparison.mean(comparison.baseline, *key)
+    own = comparison.mean(policy, *key)
+    if math.isnan(base):
+        return None
+    if policy == comparison.baseline:
+        return _Point(base, base, base, own, baseline=1)
+    row = comparison.row(policy, *key)
+    estimate = comparison.estimate(policy, *key)
+    if row is None or estimate is None:
+        return None
+    has_objection = estimate.objection is not None
+    y = low = high = base + row["diff"]
+    if has_typical(row) and not has_objection and not _mostly_ties(row):
+        unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
+        y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
+    point = _Point(y, low, high, own, objection=int(has_objection))
+    return _within_range(point, row["unit"], [row["value"], row["baseline"]])
+
+
+def _mostly_ties(row: Mapping[str, Any]) -> bool:
+    """Return whether the typical change, which drops ties, describes at most half of the replicates."""
+    return not is_resampled(row) and bool(2 * row["n_tied"] >= row["n"])
+
+
+def _within_range(point: _Point, unit: str, measured: Sequence[float]) -> _Point:
+    """Cut an interval at zero, and a share at 100%, unless something beyond them was measured."""
+    if min(*measured, point.y) >= 0:
+        point = point._replace(lo=max(point.lo, 0.0))
+    if unit == "%" and max(measured) <= 100:
+        point = point._replace(y=min(point.y, 100.0), lo=min(point.lo, 100.0), hi=min(point.hi, 100.0))
+    return point
