@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import numpy as np
 import pandas as pd
 
-from ksched.report.data.job_classes import OWNERS, Floats, fastest_seconds, positions
+from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, select_rows
+from ksched.report.data.job_classes import OWNERS, Floats, fastest_seconds, job_owners, positions
 from ksched.report.data.own_columns import PREFIX, cell_labels, few_valued, own_cells, own_headers
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import RunTables, once_a_run
 
 SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
 """The metrics that are split, with their columns in the table of jobs."""
@@ -32,6 +33,7 @@ _PERIODS |= {"day": (_DAY, (1, 3, 7, 14, 30, 90, 365))}
 _MOST_PERIODS = 16
 _MOST_OWNERS = 12
 _MAX_OWN_COLUMNS = 3
+_owners = once_a_run(job_owners)
 
 
 def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFrame:
@@ -46,36 +48,64 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         ``largest_job_s`` the part of its one job that has the largest in the direction of the group's.
     """
     headers: list[str] | None = None
-    found: dict[str, list[pd.DataFrame]] = {metric: [] for metric in (*SPLIT, TIME_ON_NODES)}
+    found: dict[str, list[Arrays]] = {metric: [] for metric in (*SPLIT, TIME_ON_NODES)}
     for own, baseline in pairs:
         if headers is None:
             headers = _splitting_headers(own, baseline)
-        jobs, others = own.measured.jobs, baseline.measured.jobs
-        labels = _own_labels(own, jobs, headers)
-        jobs = jobs.assign(nominal_s=fastest_seconds(own.measured, "job_records")[: len(jobs)])
-        rows = positions(jobs["job"], others["job"])
-        changes = {}
-        for metric, column in SPLIT.items():
-            changes[metric] = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
-        if "run_times" in own.run.counts or "run_times" in baseline.run.counts:
-            changes[TIME_ON_NODES] = changes["job_completion_mean"] - changes["job_wait_mean"]
-        for metric, change in changes.items():
-            if (common := ~np.isnan(change)).any():
-                kept = jobs.loc[common, ["gpus", "cores", "nominal_s", *OWNERS, "submitted"]]
-                kept = kept.assign(**{name: values[common] for name, values in labels.items()})
-                found[metric].append(kept.assign(job_share=1 / len(kept), part_s=change[common] / len(kept)))
-    parts = []
+        if not own.run.pending_time_meaningful:
+            continue
+        for metric, jobs in _job_parts(own, baseline, headers).items():
+            found[metric].append(jobs)
+
+    rows = []
     for metric, replicates in found.items():
-        if replicates:
-            jobs = pd.concat(replicates, ignore_index=True)
-            for by, groups in _groupings(jobs, headers or ()).items():
-                grouped = jobs[["job_share", "part_s"]].groupby(groups, observed=True)
-                sums = grouped.sum()
-                sums["largest_job_s"] = grouped["part_s"].max().where(sums["part_s"] > 0, grouped["part_s"].min())
-                sums /= len(replicates)
-                sums = sums.assign(metric=metric, by=by, group=list(map(str, sums.index)))
-                parts.append(sums.assign(difference_s=sums["part_s"] / sums["job_share"])[COLUMNS])
-    return pd.concat(parts, ignore_index=True) if parts else pd.DataFrame(columns=COLUMNS)
+        if not replicates:
+            continue
+        jobs = {name: np.concatenate([one[name] for one in replicates]) for name in replicates[0]}
+        for by, groups in _groupings(pd.DataFrame(jobs), headers or ()).items():
+            rows += [(metric, by, *sums) for sums in _sum_groups(jobs, groups, len(replicates))]
+    return pd.DataFrame(rows, columns=COLUMNS)
+
+
+def _job_parts(own: RunTables, baseline: RunTables, headers: Sequence[str]) -> dict[str, Arrays]:
+    """Describe, for each metric, the jobs that have a time under both policies, with their parts of its difference."""
+    jobs = columns_of(own.measured, "job_records")
+    others = columns_of(baseline.measured, "job_records")
+    rows = positions(jobs["job"], others["job"])
+    changes = {}
+    for metric, column in SPLIT.items():
+        changes[metric] = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
+    if "run_times" in own.run.counts or "run_times" in baseline.run.counts:
+        changes[TIME_ON_NODES] = changes["job_completion_mean"] - changes["job_wait_mean"]
+
+    # A job has the same owners under every policy, and the baseline's tables are the ones that stay in memory.
+    traits = {name: np.append(owners, np.array([None]))[rows] for name, owners in _owners(baseline.measured).items()}
+    traits |= _own_labels(own, jobs.frame, headers)
+    traits["gpus"] = jobs.floats("gpu_milli") / 1000
+    traits["cores"] = jobs.floats("cpu_milli") / 1000
+    traits["submitted"] = jobs.seconds("t_submit_us")
+    traits["nominal_s"] = fastest_seconds(own.measured, "job_records")
+
+    parts = {}
+    for metric, change in changes.items():
+        is_common = ~np.isnan(change)
+        if count := np.count_nonzero(is_common):
+            shares = {"job_share": np.full(count, 1 / count), "part_s": change[is_common] / count}
+            parts[metric] = select_rows(traits, is_common) | shares
+    return parts
+
+
+def _sum_groups(jobs: Arrays, groups: pd.Categorical[Any], replicates: int) -> Iterator[tuple[Any, ...]]:
+    """Yield the columns from ``group`` on, for each group that has jobs."""
+    for code, name in enumerate(groups.categories.tolist()):
+        is_member = groups.codes == code
+        if not is_member.any():
+            continue
+        parts_s = jobs["part_s"][is_member]
+        job_share = math.fsum(jobs["job_share"][is_member]) / replicates
+        part_s = math.fsum(parts_s) / replicates
+        largest_s = parts_s.max() if part_s > 0 else parts_s.min()
+        yield str(name), job_share, part_s, part_s / job_share, largest_s / replicates
 
 
 def _splitting_headers(own: RunTables, baseline: RunTables) -> list[str]:
@@ -85,15 +115,16 @@ def _splitting_headers(own: RunTables, baseline: RunTables) -> list[str]:
 
 def _own_labels(run: RunTables, jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
     """Name each job's value in the own columns. The table of another replicate may lack some."""
+    labels = {PREFIX + header: np.full(len(jobs), None) for header in headers}
     present = [header for header in headers if header in own_headers(run.run, "jobs")]
-    if not present:
-        return {}
-    cells = own_cells(run.run, "jobs", jobs, present)
-    return {PREFIX + header: cell_labels(cells[header].to_pandas()).to_numpy() for header in present}
+    if present:
+        cells = own_cells(run.run, "jobs", jobs, present)
+        labels |= {PREFIX + header: cell_labels(cells[header].to_pandas()).to_numpy() for header in present}
+    return labels
 
 
-def _times(jobs: pd.DataFrame, column: str) -> Floats:
-    return np.asarray(jobs[column].where(jobs["t_start_us"].notna()).to_numpy(dtype="float64", na_value=np.nan))
+def _times(jobs: ColumnArrays, column: str) -> Floats:
+    return np.where(jobs.is_known("t_start_us"), jobs.floats(column), np.nan)
 
 
 def _groupings(jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
@@ -110,7 +141,7 @@ def _groupings(jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
             break
     for header in headers:
         column = PREFIX + header
-        if column in jobs and jobs[column].nunique() > 1:
+        if jobs[column].nunique() > 1:
             by = column if header in found else header
             found[by] = _largest_parts(jobs, column, f"jobs with {header}", f"jobs with another {header}")
     return found

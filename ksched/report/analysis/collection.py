@@ -147,14 +147,17 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
 
 
 def _retained_runs(grid: Grid) -> set[str]:
-    """Choose the runs whose tables stay in memory. The charts read little of those that were measured before."""
+    """Choose the runs whose tables stay in memory.
+
+    The charts read little of those that were measured before. Of the others, the baseline's are read most often.
+    """
     runs = {}
     for workload in grid.workloads:
         for pairs in grid.replays(workload):
             runs.update({run.run_id: run for run in next(iter(pairs.values())).values()})
     retained = set()
     pods = 0
-    for run in sorted(runs.values(), key=was_measured):
+    for run in sorted(runs.values(), key=lambda run: (was_measured(run), grid.policy_of(run.axes) != grid.baseline)):
         pods += run.counts.get("pods", 0) + _RUN_OVERHEAD
         if pods <= RETAINED_PODS:
             retained.add(run.run_id)

@@ -478,6 +478,11 @@ def change_on_shared_scale(comparison: Comparison, row: Mapping[Any, Any]) -> Ch
     return Change(own.size * one_percent, own.low * one_percent, own.high * one_percent)
 
 
+def all_frame_rows(comparison: Comparison) -> Iterable[Mapping[str, Any]]:
+    """Return the rows of ``frame`` as :meth:`Comparison.row` does, without converting it again."""
+    return comparison._rows.values()
+
+
 def has_reason(comparison: Comparison, *reasons: Reason) -> pd.Series[bool]:
     """Mark the rows of ``frame`` whose estimate has one of some reasons."""
     keys = zip(*(comparison.frame[name].tolist() for name in KEYS), strict=True)

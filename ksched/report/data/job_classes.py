@@ -102,13 +102,21 @@ def classify_jobs(run: RunTables) -> pd.DataFrame:
         "deadline": np.nan,
     }
     if (submitters := run.optional("submitters")) is not None:
-        rows = submitter_rows(run)[: len(records)]
-        for name in OWNERS:
-            owners = np.array([*pa.array(submitters[name]).to_numpy(zero_copy_only=False), None], dtype="object")
-            added[name] = pd.Series(owners[rows], index=records.index, dtype="object")
-        added["deadline"] = np.append(seconds(submitters["t_deadline_us"]), np.nan)[rows]
+        for name, owners in job_owners(run).items():
+            added[name] = pd.Series(owners[: len(records)], index=records.index, dtype="object")
+        added["deadline"] = np.append(seconds(submitters["t_deadline_us"]), np.nan)[submitter_rows(run)[: len(records)]]
     jobs = pd.concat([records, pd.DataFrame(added, index=records.index)], axis=1)
     return jobs.set_axis(pd.Index(records["job"], name="workload", dtype="object"))
+
+
+def job_owners(run: RunTables) -> Arrays:
+    """Return each job's user, tenant and queue; None where it has none."""
+    submitters = run.optional("submitters")
+    if submitters is None:
+        return {name: np.full(len(run.job_records), None) for name in OWNERS}
+    rows = submitter_rows(run)
+    names = {name: pa.array(submitters[name]).to_numpy(zero_copy_only=False) for name in OWNERS}
+    return {name: np.array([*values, None], dtype="object")[rows] for name, values in names.items()}
 
 
 def positions(names: pd.Series[Any], others: pd.Series[Any]) -> Rows:

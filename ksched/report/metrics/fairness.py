@@ -198,7 +198,8 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
     is the share of their pods' lifetime spent on a node, weighted by dominant share."""
     if not run.run.pending_time_meaningful or not capacity(run):
         return {}
-    if run.optional("submitters") is None:
+    submitters = run.optional("submitters")
+    if submitters is None:
         return {}
     total, pods = capacity(run), run.pods
     begins, ends = held(run)
@@ -206,15 +207,14 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
     weights = np.max([pods[asked].to_numpy(dtype="float64") / total[asked] for asked in total], axis=0)
     had, asked_for = np.nan_to_num(ends - begins) * weights, stayed * weights
     found: dict[str, float] = {}
-    job_rows = positions(pods["job"], run.jobs["job"])
+    rows = np.append(submitter_rows(run), -1)[positions(pods["job"], run.job_records["job"])]
     for by in OWNERS:
-        codes, names = pd.factorize(run.jobs[by], sort=True)
-        if len(names) < 2:
-            continue
-        sums = pd.DataFrame({"had": had, "asked": asked_for}).groupby(np.append(codes, -1)[job_rows]).sum().loc[0:]
-        sums = sums[sums["asked"] > 0]
-        if len(sums) > 1:
-            found[by] = jain(sums["had"] / sums["asked"])
+        # Shift the codes, so that 0 collects the pods without an owner.
+        owners = np.append(pd.factorize(submitters[by])[0], -1)[rows] + 1
+        served = np.bincount(owners, had)[1:]
+        asked = np.bincount(owners, np.nan_to_num(asked_for))[1:]
+        if np.count_nonzero(asked > 0) > 1:
+            found[by] = jain(served[asked > 0] / asked[asked > 0])
     return found
 
 
@@ -276,6 +276,13 @@ def _of_fairness(statistic: str) -> Metric:
 _OF_DEADLINES = (TIMED, owner_need("deadlines", "deadline"))
 
 
+def _has_deadlines(run: RunTables) -> bool:
+    submitters = run.optional("submitters")
+    if submitters is None or submitters["t_deadline_us"].isna().all():  # this saves building the table of jobs
+        return False
+    return bool(run.jobs["deadline"].notna().any())
+
+
 @metric(
     "deadline_misses",
     title="Missed deadlines",
@@ -288,7 +295,7 @@ _OF_DEADLINES = (TIMED, owner_need("deadlines", "deadline"))
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
     does not count unless the job had ended or was lost by then."""
-    if run.optional("submitters") is None or run.jobs["deadline"].isna().all():
+    if not _has_deadlines(run):
         return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]
     late = due["ended"].fillna(math.inf) > due["deadline"]
@@ -300,7 +307,7 @@ def deadline_misses(run: RunTables) -> float:
 def tardiness_mean(run: RunTables) -> float:
     """Time by which a job ended after its deadline, or 0 if it met it; mean over the jobs with a deadline. A job that
     was not done counts until the end of the run."""
-    if run.optional("submitters") is None or run.jobs["deadline"].isna().all():
+    if not _has_deadlines(run):
         return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]
     late_s = due["ended"].fillna(run.run.t_end_us / 1e6) - due["deadline"]

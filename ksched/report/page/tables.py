@@ -13,7 +13,7 @@ import pandas as pd
 
 from ksched.common.result_directory.layout import CELL
 from ksched.question import FILL
-from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison, all_frame_rows
 from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.columns import columns_of, headline_columns
@@ -218,10 +218,10 @@ def _work_mark(comparison: Comparison, row: Mapping[Any, Any]) -> str:
 
 def legends(comparison: Comparison) -> list[str]:
     """Explain the marks that the comparison's cells carry."""
-    rows = comparison.frame[comparison.frame["metric"] != "unscheduled_by_reason"]
+    rows = [row for row in all_frame_rows(comparison) if row["metric"] != "unscheduled_by_reason"]
     used = {
-        OTHER_PODS_LEGEND: any(is_of_subset(comparison, row) for row in rows.to_dict("records")),
-        UNEQUAL_WORK_LEGEND: any(_work_mark(comparison, row) for row in rows.to_dict("records")),
+        OTHER_PODS_LEGEND: any(is_of_subset(comparison, row) for row in rows),
+        UNEQUAL_WORK_LEGEND: any(_work_mark(comparison, row) for row in rows),
     }
     return [legend for legend, is_used in used.items() if is_used]
 
