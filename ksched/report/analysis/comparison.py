@@ -267,8 +267,8 @@ class Comparison:
     @cached_property
     def _differences(self) -> dict[tuple[str, str, str, str], dict[str, float]]:
         found: dict[tuple[str, str, str, str], dict[str, float]] = {}
-        columns = self.pairs[[*KEYS, "seed", "diff"]]
-        for policy, workload, metric, part, seed, diff in columns.itertuples(index=False):
+        columns = [self.pairs[name].tolist() for name in (*KEYS, "seed", "diff")]
+        for policy, workload, metric, part, seed, diff in zip(*columns, strict=True):
             found.setdefault((policy, workload, metric, part), {})[seed] = float(diff)
         return found
 

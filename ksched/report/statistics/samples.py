@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import statistics
 
 import numpy as np
 import numpy.typing as npt
@@ -37,10 +38,10 @@ def pairs(values: npt.ArrayLike, baseline: npt.ArrayLike) -> tuple[Floats, Float
 def differences(x: Floats, y: Floats) -> Floats:
     """Compute x - y, with differences that are pure rounding error (0.1 + 0.2 - 0.3) taken as equal to their median."""
     d = x - y
-    if len(d) == 0:
+    if not d.any():
         return d
-    noise = 1e-12 * float(np.max(np.abs(np.concatenate([x, y]))))
-    middle = float(np.median(d))
+    noise = 1e-12 * float(np.abs(np.concatenate([x, y])).max())
+    middle = statistics.median(d.tolist())  # NumPy's has a fixed cost that a comparison pays thousands of times
     middle = 0.0 if abs(middle) <= noise else middle
     return np.where(np.abs(d - middle) <= noise, middle, d)
 

@@ -121,7 +121,7 @@ def _at_most(changes: Floats, bound: float) -> int:
 def _walsh(changes: Floats, ranks: list[int]) -> list[float]:
     """Return the Walsh averages of sorted changes at these ranks, counted from 0."""
     if len(changes) <= _MOST_EXACT:
-        first, second = np.triu_indices(len(changes))
+        first, second = _index_pairs(len(changes))
         averages = np.sort(changes[first] + changes[second]) / 2
         return [float(averages[min(rank, len(averages) - 1)]) for rank in ranks]
     found = []
@@ -133,6 +133,11 @@ def _walsh(changes: Floats, ranks: list[int]) -> list[float]:
             middle = (low + high) / 2
         found.append(high)
     return found
+
+
+@lru_cache(maxsize=8)
+def _index_pairs(n: int) -> tuple[npt.NDArray[np.intp], ...]:
+    return np.triu_indices(n)
 
 
 def _outside(n: int, confidence: float) -> int:
