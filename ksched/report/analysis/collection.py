@@ -225,7 +225,7 @@ def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]
         return values
 
     shipped = [name for name in known if name in collected.shipped]
-    values = kept(tables.run, ("metrics", *shipped), partial(measure, shipped))
+    values = kept(tables.run, ("metrics", " ".join(shipped)), partial(measure, shipped))
     # The rest are the user's metrics, and those that failed in the report that stored these values.
     values |= measure([name for name in known if name not in values])
     return {name: values[name] for name in known if name not in collected.failures}
@@ -238,7 +238,7 @@ def _over_all_jobs(
         names = [name for name in known if name not in collected.failures]
         shipped = {name: known[name] for name in names if name in collected.shipped}
         try:
-            values = kept(tables.run, ("overall", *shipped), partial(over_all_jobs, shipped.values(), tables))
+            values = kept(tables.run, ("overall", " ".join(shipped)), partial(over_all_jobs, shipped.values(), tables))
             if own := [known[name] for name in names if name not in shipped]:
                 values |= over_all_jobs(own, tables)
             return {key: Overall(*value) for key, value in values.items()}

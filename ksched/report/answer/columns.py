@@ -107,6 +107,12 @@ def other_primary_columns(comparison: Comparison) -> list[MetricColumn]:
     return [column for column in columns_of(comparison, comparison.primary) if column not in comparison.answer.columns]
 
 
+def heading(comparison: Comparison, column: MetricColumn, *, marked: bool = True) -> str:
+    """Return a column's title, marked if its metric is not tested."""
+    is_primary = (column.metric, column.part) in comparison.primary
+    return column.title if is_primary or not marked else f"{column.title} (not tested)"
+
+
 def column_name(comparison: Comparison, column: MetricColumn) -> str:
     """Name a column's metric in a sentence."""
     return comparison.metrics[column.metric].noun(column.part)

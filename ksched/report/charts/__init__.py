@@ -12,6 +12,7 @@ from ksched.report.charts.figure import Figure, pdf, theme
 from ksched.report.charts.sweep import sweeps
 from ksched.report.charts.trade_off import trade_off
 from ksched.report.views import series
+from ksched.report.views.sweep_points import is_grid
 
 __all__ = ["Figure", "all_figures", "overview_figures", "pdf", "published_curves", "theme", "workload_figures"]
 
@@ -20,18 +21,20 @@ def all_figures(comparison: Comparison, workloads: Sequence[str] | None = None) 
     """Draw the figures of all workloads, or of some; the key "" holds the overview."""
     if workloads is None:
         workloads = comparison.workloads
+    # The ranks take the workloads as independent, which the cells of a grid are not.
+    with_ranks = len(workloads) == len(comparison.workloads) or not is_grid(comparison)
     drawn = {workload: workload_figures(comparison, workload) for workload in workloads}
-    return {"": overview_figures(comparison), **drawn}
+    return {"": overview_figures(comparison, with_ranks=with_ranks), **drawn}
 
 
-def overview_figures(comparison: Comparison) -> list[Figure]:
+def overview_figures(comparison: Comparison, *, with_ranks: bool = True) -> list[Figure]:
     """Draw the figures over all workloads."""
     if len(comparison.policies) < 2 or len(comparison.workloads) < 2 or not len(comparison.frame):
         return sweeps(comparison)
     return [
         *sweeps(comparison),
         *heat_maps.matrix(comparison),
-        *by_policy.rank_plot(comparison),
+        *(by_policy.rank_plot(comparison) if with_ranks else ()),
         *by_policy.over_workloads(comparison),
         *curves.load(comparison),
     ]

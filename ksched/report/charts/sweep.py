@@ -9,7 +9,7 @@ import pandas as pd
 
 from ksched.report.analysis.axes import AxisScale, axis_scales
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.answer.columns import HEADLINES, other_primary_columns, rows_of
+from ksched.report.answer.columns import HEADLINES, heading, other_primary_columns, rows_of
 from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.markers import marked_line_styles
@@ -124,7 +124,7 @@ def _in_readable_unit(comparison: Comparison, points: pd.DataFrame, column: Metr
     unit = comparison.metrics[column.metric].unit_of(column.part)
     shown = scale(unit, *data["y"])
     data[["y", "lo", "hi", "own"]] /= shown.factor
-    return data, with_unit(column.title, shown.suffix.strip() or unit)
+    return data, with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
 
 
 def _curves(
@@ -241,7 +241,7 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
     shown = scale(unit, *frame["own"][frame["baseline"] == 1])
     x, x_factor = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
     data = frame[["line", "setting", "swept"]].assign(x=frame["x"] / x_factor, y=frame["own"] / shown.factor)
-    title = with_unit(column.title, shown.suffix.strip() or unit)
+    title = with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
     y = number("y", title, scale=_scale(data["y"].tolist()), axis={"tickCount": 5, "grid": False})
     styles = line_styles("line", lines, comparison.baseline, lines)
     details = tooltip("line", x=x["title"], y=title)

@@ -26,7 +26,7 @@ from ksched.report.metrics.interruptions import evicted_pods, lost_pods, moved_p
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
 from ksched.report.metrics.needs import FILLED, TIMED
 from ksched.report.metrics.placement import PLACEMENT
-from ksched.report.metrics.registry import REDUCED, RESOURCE_NAMES, Better, Covers, Metric, metric
+from ksched.report.metrics.registry import REDUCED, RESOURCE_NAMES, Better, Covers, Metric, metric, percentile
 
 SECOND_US = 1_000_000
 _RESOURCES = tuple(RESOURCE_NAMES)
@@ -160,7 +160,7 @@ _TIMES = {
     ),
 }  # fmt: skip
 TAILS: dict[str, tuple[str, Callable[[Any], float]]] = {
-    "p999": ("99.9th percentile", lambda values: float(np.percentile(values, 99.9))),
+    "p999": ("99.9th percentile", lambda values: percentile(values, 99.9)),
     "max": ("Maximum", lambda values: float(values.max())),
 }
 _ADJECTIVES = {"p50": "median", "p999": "p99.9", "max": "maximum"}

@@ -30,6 +30,7 @@ from types import ModuleType
 from typing import Any, Literal, NamedTuple, TypeVar, get_args
 
 import numpy as np
+import numpy.typing as npt
 
 from ksched.common import features
 from ksched.common.entry_points import installed
@@ -431,10 +432,24 @@ def _add(found: dict[str, Metric], resolved: Metric, where: str) -> None:
     found[resolved.name] = resolved
 
 
+def percentile(values: npt.ArrayLike, percent: float) -> float:
+    """Return what ``np.percentile`` does, without its fixed cost, which a comparison pays dozens of times a run."""
+    ordered = np.sort(values)
+    if np.isnan(ordered[-1]):
+        return math.nan
+    index, weight = divmod((len(ordered) - 1) * (percent / 100), 1)
+    below = float(ordered[int(index)])
+    above = float(ordered[min(int(index) + 1, len(ordered) - 1)])
+    # Interpolate from the nearer value, so that the rounding is NumPy's.
+    if weight < 0.5:
+        return below + (above - below) * weight
+    return above - (above - below) * (1 - weight)
+
+
 REDUCED: dict[str, tuple[str, Callable[[Any], float]]] = {
     "mean": ("Mean", lambda values: float(values.mean())),
-    "p50": ("Median", lambda values: float(np.percentile(values, 50))),
-    "p95": ("95th percentile", lambda values: float(np.percentile(values, 95))),
-    "p99": ("99th percentile", lambda values: float(np.percentile(values, 99))),
+    "p50": ("Median", lambda values: percentile(values, 50)),
+    "p95": ("95th percentile", lambda values: percentile(values, 95)),
+    "p99": ("99th percentile", lambda values: percentile(values, 99)),
 }
 """Metric name suffix -> its display name and the function that reduces a non-empty sample."""

@@ -14,6 +14,7 @@ from ksched.errors import InputError, PluginError
 from ksched.report import RunTables, all_metrics, find_metric, metric
 from ksched.report.metrics import outcomes
 from ksched.report.metrics.outcomes import BUILT_IN
+from ksched.report.metrics.registry import percentile
 from tests.unit.messages import pattern
 
 from .fabricated import small_run
@@ -267,3 +268,11 @@ def test_only_a_filled_cluster_has_idle_capacity() -> None:
     filled.run.trace["mode"] = "inflate"
     assert value("idle_final", filled, "memory") == pytest.approx(60)
     assert not all_metrics()["idle_final"](run_of())
+
+
+@pytest.mark.parametrize("count", [1, 2, 7, 200, 1001])
+def test_percentiles_are_those_of_numpy(count):
+    values = np.random.default_rng(count).lognormal(size=count).round(2)
+    for percent in (50, 95, 99, 99.9):
+        assert percentile(values, percent) == np.percentile(values, percent)
+    assert np.isnan(percentile(np.append(values, np.nan), 50))

@@ -97,11 +97,10 @@ def _waits(comparison: Comparison, workload: str, by: str) -> Matrix:
 def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
     """State whose jobs wait longest under each policy, and how long."""
     longest: dict[str, tuple[str, str]] = {}
+    names = _names(comparison, workload, by)
     for policy in comparison.policies:
         waits = {
-            name: comparison.mean(policy, workload, f"waiting_by_{by}_mean", name)
-            for name in _names(comparison, workload, by)
-            if name != OTHERS
+            name: comparison.mean(policy, workload, f"waiting_by_{by}_mean", name) for name in names if name != OTHERS
         }
         known = {name: wait for name, wait in waits.items() if wait > 0}
         if known:
