@@ -60,10 +60,9 @@ def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score")
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
-    if hasattr(scores, "mask"):
-        scores = _unmasked(plugin, scores, method)
-    observe_scores(plugin, method, scores)
-    return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
+    raw: Raw = _unmasked(plugin, scores, method) if hasattr(scores, "mask") else scores
+    observe_scores(plugin, method, raw)
+    return raw.astype(np.float64 if raw.dtype.kind == "f" else np.int64, copy=False)
 
 
 def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:

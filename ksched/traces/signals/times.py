@@ -22,7 +22,7 @@ from ksched.traces.signals.time_zones import StatedZone, is_standard_time, state
 from ksched.units import US_PER_HOUR
 
 _TIME = Meaning("time", "time", "when a value begins to hold", ())
-_DATE = r"^\d{4}[-/]\d\d[-/]\d\d|^\d\d?[./]\d\d?[./]\d{4}"
+_DATE = r"^\d{4}[-/]\d\d[-/]\d\d|^\d\d?[./]\d\d?[./]\d{4}|^(\d\d?[ -]\pL{3,9}[ -]|\pL{3,9} \d\d?,? )\d{4}"
 _CLOCK = r"\d:\d\d"
 _TIME_OF_DAY = r"(?i)^\d\d?:\d\d(:\d\d)?( ?[ap]m)?( - .*)?$"
 _HOUR = r"^\d\d?(\.0|:00)?$"

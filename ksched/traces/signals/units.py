@@ -126,7 +126,7 @@ def money_per_energy(header: str) -> Unit:
 def _parse(header: str, known: Iterable[str]) -> Unit:
     text = split_camel_case(header)
     for pattern, replacement in _REWRITES:
-        text = re.sub(pattern, replacement, text)  # type: ignore[call-overload]
+        text = re.sub(pattern, replacement, text)
     tokens = [token for token in _TOKEN.findall(text) if token not in _GAS]
     known = frozenset(known)
     is_mass = "kg" in known

@@ -230,6 +230,7 @@ def test_the_repeated_hour_of_autumn_is_two_hours(read, text):
         "local time,time ending (UTC),price\n@14:00,@23:00,1\n@15:00,@24:00,2\n",
         "REGION,SETTLEMENTDATE,RRP\nSA1,2026/02/10 23:00:00,1\nSA1,2026/02/11 00:00:00,2\n",
         "Date,Hour,price\n2026-02-10,23,1\n2026-02-10,24,2\n",
+        "Date,HE,price\n10 Feb 2026,23,1\n10 Feb 2026,24,2\n",
         "Date,Hour Beginning,price\n2026-02-10,22,1\n2026-02-10,23,2\n",
         "Delivery Date,Hour Ending,price\n2026-02-10,23:00,1\n2026-02-10,24:00,2\n",
         "Date,Hours,price\n2026-02-10,22:00 - 23:00,1\n2026-02-10,23:00 - 00:00,2\n",
