@@ -50,6 +50,7 @@ _ACCESSORS = {
     **{f"{name}_limit": f'pod.limit("{name}")' for name in ("cpu", "memory")},
     **{name: f"pod.{name} or jobs.{name}" for name in ("user", "tenant", "queue", "model", "priority")},
     **{name: f"pod.{name}" for name in ("app", "gang_min", "labels", "tolerations", "prefers", "namespace")},
+    "preemptible": "pod.preemptible",
     **dict.fromkeys(("gpu_model", "node_selector"), "pod.spec"),
     "disk": 'pod.request("ephemeral-storage")',
     "gpu": "pod.gpu or jobs.gpus",
