@@ -102,7 +102,7 @@ Rivals = Annotated[
     typer.Option(
         metavar="NAME",
         help="With --policy: the policy to beat, named in the same way, or none. May be repeated.",
-        show_default="a strong published policy of the same kind",
+        show_default="the best built-in policy, and the usual one",
     ),
 ]
 Metrics = Annotated[
