@@ -135,6 +135,12 @@ def one_seed(monkeypatch):
 
 
 @pytest.fixture
+def no_panel(monkeypatch):
+    """Let a comparison add only its usual rival, as on a named workload, in a test that is not about the panel."""
+    monkeypatch.setattr("ksched.experiments.study.defaults.policies._measures_panel", lambda request, question: False)
+
+
+@pytest.fixture
 def seed_limit(request):
     """The number of seeds for a sweep that loops over them itself, or None with ``--all-seeds``."""
     return None if request.config.getoption("all_seeds") else 24

@@ -152,8 +152,10 @@ def test_a_recording_is_named_as_such_before_its_options_are_judged(cli):
 def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
     finding, progress = compare(cli, *words)
-    assert finding.startswith("mine is better than default") and "21 runs done" in progress
-    assert re.search(r"Against shortest-oracle\+Backfill \(.*?\), it is equal", finding)
+    tie = r"mine has the same mean job wait as shortest-oracle\+Backfill \(.*?\), the best of 11 built-in policies"
+    assert re.match(rf"{tie}\. mine is better than default", finding)
+    # Three policies replay the trace and six draws. Nine further members of the panel replay only the trace.
+    assert "30 runs done" in progress
 
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(-jobs.estimate_s)"))
     finding, progress = compare(cli, *words)
@@ -166,12 +168,13 @@ def test_a_policy_is_judged_edited_and_studied_further(cli):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("no_panel")
 def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
     Path("mine.py").write_text(ORDER.replace('"stable")', '"stable"), preempt=True'))
     finding, _ = compare(cli, "jobs", "--policy", "mine.py", "--draws", "0", "--load", "2,1", "--load", "2")
     assert list(ksched.open_results("out").axes["policy"]) == ["default", "mine", "shortest-remaining-time"]
-    assert re.match(r"mine against default in mean job wait: no verdict on load 1 \S+ and load 2 ", finding)
-    assert re.search(r"Against shortest-remaining-time: .* on load 1 .* and load 2 .* suspension costs 60 s", finding)
+    assert re.search(r"[Oo]ver both settings, mine .*mean job wait .*By setting: .*load 1 .*load 2 ", finding)
+    assert re.search(r"mean job wait (as|than) shortest-remaining-time.* suspension costs 60 s", finding)
 
 
 @pytest.mark.slow
@@ -216,7 +219,7 @@ def write_shares(name="shares"):
 def filled_study(tmp_path_factory):
     folder = tmp_path_factory.mktemp("filled")
     write_shares(folder / "shares")
-    return StoredStudy(folder, "shares", "--policy", "GpuRandom")
+    return StoredStudy(folder, "shares", "--policy", "GpuRandom", "--rival", "FGD")
 
 
 @pytest.mark.slow
@@ -228,7 +231,6 @@ def test_a_filled_cluster_is_judged_by_its_idle_gpus(filled_study):
     assert first.endswith(f"idle GPU capacity than default ({idle['GpuRandom']:.1f}% against {idle['default']:.1f}%)")
     assert any(sentence.startswith(f"Against FGD ({idle['FGD']:.1f}%)") for sentence in others)
     assert "18 runs done" in filled_study.progress
-    assert "score: {FGD: 101, GpuBestFit: 1}" in Path("out/experiment.yaml").read_text()
 
 
 @pytest.mark.slow
@@ -238,9 +240,17 @@ def test_refusing_awkward_pods_does_not_win(cli, filled_study):
     def filter(self, cycle, pod, nodes):
         return (nodes.rows >= 0) & (not pod.gpu or pod.gpu.milli != 800)
 """)
-    finding, progress = compare(cli, "shares", "--policy", "picky.py")
+    finding, progress = compare(cli, "shares", "--policy", "picky.py", "--rival", "FGD")
     assert "12 kept" in progress
     assert "dropped although" in finding and "studies: [admission]" in finding and ": better" not in finding
+
+
+@pytest.mark.slow
+def test_the_usual_rival_in_a_filled_cluster_is_fgd():
+    write_shares()
+    _, _, rival = load_experiment("shares", study=TraceStudy(("GpuRandom",))).axes["policy"].values
+    assert rival.name == "FGD"
+    assert rival.value["score"] == {"FGD": 101, "GpuBestFit": 1}
 
 
 @pytest.mark.slow
@@ -252,6 +262,7 @@ def test_a_published_score_without_its_tie_breaker_is_named():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("no_panel")
 def test_if_nobody_waits_the_draws_are_skipped_and_the_advice_helps(cli):
     write_jobs("idle", 1000)
     _, progress = compare(cli, "idle", "--policy", "fcfs")
@@ -262,7 +273,7 @@ def test_if_nobody_waits_the_draws_are_skipped_and_the_advice_helps(cli):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("one_seed")
+@pytest.mark.usefixtures("one_seed", "no_panel")
 def test_a_burst_that_fits_is_not_told_to_arrive_faster(cli):
     jobs = pd.DataFrame({"submit": [0, 1], "run": 600, "cpu": 1, "mem_gb": 1})
     write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8}]), Path("burst"))

@@ -1,4 +1,4 @@
-"""What a policy reads chooses its primary metric and its rival."""
+"""What a policy reads chooses its primary metric and its usual rival."""
 
 import numpy as np
 import pandas as pd
@@ -6,7 +6,7 @@ import pytest
 
 import ksched
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("no_panel")]
 
 # One node runs one job at a time. In the order of arrival, `urgent` ends at 550 s; ahead of `small`, at 500 s.
 JOBS = pd.DataFrame({"job": ["first", "small", "urgent"], "submit": [0, 1, 2], "run": [100, 50, 400], "cpu": 4})
@@ -38,7 +38,6 @@ def study(cli, tmp_path, monkeypatch):
         done = cli("compare", "jobs.csv", "--nodes", "nodes.csv", "--policy", policy, *options, *quick)
         assert done.code == 0, done.err
         results = ksched.open_results("out")
-        compare.messages = " ".join(done.err.split())
         return " ".join(done.out.split()), results.experiment["primary"][0], list(results.axes["policy"][2:])
 
     return compare
@@ -67,9 +66,9 @@ CASES = {
 def test_inputs_choose_the_metric_and_the_rival(study, case):
     jobs, nodes, method, options, metric, rival = CASES[case]
     summary, *chosen = study(jobs, nodes, method, *options)
-    assert chosen == [metric, [rival]]
+    added = ["default", rival] if "--baseline" in options else [rival]
+    assert chosen == [metric, added]
     assert ("which decides the primary metric" in summary) == ("--metric" not in options)
-    assert (f"the rival is {rival}, " in study.messages) == (case != "named, no speeds")
     assert "no job waits" not in summary
     if case == "batch":  # 550 s of work at a total speed of 3 would take 183 s, but `urgent` alone needs 200 s
         assert "The lower bound of makespan is 3.33 min" in summary
