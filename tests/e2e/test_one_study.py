@@ -249,7 +249,8 @@ def test_a_filter_that_rejects_nothing_ties_with_any_baseline(cli, baseline):
 @pytest.mark.parametrize(("packs", "baseline"), [(False, "default"), (True, "MostAllocated")])
 def test_the_record_chooses_the_baseline(packs, baseline):
     result = ksched.evaluate("WorstFit", history(services=1, packs=packs), rivals=[], **ONCE, **AUTO)
-    assert result.results.axes["policy"] == (baseline, "WorstFit")
+    added = () if baseline == "default" else ("default",)
+    assert result.results.axes["policy"] == (baseline, "WorstFit", *added)
 
 
 @pytest.mark.parametrize(("scheduler", "is_edited"), [(None, False), ("packer", False), ("packer", True)])
