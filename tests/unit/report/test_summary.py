@@ -214,14 +214,14 @@ def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: flo
 
 
 @pytest.mark.slow
-def test_many_workloads_are_counted_and_what_is_not_sure_is_called_so() -> None:
+def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
     def workload(gain: float, spread: float) -> dict:
         other = [v - gain + spread * math.sin(9 * i) for i, v in enumerate(around(100))]
         return {"default": {"pending_mean": around(100)}, "other": {"pending_mean": other}}
 
     comparison = invented({"a": workload(50, 1), "b": workload(30, 1), "c": workload(-40, 1), "d": workload(1, 60)})
     assert finding(comparison) == Mentions(
-        "other against default", "wait", "better on a", "b", "worse on c", "no verdict on d"
+        "all 4 settings", "other is better than default", "wait", "ranges from", "significantly worse on c"
     )
 
 
@@ -236,7 +236,7 @@ def test_ranks_name_all_who_lead() -> None:
     found = ranks(comparison, answer_column(comparison))
     assert found.workloads == 8 and found.policies[-1] == "default" and found.ranks[-1] == 3.0
     assert finding(comparison) == Mentions(
-        "one against default", "better on 8 of 8", "rank", "one", "two", "not significant"
+        "all 8 settings", "one is better than default", "one and two lead", "none is significantly behind one"
     )
     few = invented({"t0": workload(0), "t1": workload(1)})
     assert ranks(few, answer_column(few)) is None
