@@ -147,11 +147,14 @@ def _curves(
 
     details = tooltip("line", x=x["title"], y="value", lo="95% CI, lower", hi="95% CI, upper", own="mean")
     marker = {"filled": True, "size": 55, "opacity": 1}
+    interval: Spec = {"x": x, "y": y | {"field": "lo"}, "y2": {"field": "hi"}, "color": colour}
     layers = [
-        mark("area", {"opacity": 0.14}, x=x, y=y | {"field": "lo"}, y2={"field": "hi"}, color=colour),
+        mark("area", {"opacity": 0.14}, where="datum.has_interval", **interval),
         mark("line", {"strokeWidth": 1.8}, x=x, y=y, color=colour, strokeDash=styles["strokeDash"]),
         mark("point", marker, where="datum.swept", x=x, y=y, color=colour, shape=styles["shape"], tooltip=details),
     ]
+    if not data["has_interval"].all():  # a band would then hide which points have one, or lack a second point
+        layers.insert(1, mark("rule", {"strokeWidth": 1.2, "opacity": 0.6}, where="datum.has_interval", **interval))
     if axis in comparison.compared:  # otherwise the baseline is a line of its own
         diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
         layers.append(mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour))
@@ -207,12 +210,11 @@ def _caption(comparison: Comparison, axis: str, data: pd.DataFrame) -> str:
 
 
 def _describe_bands(comparison: Comparison, data: pd.DataFrame) -> list[str]:
-    has_band = data["lo"] < data["hi"]
-    if not has_band.any():
+    if not data["has_interval"].any():
         return ["There are no bands, since the replicates give no confidence interval."]
     sentences = [f"Bands are 95% confidence intervals over {comparison.replicate_name}s."]
-    if not has_band.all():
-        sentences.append("A band closes where the replicates are equal, or give no interval.")
+    if not data["has_interval"].all():
+        sentences.append("Only the points with a vertical bar have one.")
     if len(comparison.policies) > 1:
         sentences.append("Tests are paired, so policies can differ significantly where their bands overlap.")
     return sentences

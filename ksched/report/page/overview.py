@@ -116,7 +116,7 @@ def scope(comparison: Comparison) -> str:
         elif comparison.replicate_kinds.keys() == comparison.separate:
             opening = f"Values are those of the whole replay; each of its {count} periods was replayed afresh."
         elif comparison.resampled:
-            units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
+            units = _resampled_units(comparison)
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
             opening = f"Values are those of {subject}; intervals come from {count} bootstrap draws of its {units}."
             if has_reason(comparison, Reason.FEW_BLOCKS, Reason.FEW_USERS).any():
@@ -134,6 +134,14 @@ def _varied(comparison: Comparison, workload: str) -> str:
     if "redrawn" in next(iter(comparison.runs[workload].values()))[0].replicate:
         return "draws of its rollouts"
     return _VARIED[comparison.replicate_kinds[workload]]
+
+
+def _resampled_units(comparison: Comparison) -> str:
+    units = dict.fromkeys(_resampled_parts(comparison, workload) for workload in comparison.resampled)
+    # Each load of a grid has blocks of another length.
+    if len(units) > 1 and "users" not in comparison.resampled.values():
+        return "blocks of time"
+    return " or ".join(units)
 
 
 def _resampled_parts(comparison: Comparison, workload: str) -> str:

@@ -27,6 +27,7 @@ class _Point(NamedTuple):
     own: float
     baseline: int = 0
     objection: int = 0
+    has_interval: int = 1
 
 
 _COLUMNS = ["line", "setting", "x", "metric", "part", *_Point._fields, "less_work", "swept"]
@@ -47,8 +48,8 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
 
     - ``line`` names the policy, ``setting`` the values of the workload's other axes, and ``x`` is that of ``axis``.
     - ``own`` is the cell's value in the tables.
-    - ``y`` is the point to draw, and ``lo`` and ``hi`` are its 95% CI, or equal to it if it has none. Along workloads,
-      that is ``own``. Along the variants of a policy, it is the baseline's value plus the typical change.
+    - ``y`` is the point to draw, and ``lo`` and ``hi`` are its 95% CI, or equal to it without ``has_interval``.
+      Along workloads, the point is ``own``. Along variants, it is the baseline's value plus the typical change.
     - ``baseline`` is 1 for the baseline itself, ``objection`` where one withholds the verdict on a change,
       ``less_work`` where the cell did less work than another, and ``swept`` where its policy uses the axis.
     """
@@ -102,9 +103,9 @@ def _own_point(
     if math.isnan(own):
         return None
     low, high = own_interval(comparison, policy, workload, (column.metric, column.part), replicates)
-    if math.isnan(low):
-        low = high = own
     point = _Point(own, low, high, own, baseline=int(policy == comparison.baseline))
+    if math.isnan(low):
+        return point._replace(lo=own, hi=own, has_interval=0)
     unit = comparison.metrics[column.metric].unit_of(column.part)
     return _within_range(point, unit, [own, *replicates[np.isfinite(replicates)]])
 
@@ -123,10 +124,11 @@ def _paired_point(comparison: Comparison, policy: str, workload: str, column: Me
         return None
     has_objection = estimate.objection is not None
     y = low = high = base + row["diff"]
-    if has_typical(row) and not has_objection and not _mostly_ties(row):
+    has_interval = has_typical(row) and not has_objection and not _mostly_ties(row)
+    if has_interval:
         unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
         y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
-    point = _Point(y, low, high, own, objection=int(has_objection))
+    point = _Point(y, low, high, own, objection=int(has_objection), has_interval=int(has_interval))
     return _within_range(point, row["unit"], [row["value"], row["baseline"]])
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
 from ksched.report.analysis.axes import axis_scales
+from ksched.report.analysis.own_intervals import own_interval
 from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.heat_maps import matrix
 from ksched.report.charts.sweep import sweeps
@@ -167,3 +168,13 @@ def test_the_heat_map_shades_every_loss_towards_orange() -> None:
     colours = [tuple(map(int, one)) for one in re.findall(r'fill="rgb\((\d+), ?(\d+), ?(\d+)\)"', svg)]
     assert len(set(colours)) == 3 and all(red >= green >= blue for red, green, blue in colours)
     assert re.findall(r">(\+[^<]*)<", svg) == ["+2.0%", "+30%", "+260%"]
+
+
+def test_the_band_of_a_resampled_trace_is_not_narrowed_by_its_draws() -> None:
+    draws = 100 + np.tile([-3.0, 3.0], 6)
+    comparison = invented({"base": {"job_wait_mean": draws}, "p": {"job_wait_mean": draws / 2}})
+    comparison = replace(comparison, resampled={"demo": "days"})
+    # Seven parts give a variance of 9 * 7 / 6, and t(6) = 2.447.
+    margin = 2.447 * (9 * 7 / 6) ** 0.5
+    interval = own_interval(comparison, "base", "demo", ("job_wait_mean", ""), draws)
+    assert interval == pytest.approx((100 - margin, 100 + margin), abs=0.01)
