@@ -166,7 +166,9 @@ def _short(group: str) -> str:
 
 def bounds_section(comparison: Comparison, workload: str) -> Section | None:
     """Tabulate each bound beside the policies' values."""
-    topics = ("waits", "other", comparison.metrics[comparison.answer.column.metric].topic)
+    topics = ["waits", "other", comparison.metrics[comparison.answer.column.metric].topic]
+    if "preferences" in topics:  # meeting them costs nodes
+        topics.append("placement")
     keys = [key for key in sorted(comparison.defined) if comparison.metrics[key[0]].topic in topics]
     bounds = {column: bound_of(comparison, workload, column) for column in columns_of(comparison, keys)}
     bounds = {column: bound for column, bound in bounds.items() if not math.isnan(bound)}
