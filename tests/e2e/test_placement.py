@@ -182,7 +182,7 @@ def test_one_command_asks_about_nodes_where_nothing_waits(tmp_path):
     done = CliRunner().invoke(app, ["compare", str(tmp_path / "vms"), *options])
     assert done.exit_code == 0, done.output
     experiment = ksched.experiments.load_experiment(tmp_path / "out/experiment.yaml")
-    assert experiment.axis_values["policy"] == ["MostAllocated", "Ssd", "FirstFit+prefs"]
+    assert experiment.axis_values["policy"] == ["MostAllocated", "Ssd", "default", "FirstFit+prefs"]
     assert experiment.document.data["trace"]["replicates"] == {"separate_periods": 8}
     text = " ".join(done.output.split())
     assert "nodes in use" in text and "--load" not in text
