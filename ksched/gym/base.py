@@ -84,6 +84,8 @@ class Episodes:
         if plan.ignores_usage and experiment.defaults is None:
             text = 'episodes ignore the measured usage: defaults="auto" replays it, and "fixed" ends this warning'
             print_warning("fixed-defaults", text)
+        self.keys = dict(experiment.document.data)
+        """Those of the experiment."""
         self.imported = [record for imported in plan.imports.values() for record in imported.records]
         """The notes and warnings of the traces' import."""
         self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
@@ -311,7 +313,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         truncated = over and simulation.reached_horizon
         if over:
             self._warn(simulation)
-            reward += self._reward.at_end(Episode(self._spec, simulation, self._earned + reward, truncated))
+            episode = Episode(self._spec, simulation, self._earned + reward, truncated, self._episodes.keys)
+            reward += self._reward.at_end(episode)
             simulation.copy.print_warnings()
             info["run_seed"] = self._spec.seed
         return state, reward, over and not truncated, truncated, info

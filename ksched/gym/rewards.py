@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import Any
 
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.report.analysis.eligibility import check_win
+from ksched.report.analysis.means import depends_on_period, search_values
 from ksched.report.analysis.primary import find_name
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
 from ksched.report.analysis.work import WorkMeter, did_all_work
+from ksched.report.data.counting import measured_alike
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
-from ksched.runs.run_spec import RunSpec
+from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, simulate
 from ksched.tables import NodeView
 
@@ -56,16 +59,22 @@ class Episode:
     simulation: Simulation
     earned: float
     is_truncated: bool
+    experiment: Mapping[str, Any] = field(default_factory=dict)
+    """The keys of its experiment, such as the power model."""
 
     @cached_property
     def tables(self) -> RunTables:
         """Its result tables."""
-        return RunTables(InMemoryRun.of(self.spec, self.simulation.output()))
+        return self._measured(self.simulation.output())
 
     @cached_property
     def reference(self) -> RunTables:
         """Those of the same run without the agent."""
-        return RunTables(InMemoryRun.of(self.spec, simulate(self.spec, lambda done, total: None)))
+        return self._measured(simulate(self.spec, lambda done, total: None))
+
+    def _measured(self, output: RunOutput) -> RunTables:
+        run = InMemoryRun.of(self.spec, output, axes={})  # without a seed, it has all windows of its replay
+        return RunTables(measured_alike([replace(run, experiment=self.experiment)])[0])
 
     def did_less_work(self, *, only_services: bool = False) -> bool:
         """Return whether a timed replay delivered less than the reference, which is simulated only if it may have."""
@@ -131,12 +140,21 @@ class OfResults(Reward):
     def at_end(self, episode: Episode) -> float:
         """The value over the finished run, with a penalty for less work and a charge for unmeasured jobs."""
         if not episode.did_less_work():
-            return self._signed(episode.tables) - abs(self._charge(episode))
+            return self._own(episode) - abs(self._charge(episode))
         reference = self._signed(episode.reference)
         try:
-            return _penalized(self._signed(episode.tables), reference)
+            return _penalized(self._own(episode), reference)
         except InputError:  # no job ran
             return _penalized(reference, reference)
+
+    def _own(self, episode: Episode) -> float:
+        """Return the agent's signed value, which is that of a search if it depends on when the reference ends."""
+        value = self._signed(episode.tables)
+        if not depends_on_period([self.metric], episode.tables.run):
+            return value
+        values = search_values([self.metric], episode.tables.run, episode.reference.run)
+        value = values[self.metric.name, self.part]
+        return -value if self.metric.better == "lower" else value
 
     def _charge(self, episode: Episode) -> float:
         def overall(run: RunTables) -> Overall | None:

@@ -52,9 +52,9 @@ from ksched.report.analysis.rules import (
     rules_of,
 )
 from ksched.report.analysis.work import Gap, Shortfall, did_all_work, rules_by_seed
+from ksched.report.data.counting import measured_alike
 from ksched.report.data.queueing import backlog_share, waiting_share
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
-from ksched.report.data.windows import select_window
 from ksched.report.metrics.registry import all_metrics
 from ksched.report.page.validity import search_warnings
 from ksched.runs.policies.names import split_names
@@ -110,13 +110,14 @@ class Judge:
     def measure_baseline(self) -> tuple[bytes, list[str], list[str]]:
         """Return the baseline's pickled values and work, the notes of the workloads' import, and its warnings."""
         self._load_metrics()
-        plan, self._values = self._plan(self._inputs.experiment(self._problem.keys, CALLER)), Values(self._metrics)
+        plan = self._plan(self._inputs.experiment(self._problem.keys, CALLER))
+        self._values = Values(self._metrics, BASELINE)
         goal = ".".join(filter(None, self._names[0]))
         require_values(plan, NamedMetrics({self._metric.name: self._metric}, (goal,)), CALLER)
         grid = self._measured(plan, BASELINE)
         if self._problem.has_default_metric:
             self._warn_without_waits(grid)
-        self._values.add(grid)
+        self._values.add(grid, per_window=[self._metric])
         self._check_metric()
         require_measured(self._values, BASELINE, self._limits, CALLER)
         work = self._values.work_by_policy()[BASELINE]
@@ -185,10 +186,12 @@ class Judge:
                 # The plugins have just been hashed, so they need not be checked for changes.
                 output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
                 records.append([*output.records, *_unserved_jobs(output)])
-                runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
+                runs += [InMemoryRun.of(planned.spec, output, cell) for cell in cells]
         keys = plan.experiment.document.data
-        runs = [replace(run, experiment=keys) for run in runs]
-        results = Results(Path(), plan=plan.to_json(), experiment=keys, finished=runs, failed=(), planned=0, stale=0)
+        finished = measured_alike(replace(run, experiment=keys) for run in runs)
+        results = Results(
+            Path(), plan=plan.to_json(), experiment=keys, finished=finished, failed=(), planned=0, stale=0
+        )
         self._warnings |= dict.fromkeys(search_warnings(results, records))
         return results
 

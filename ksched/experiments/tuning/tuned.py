@@ -327,7 +327,7 @@ class _Tuning:
         baseline = self.experiment.baseline["policy"]
         metrics = {name: self.metrics[name] for name, _ in self.goals}
         metrics |= {limit.metric.name: limit.metric for limit in self.limits}
-        measured = Values(metrics.values())
+        measured = Values(metrics.values(), baseline)
         measured.add(Grid(results, {"policy": baseline}))
         require_measured(measured, baseline, self.limits, self.experiment.document.where(("tune", "limits")))
         work, found = measured.work_by_policy(), []

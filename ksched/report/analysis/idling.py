@@ -19,10 +19,10 @@ from ksched.common.accounting.states import INTERRUPTED
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.question import PROVISIONED
 from ksched.report.analysis.work import PACE, Shortfall
-from ksched.report.data.batches import batch_end_us
+from ksched.report.data.averaging import arrival_periods, averaging_periods, batch_end_us
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.measurements import kept
-from ksched.report.data.nodes_in_use import arrival_periods, averaging_periods, stay_times, time_within
+from ksched.report.data.nodes_in_use import stay_times, time_within
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS

@@ -6,6 +6,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
+from dataclasses import replace
 from statistics import fmean
 from typing import NamedTuple
 
@@ -14,8 +15,12 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.unmeasured import BySeed, Overall, over_all_jobs
 from ksched.report.analysis.work import Gap, Work, WorkBySeed, WorkMeter
-from ksched.report.data.results import RunTables
-from ksched.report.metrics.registry import Metric
+from ksched.report.data.counting import has_energy, with_common_period
+from ksched.report.data.results import Run, RunTables
+from ksched.report.metrics.registry import Metric, is_shipped
+
+ByPart = dict[tuple[str, str], float]
+"""Values by metric and part."""
 
 
 class Key(NamedTuple):
@@ -30,12 +35,19 @@ class Key(NamedTuple):
 class Values:
     """The values of some metrics, and the work done, in the runs added so far.
 
+    Args:
+        metrics: The metrics.
+        baseline: In a search, the policy whose runs are added first. Any other is measured by :func:`search_values`.
+
     Attributes:
         by_seed: The values that are defined. The windows of a replay count as one seed.
         by_window: The values of single windows, where they were asked for.
     """
 
-    def __init__(self, metrics: Iterable[Metric]) -> None:
+    def __init__(self, metrics: Iterable[Metric], baseline: str = "") -> None:
+        self._baseline = baseline
+        self._references: dict[tuple[str, str], Run] = {}
+        """The baseline's runs by workload and seed, if a value may depend on them."""
         self.by_seed: dict[Key, dict[str, float]] = {}
         self.by_window: dict[Key, dict[str, float]] = {}
         self._overall: dict[Key, dict[str, Overall]] = {}
@@ -57,17 +69,26 @@ class Values:
             for group in grid.replays(workload, windows=False):
                 ((seed, runs),) = group.items()
                 for policy in (policy for policy in grid.policies if policy in runs):
-                    tables = RunTables(runs[policy])
-                    for name, value in _defined(self._metrics, tables):
+                    # A candidate's period must not depend on the others of its batch.
+                    tables = RunTables(replace(runs[policy], _longest=None) if self._baseline else runs[policy])
+                    for name, value in self._measure(self._metrics, tables, (workload, seed), policy).items():
                         self.by_seed.setdefault(Key(workload, policy, *name), {})[seed] = value
                     for name, overall in over_all_jobs(self._metrics, tables).items():
                         self._overall.setdefault(Key(workload, policy, *name), {})[seed] = overall
                     for window, cells in windows:
-                        for name, value in _defined(per_window, tables.of_window(cells[policy])):
+                        own = tables.of_window(replace(cells[policy], _longest=tables.run._longest))
+                        for name, value in self._measure(per_window, own, (workload, window), policy).items():
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
                     self._loads.add(workload, policy, seed, tables, self._metrics)
                     if work:
                         self._meters.setdefault((workload, seed), WorkMeter()).add(policy, tables.replay)
+
+    def _measure(self, metrics: list[Metric], tables: RunTables, place: tuple[str, str], policy: str) -> ByPart:
+        if policy == self._baseline and depends_on_period(metrics, tables.run):
+            self._references[place] = tables.run
+        elif place in self._references:
+            return search_values(metrics, tables.run, self._references[place])
+        return _defined(metrics, tables)
 
     def replicates(self, key: Key) -> dict[str, float]:
         """Return the defined values of each draw or seed, or of each window if they were asked for."""
@@ -147,6 +168,25 @@ class Values:
                     yield workload, policy, *next(iter(gaps.items()))
 
 
-def _defined(metrics: Iterable[Metric], tables: RunTables) -> Iterator[tuple[tuple[str, str], float]]:
-    for metric in metrics:
-        yield from (((metric.name, part), value) for part, value in metric(tables).items() if not math.isnan(value))
+def depends_on_period(metrics: Iterable[Metric], run: Run) -> bool:
+    """Return whether a value of a run may change with the end of another, as its energy does."""
+    return has_energy(run) and any(metric.covers == "total" or not is_shipped(metric) for metric in metrics)
+
+
+def search_values(metrics: list[Metric], run: Run, baseline: Run) -> ByPart:
+    """Return the baseline's own values plus a run's differences from it over their common period.
+
+    That period varies with the run, so the values over it would not rank two runs as a comparison does. These do.
+    """
+    own, extended = with_common_period([run, baseline])
+    values = _defined(metrics, RunTables(own))
+    if extended._longest is None:
+        return values
+    alone = _defined(metrics, RunTables(baseline))
+    added = {key: value - alone.get(key, value) for key, value in _defined(metrics, RunTables(extended)).items()}
+    return {key: value - added.get(key, 0.0) for key, value in values.items()}
+
+
+def _defined(metrics: Iterable[Metric], tables: RunTables) -> ByPart:
+    values = {(metric.name, part): value for metric in metrics for part, value in metric(tables).items()}
+    return {key: value for key, value in values.items() if not math.isnan(value)}

@@ -6,7 +6,8 @@ import numpy as np
 import pandas as pd
 
 from ksched.common.accounting.arrays import Floats
-from ksched.report.data.nodes_in_use import averaging_periods, busy_intervals, time_within, workload_stays
+from ksched.report.data.averaging import averaging_periods
+from ksched.report.data.nodes_in_use import busy_intervals, time_within, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables
 

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import read_document
 from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, planned_ids
 from ksched.errors import InputError
+from ksched.report.data.counting import measured_alike
 from ksched.report.data.results import FailedRun, Results, Run
-from ksched.report.data.windows import select_window
 
 _RERUN = "run the experiment again with this version of ksched into a new directory (ksched run ... -o DIR)"
 _GIVE = "give the -o DIR of an earlier 'ksched run EXPERIMENT -o DIR'"
@@ -49,7 +48,7 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     facts = {p.name: _read_facts(p) for p in folders if not p.name.endswith(".failed")}
     cells = _cells(plan)
     finished = [
-        select_window(_run(runs_directory / run_id, facts[run_id], axes, experiment, run_code))
+        _run(runs_directory / run_id, facts[run_id], axes, experiment, run_code)
         for run_id, axes in cells or ((name, {k: str(v) for k, v in facts[name]["axes"].items()}) for name in facts)
         if run_id in facts
     ]
@@ -57,36 +56,16 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     if not finished:
         raise _nothing_finished(directory, plan, facts, failed)
     _check_distinct(finished)
-    if "tune" not in experiment:  # a candidate's value must not depend on the others of its batch
-        finished = _with_common_periods(finished)
     return Results(
         directory,
         plan=plan,
         experiment=experiment,
-        finished=tuple(finished),
+        finished=tuple(measured_alike(finished)),
         failed=tuple(failed),
         planned=len({run_id for run_id, _ in cells}) or len(finished) + len(failed),
         stale=len(set(facts) - planned_ids(plan)) if cells else 0,
         _run_code=run_code,
     )
-
-
-def _with_common_periods(runs: Sequence[Run]) -> list[Run]:
-    """Tell each run that has a power model which one on its workload ends last, since nodes draw power until then."""
-
-    def workload(run: Run) -> tuple[object, ...]:
-        replay = run.config.get("replay") or {}
-        return run.trace.get("content_hash"), run.axes.get("seed"), replay.get("horizon"), str(run.facts.get("start"))
-
-    longest: dict[tuple[object, ...], Run] = {}
-    for run in sorted(runs, key=lambda run: run.t_end_us):
-        if run.pending_time_meaningful and (run.experiment.get("energy") is not None or "node_power" in run.counts):
-            longest[workload(run)] = run
-    told = []
-    for run in runs:
-        last = longest.get(workload(run), run)
-        told.append(replace(run, _longest=last) if last.t_end_us > run.t_end_us else run)
-    return told
 
 
 def runs_placed_again(results: Results) -> list[Run]:
@@ -108,8 +87,8 @@ def further_runs(results: Results, key: str) -> list[Run]:
     for run_id, axes in _cells(results.plan, key):
         folder = results.directory / "runs" / run_id
         if folder.is_dir():
-            runs.append(select_window(_run(folder, _read_facts(folder), axes, results.experiment, results._run_code)))
-    return runs
+            runs.append(_run(folder, _read_facts(folder), axes, results.experiment, results._run_code))
+    return measured_alike(runs)
 
 
 def _check_directory(directory: Path) -> None:

@@ -12,7 +12,8 @@ import pandas as pd
 from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
-from ksched.question import has_node_groups
+from ksched.question import autoscaling_of
+from ksched.report.data.counting import energy_end_us
 from ksched.report.data.occupancy import has_served_usage, node_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
 
@@ -63,13 +64,6 @@ def takes_time(run: Run) -> bool:
     return run.pending_time_meaningful and run.t_end_us > 0 and not run.facts.get("is_packing")
 
 
-def period_end_us(run: Run) -> int:
-    """Return until when energy is counted: the end of the longest run on the same workload."""
-    if run._longest is None or has_node_groups(run.config):  # an autoscaler would remove the idle nodes
-        return run.t_end_us
-    return run._longest.t_end_us
-
-
 def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
     """Return the rate ``carbon`` or ``price``: the option, or else the signal; None if there is neither."""
     written = getattr(options, name)
@@ -83,7 +77,7 @@ def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
 def hourly_rate(run: Run, by_hour: tuple[float, ...]) -> Rate:
     """Repeat the values of the hours of a day. A trace without dates begins at midnight."""
     start = run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
-    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, period_end_us(run))})
+    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, energy_end_us(run))})
 
 
 @once_a_run
@@ -109,12 +103,37 @@ def hardware(run: RunTables) -> pd.DataFrame:
 def load_intervals(replay: RunTables) -> pd.DataFrame:
     """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation.
 
-    The final state lasts until :func:`period_end_us`.
+    The final state lasts until the end of the common period, unless an autoscaler could remove the node.
     """
     intervals = pd.DataFrame(usage_intervals(replay) if has_served_usage(replay) else node_intervals(replay))
-    ends_us = np.where(intervals["end"] > replay.run.t_end_us, period_end_us(replay.run), intervals["end"])
+    ends_us = np.minimum(intervals["end"], replay.run.t_end_us).to_numpy(copy=True)
+    final = np.flatnonzero(intervals["end"] > replay.run.t_end_us)
+    ends_us[final[_stay_on(replay)[intervals["row"].to_numpy()[final]]]] = energy_end_us(replay.run)
     nodes = hardware(replay)[["node", "cpu_milli", "gpu_count", "gpu_model", *_UNKNOWN]]
     return nodes.take(intervals["row"].to_numpy()).reset_index(drop=True).join(intervals.assign(end=ends_us))
+
+
+def _stay_on(replay: RunTables) -> npt.NDArray[np.bool_]:
+    """Mark the rows of ``nodes`` that no autoscaler could remove after the run: it takes empty ones above a minimum."""
+    nodes = replay.nodes
+    stays = np.ones(len(nodes), dtype=np.bool_)
+    options = autoscaling_of(replay.run.config)
+    scaler = options.get("scaler") or {}
+    machines = replay.optional("node_costs")
+    if machines is None or not (scaler or options.get("recorded")) or scaler.get("scale_down_enabled") is False:
+        return stays
+    minimums = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
+    if (recorded := replay.optional("recorded_groups")) is not None:
+        minimums |= dict(zip(recorded["group"], recorded["min"], strict=True))
+    intervals = node_intervals(replay)
+    is_final = intervals["end"] > replay.run.t_end_us
+    rows = intervals["row"][is_final]
+    left = pd.DataFrame({"row": rows, "is_busy": intervals["workload_pods"][is_final] > 0})
+    left["group"] = nodes["node"].map(dict(zip(machines["node"], machines["group"], strict=True))).to_numpy()[rows]
+    # Busy nodes count towards the minimum.
+    for group, own in left.sort_values("is_busy", ascending=False, kind="stable").groupby("group"):
+        stays[own["row"].to_numpy()[max(minimums.get(group, 0), int(own["is_busy"].sum())) :]] = False
+    return stays
 
 
 def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool = False) -> Floats:
@@ -136,14 +155,3 @@ def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool 
     if "down" in held:
         watts = np.where(held["down"], 0.0, watts)
     return np.asarray(watts * power.overhead(rated))
-
-
-def energy_periods(run: RunTables) -> list[tuple[int, int]]:
-    """Return the periods over which energy is counted (us): the whole comparison's, or those of a window."""
-    end_us = period_end_us(run.run)
-    if not run.run.is_window_of_replay:
-        return [(0, end_us)]
-    periods = list(run.periods_us)
-    if run.run.replicate.get("includes_drain"):
-        periods[-1] = (periods[-1][0], max(periods[-1][1], end_us))
-    return periods

@@ -7,8 +7,9 @@ import math
 import numpy as np
 import pandas as pd
 
+from ksched.report.data.averaging import last_arrival_us
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.nodes_in_use import Steps, last_arrival_us, sum_steps, workload_stays
+from ksched.report.data.nodes_in_use import Steps, sum_steps, workload_stays
 from ksched.report.data.results import RunTables, is_among, once_a_run
 
 

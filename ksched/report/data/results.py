@@ -29,16 +29,17 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.accounting import derive_accounts, held_node, states
+from ksched.common.accounting import derive_accounts, held_node
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.common.result_directory.frames import to_pandas
 from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP, read_json
 from ksched.errors import InputError
+from ksched.report.data import counting
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.report.data.own_columns import KEYS, own_cells, own_names
-from ksched.report.data.windows import row_times, whole_replay
+from ksched.report.data.windows import whole_replay
 
 if TYPE_CHECKING:
     from ksched.report.data.measurements import RunMeasurements
@@ -307,7 +308,7 @@ class RunTables:
 
     @property
     def measured(self) -> RunTables:
-        """The tables of the jobs submitted in the measurement interval; all jobs unless the run is a replicate."""
+        """The tables of the jobs that arrived in the measurement interval; all jobs unless the run is a replicate."""
         replicate = self.run.replicate
         if not replicate or not self.run.pending_time_meaningful or self._unmeasured is not None:
             return self
@@ -315,7 +316,7 @@ class RunTables:
 
     @cached_property
     def _measured_jobs(self) -> RunTables | None:
-        masks = self._measured_rows()
+        masks = counting.counted_rows(self)
         if masks is None:
             return None
         measured = self._subset(*masks)
@@ -342,22 +343,6 @@ class RunTables:
         longest_s = self.replicas.groupby("job")["wait_s"].max()
         self.job_records = self.job_records.assign(wait_s=longest_s[self.job_records["job"]].to_numpy())
 
-    def _measured_rows(self) -> tuple[npt.NDArray[np.bool_], ...] | None:
-        """Mark the measured rows of ``pods`` and of ``replicas``; None for all."""
-        if self.run.keeps_running:
-            ends = (rows["t_end_us"].to_numpy(dtype="float64", na_value=np.inf) for rows in (self.pods, self.replicas))
-            return tuple(end >= self.run.replicate["measure_from_us"] for end in ends)
-        # Services with rollouts arrive during the warm-up, so each of their replicas counts by its own arrival.
-        is_by_replica = self.run.trace.get("has_rollouts")
-        arrivals = self.replicas if is_by_replica else self.job_records
-        is_kept = self.is_measured(arrivals["t_submit_us"].to_numpy(dtype="float64", na_value=np.nan))
-        if is_kept.all():
-            return None
-        if is_by_replica:
-            return np.append(is_kept, False)[self.replica_rows], is_kept
-        jobs = arrivals["job"][is_kept]
-        return is_among(self.pods["job"], jobs), is_among(self.replicas["job"], jobs)
-
     @property
     def with_warm_up(self) -> RunTables:
         """The tables before :attr:`measured` removed jobs, which still occupy the cluster."""
@@ -366,19 +351,12 @@ class RunTables:
     @cached_property
     def interval_us(self) -> tuple[int, int]:
         """The span of :attr:`periods_us`: a replicate's measurement interval, otherwise the whole run."""
-        begin, end = self.run.replicate.get("measure_from_us", 0), self.run.replicate.get("measure_to_us")
-        if end is None or self.run.replicate.get("includes_drain"):
-            end = self.run.t_end_us
-        elif columns_of(self.with_warm_up, "replicas").is_in("state", [states.STILL_RUNNING]).any():
-            end = min(end, self.run.t_end_us)  # a horizon cut the run off; otherwise the cluster stays idle
-        return begin, max(begin, end)
+        return counting.measured_interval(self)
 
     @cached_property
     def periods_us(self) -> list[tuple[int, int]]:
         """The periods that time averages cover. There are several where windows with gaps are measured together."""
-        last = self.interval_us[1]
-        periods = self.run.replicate.get("periods") or [self.interval_us]
-        return [(min(begin, last), min(end, last)) for begin, end in periods]
+        return counting.measured_periods(self)
 
     @property
     def duration_us(self) -> int:
@@ -387,11 +365,7 @@ class RunTables:
 
     def is_measured(self, times_us: npt.ArrayLike) -> npt.NDArray[np.bool_]:
         """Test each time for lying in the run's window, windows or draw; without those, every time does."""
-        replicate = self.run.replicate
-        periods = replicate.get("periods") or [(replicate.get("measure_from_us", 0), replicate.get("measure_to_us"))]
-        edges = np.array([np.inf if time is None else time for period in periods for time in period], dtype=np.float64)
-        times = np.asarray(times_us, dtype=np.float64)
-        return np.asarray(np.searchsorted(edges, times, side="right") % 2 == 1)
+        return counting.is_measured(self.run, times_us)
 
     def in_window(self, table: str) -> pd.DataFrame | None:
         """Read an optional table that has a column ``t_us``; for a window of a replay, only the rows within it."""
@@ -792,7 +766,7 @@ def _rows_by_cell(
         if cells[0].is_window_of_replay:
             with cells[0]._open(name) as file:
                 keys = [key for key in ("t_us", "job", "workload") if key in file.schema_arrow.names]
-            times = row_times(cells[0], cells[0].arrow(name, keys)) if keys else None
+            times = counting.row_times(cells[0], cells[0].arrow(name, keys)) if keys else None
         for run in cells:
             yield run, to_pandas(table if times is None else table.filter(pa.array(RunTables(run).is_measured(times))))
 

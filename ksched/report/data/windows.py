@@ -6,11 +6,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-import numpy as np
-import pyarrow as pa
-
-from ksched.common.accounting.arrays import Floats, positions, take
-
 if TYPE_CHECKING:
     from ksched.report.data.results import Results, Run, RunTables
 
@@ -79,16 +74,3 @@ def _asks_for_separate(fragment: object) -> bool:
     if isinstance(replicates, Mapping) and replicates.get("separate"):
         return True
     return any(map(_asks_for_separate, fragment.values()))
-
-
-def row_times(run: Run, table: pa.Table) -> Floats:
-    """Return the time that assigns each row to a window: its ``t_us``, or when its job or workload was submitted."""
-    if "t_us" in table.column_names:
-        times = table["t_us"]
-    else:
-        jobs, replicas = run.arrow("jobs", ["job", "t_submit_us"]), run.arrow("replicas", ["workload", "job"])
-        has_job = "job" in table.column_names
-        names = table["job"] if has_job else take(replicas["job"], positions(table["workload"], replicas["workload"]))
-        times = take(jobs["t_submit_us"], positions(names, jobs["job"]))
-    # What belongs to no submitted job, such as a pod of a DaemonSet, is there from the start.
-    return np.asarray(times.fill_null(0).to_numpy(), dtype=np.float64)

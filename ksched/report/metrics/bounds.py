@@ -9,8 +9,10 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Ints
+from ksched.report.data.averaging import billed_periods
+from ksched.report.data.counting import arrivals_us
 from ksched.report.data.job_classes import Floats, fastest_seconds, seconds
-from ksched.report.data.nodes_in_use import billed_mean, billed_periods, sum_steps, workload_stays
+from ksched.report.data.nodes_in_use import billed_mean, sum_steps, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.data.weighed_nodes import WEIGHTS, fixed_nodes, provisioned
@@ -23,8 +25,8 @@ def _of_jobs(name: str) -> Function:
 
 MEAN_JCT = Bound("the mean run time", _of_jobs("job_completion_mean"))
 MAKESPAN = Bound(
-    "the latest end without waiting, or the time that the work needs on all nodes, which for a batch on nodes that "
-    "differ in speed is the optimum of a linear programme",
+    "the latest end without waiting, as on a critical path, or the time that the work needs on all nodes, which for a "
+    "batch on nodes that differ in speed is the optimum of a linear programme",
     _of_jobs("makespan"),
 )
 NODES_USED = Bound("the largest nodes that hold the work", _of_jobs("nodes_used"))
@@ -37,9 +39,10 @@ def _bounds_of_jobs(run: RunTables) -> dict[str, float]:
     if not run.run.pending_time_meaningful:
         placed = last_attempts(run, run.held_node & run.pods["t_end_us"].isna().to_numpy(), False)
         return {"nodes_used": _fewest_nodes(capacities, {name: replicas[name][placed].sum() for name in capacities})}
-    if _has_variable_run_times(run):
+    if has_variable_run_times(run):
         return {}
-    replicas = replicas.assign(needed_s=fastest_seconds(run, "replicas"))
+    # When a dependency releases a job is up to the policy, so a bound has to begin with its arrival.
+    replicas = replicas.assign(needed_s=fastest_seconds(run, "replicas"), t_submit_us=arrivals_us(run.run, replicas))
     completed = replicas[(replicas["state"] == states.COMPLETED) & replicas["needed_s"].notna()]
     if not len(completed):
         return {}
@@ -50,6 +53,8 @@ def _bounds_of_jobs(run: RunTables) -> dict[str, float]:
     # The work that arrives from some moment on cannot end before all nodes together could have done it.
     ends = [submitted + needed]
     ends += [submitted + np.cumsum(work[name][::-1])[::-1] / sizes.sum() for name, sizes in capacities.items()]
+    if (jobs := run.optional("workflow_jobs")) is not None:
+        ends.append(seconds(completed[["workload"]].merge(jobs, how="left")["t_earliest_end_us"].fillna(0)))
     span = float(seconds(completed["t_end_us"]).max() - submitted[0])
     found = {
         "makespan": float(np.max(ends)) - first,
@@ -63,7 +68,7 @@ def _bounds_of_jobs(run: RunTables) -> dict[str, float]:
     return found
 
 
-def _has_variable_run_times(run: RunTables) -> bool:
+def has_variable_run_times(run: RunTables) -> bool:
     events = run.optional("job_events")
     running = None if events is None else events[events["size"] > 0]
     is_resized = running is not None and bool((running["size"].groupby(running["job"]).nunique() > 1).any())

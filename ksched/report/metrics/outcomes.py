@@ -14,6 +14,7 @@ import pandas as pd
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
+from ksched.report.data.counting import arrivals_us
 from ksched.report.data.occupancy import measured_us, state_series
 from ksched.report.data.queueing import has_queued
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
@@ -218,7 +219,7 @@ def makespan(run: RunTables) -> float:
     done = replicas.is_in("state", [states.COMPLETED]) | (served & last_attempts(run, run.held_node, False))
     if not run.run.pending_time_meaningful or not len(done) or not done.all():
         return math.nan
-    return float(replicas["t_end_us"].max() - replicas["t_submit_us"].min()) / SECOND_US
+    return float(replicas["t_end_us"].max() - arrivals_us(run.run, run.replicas).min()) / SECOND_US
 
 
 # --- the cluster --------------------------------------------------------------------------------------------------

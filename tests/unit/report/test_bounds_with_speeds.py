@@ -8,7 +8,7 @@ import pytest
 import ksched
 from ksched.report.metrics.bounds import MAKESPAN, MEAN_JCT
 from ksched.report.page.sections.explanation import cause
-from ksched.runs.disclosures import critical_path_us
+from ksched.runs.jobs.least_times import earliest_ends_us
 
 NODES = pd.DataFrame({"name": ["slow", "fast"], "cpu": 1, "speed": [0.5, 4]})
 
@@ -54,4 +54,4 @@ def test_a_further_model_leaves_no_bound():
 
 def test_the_critical_path_takes_the_fastest_nodes():
     jobs = pd.DataFrame({"job": ["a", "b"], "submit": 0, "run": [400, 40], "cpu": 1, "depends_on": ["", "a"]})
-    assert critical_path_us(ksched.traces.from_jobs(jobs, NODES)) == 110_000_000
+    assert earliest_ends_us(ksched.traces.from_jobs(jobs, NODES)).max() == 110_000_000
