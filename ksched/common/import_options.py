@@ -48,6 +48,8 @@ IMPORT_OPTIONS = {
         ImportOption(
             "run_times", Path, "matrix of seconds, with a row for each job and a column for each node", "FILE"
         ),
+        ImportOption("edges", Path, "table of dependencies: source, target, and transfer_s or bytes", "FILE"),
+        ImportOption("bandwidth", str, "speed at which the bytes of the edges are sent", "10MB/s"),
         ImportOption("signals", list[Path], "table of carbon intensity, prices or other values over time", "FILE"),
         ImportOption("columns", _BY_NAME, "select a column that is not recognized by name", "cpu=COLUMN", "column"),
         ImportOption("node_columns", _BY_NAME, "like `columns`, for the nodes", flag="column", prefix="nodes."),

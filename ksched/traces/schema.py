@@ -282,6 +282,7 @@ WORKLOADS = TableSchema(
         _time("deadline", "Its deadline."),
         Column("requested_runtime_us", I64, "The user's own estimate or limit of the run time.", "us", minimum=0),
         Column("deps", pa.list_(I64), "Workloads that must end first."),
+        Column("transfer_us", pa.list_(I64), "For each of `deps`, how long its data takes to another node.", "us"),
         Column("think_us", I64, "Least time from the end of `deps` to its submission.", "us", minimum=0),
         Column("model", DICTIONARY, "Program or network that runs, key into `profiles`."),
         Column("image", DICTIONARY, "Container image of its pods."),

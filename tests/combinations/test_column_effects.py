@@ -124,6 +124,7 @@ JOB_CASES = {
     "time_limit": Case([500, 600], [600, 500], TOGETHER, ONE_NODE, "sjf"),
     "state": Case(["completed", "completed"], ["completed", "pending"], {"run": [100, None]}),
     "after": Case([None, "a"], ["b", None], NAMED),
+    "successors": Case(["b", None], [None, "a"], NAMED),
     "think_time": Case([0, 10], [0, 20], NAMED | {"after": [None, "a"]}),
     "node": Case(["m", "n"], ["n", "m"], {"start": [0, 10], "before": ["yes", "no"]},
                  options={"replay": {"start": "recorded"}}),
@@ -183,7 +184,7 @@ def frame(columns):
 
 def outcome(case, job_cells, node_cells):
     jobs = frame(JOBS | case.jobs | job_cells)
-    chosen = {name: name for name in ("service", "gpu_memory", "image_size") if name in jobs}
+    chosen = {name: name for name in ("service", "gpu_memory", "image_size", "successors") if name in jobs}
     trace = from_jobs(jobs, frame(NODES | case.nodes | node_cells), columns=chosen)
     result = ksched.evaluate({"policy": case.policy}, trace, jobs=1, **case.options)
     if case.metric:

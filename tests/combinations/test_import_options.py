@@ -31,12 +31,13 @@ START = datetime(2026, 3, 29, 0, 59, tzinfo=UTC)
 
 @dataclass
 class Tables:
-    """Three jobs that never wait, their tables, and the options that read these."""
+    """Three jobs that never wait for a node, their tables, and the options that read these."""
 
     cpu: list[float]
     run_s: list[int]
     frames: dict[str, pd.DataFrame] = field(default_factory=dict)
     options: dict = field(default_factory=dict)
+    starts_s: list[int] = field(default_factory=SUBMITS_S.copy)
 
     @property
     def jobs(self):
@@ -63,6 +64,17 @@ def run_times(t):
     t.frames["matrix"] = pd.DataFrame({"job": NAMES, "n0": t.run_s, "n1": t.run_s})
     del t.jobs["run"]
     t.options["run_times"] = "matrix.csv"
+
+
+def edges(t):
+    t.starts_s[2] = t.run_s[0]
+    t.frames["edges"] = pd.DataFrame({"source": ["a"], "target": ["c"], "transfer_s": [0]})
+    t.options["edges"] = "edges.csv"
+
+
+def bandwidth(t):
+    t.frames["edges"] = t.frames["edges"].rename(columns={"transfer_s": "bytes"})
+    t.options["bandwidth"] = "10MB/s"
 
 
 def signals(t):
@@ -144,11 +156,12 @@ def usage_columns(t):
 
 
 REWRITES = (
-    *(nodes, usage, run_times, signals, totals, units, node_units, usage_units, timezone, time_format, decimal),
-    *(gangs, preempt, drop_columns, drop_faulty, columns, node_columns, usage_columns),
+    *(nodes, usage, run_times, edges, bandwidth, signals, totals, units, node_units, usage_units, timezone),
+    *(time_format, decimal, gangs, preempt, drop_columns, drop_faulty, columns, node_columns, usage_columns),
 )
 """In the order in which they are applied."""
 NEEDS = {run_times: nodes, node_units: nodes, node_columns: nodes, usage_units: usage, usage_columns: usage}
+NEEDS |= {bandwidth: edges}
 
 
 def draw_rewrites(seed):
@@ -224,7 +237,7 @@ def test_a_combination_replays_the_drawn_jobs(cli, seed, route, replicates):  # 
         path = f"jobs{run.seed}.csv" if replicates > 1 else "jobs1.csv"
         tables = drawn[path]
         pods = run.arrow("pods").to_pandas().sort_values("workload")
-        jobs = zip(SUBMITS_S, tables.run_s, tables.cpu, strict=True)
+        jobs = zip(tables.starts_s, tables.run_s, tables.cpu, strict=True)
         expected = [(submit, submit + run_s, 1000 * cpu) for submit, run_s, cpu in jobs for _ in range(PODS)]
         assert list(zip(pods.t_running_us / 1e6, pods.t_end_us / 1e6, pods.cpu_milli, strict=True)) == expected
         assert set(pods.memory_b) == {2**30}

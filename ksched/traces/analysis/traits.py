@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import numpy as np
-import pyarrow.compute as pc
 
 from ksched.common.signals import CARBON, PRICE
 from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, ZONE_LABEL
 from ksched.question import TraceTraits
+from ksched.traces.edit.jobs import together
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named.named_workloads import named_workload_of
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.replaying.dependencies import has_dependencies, has_transfers
 from ksched.traces.replaying.images import has_image_sizes
 from ksched.traces.replaying.nodes import VM_SLOTS, cluster_nodes
 from ksched.traces.schema import WorkloadKind
@@ -41,6 +42,9 @@ def question_traits(trace: Trace) -> TraceTraits:
         signals=signal_names(trace),
         is_packing=is_packing(trace),
         is_workflow=_is_workflow(trace),
+        has_dependencies=has_dependencies(trace),
+        has_transfers=has_transfers(trace),
+        is_workflow_stream=_has_mostly_workflows(trace) and not _is_workflow(trace),
     )
 
 
@@ -69,9 +73,16 @@ def is_packing(trace: Trace) -> bool:
 
 
 def _is_workflow(trace: Trace) -> bool:
-    if not len(pc.list_flatten(trace.workloads["deps"])):
+    if not has_dependencies(trace):
         return False
-    return not np.ptp(column(trace.workloads, "t_submit"))
+    return not np.ptp(column(trace.workloads, "t_submit")) or not together(trace.workloads).any()
+
+
+def _has_mostly_workflows(trace: Trace) -> bool:
+    if not has_dependencies(trace):
+        return False
+    sizes = np.bincount(together(trace.workloads))
+    return bool(2 * sizes[sizes > 1].sum() >= sizes.sum())
 
 
 def _has_zones(trace: Trace) -> bool:

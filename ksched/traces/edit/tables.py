@@ -6,6 +6,7 @@ import heapq
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from itertools import compress
 from typing import Literal, NamedTuple, TypeAlias
 
 import numpy as np
@@ -81,11 +82,20 @@ def keep_pods(tables: Tables, keep: Array) -> Tables:
         workloads = with_column(workloads, "gang_min", gang)
     pods, workloads = pods.filter(pa.array(keep)), workloads.filter(pa.array(kept > 0))
     workloads = _without_unknown(workloads, "parent_id", workloads["workload_id"])
-    if workloads.column("deps").null_count < workloads.num_rows:
-        known = set(workloads["workload_id"].to_pylist())
-        left = [[i for i in deps or () if i in known] or None for deps in workloads.column("deps").to_pylist()]
-        workloads = with_column(workloads, "deps", left)
+    workloads = _without_unknown_edges(workloads)
     return _keep_records({**tables, "pods": pods, "workloads": workloads}, "pod")
+
+
+def _without_unknown_edges(workloads: pa.Table) -> pa.Table:
+    """Drop the dependencies on workloads that are gone, with their transfers."""
+    if workloads["deps"].null_count == workloads.num_rows:
+        return workloads
+    known = set(workloads["workload_id"].to_pylist())
+    is_known = [[source in known for source in deps or ()] for deps in workloads["deps"].to_pylist()]
+    for name in ("deps", "transfer_us"):
+        lists = zip(workloads[name].to_pylist(), is_known, strict=True)
+        workloads = with_column(workloads, name, [list(compress(own or (), kept)) or None for own, kept in lists])
+    return workloads
 
 
 def keep_nodes(tables: Tables, nodes: pa.Table) -> Tables:

@@ -181,7 +181,7 @@ def settle_reference_speed(
     """Leave the nodes that no job fits out of the mean speed, so that they change no job's nominal run time."""
     # Selectors, taints and queues decide what fits, and only a trace applies them all.
     tables = build_tables(jobs, matched, listed, nodes, measured, options).tables
-    draft = Trace.from_tables(describe(jobs, listed, nodes, measured, options), tables, matched.rows.where)
+    draft = Trace.from_tables(describe(jobs, matched, listed, nodes, measured, options), tables, matched.rows.where)
     is_usable = usable_nodes(draft)
     if is_usable.all() or not is_usable.any():
         return listed, nodes
@@ -200,7 +200,7 @@ def build_tables(
     """Build all tables of the trace."""
     fit = NodeFit(jobs, nodes.table)
     fit.divide_unevenly()
-    tables = {"nodes": nodes.table, **tables_of(jobs, nodes.table, preempt=options.preempt)}
+    tables = {"nodes": nodes.table, **tables_of(jobs, nodes.table, matched.edges, preempt=options.preempt)}
     tables["workloads"] = with_identities(tables["workloads"], jobs)
     if options.infers and not matched.table.consumed:
         tables["workloads"] = with_job_images(tables["workloads"], jobs, matched.table)
@@ -219,7 +219,12 @@ def build_tables(
 
 
 def describe(
-    jobs: JobRows, listed: MatchedNodes | None, nodes: BuiltNodes, measured: Measured, options: ImportOptions
+    jobs: JobRows,
+    matched: MatchedJobs,
+    listed: MatchedNodes | None,
+    nodes: BuiltNodes,
+    measured: Measured,
+    options: ImportOptions,
 ) -> Manifest:
     """Build the manifest, without its notes. The caller's fields replace those that the tables give."""
     files = [jobs.rows.source]
@@ -227,6 +232,8 @@ def describe(
     if listed is not None:
         files += [listed.table.rows.source, listed.matrix_source]
         taken += listed.taken.values()
+    if matched.edges is not None:
+        files.append(matched.edges.rows.source)
     sources = (*filter(None, files), *measured.sources)
 
     facts: dict[str, Any] = {

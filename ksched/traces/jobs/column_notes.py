@@ -23,9 +23,7 @@ def column_notes(
 ) -> Iterator[WarningRecord]:
     """List what was inferred about a table, and the columns without a meaning: those that were ``kept``, and others."""
     rows = table.rows
-    for note, columns in rows.notes.items():
-        record = inference(note) if isinstance(note, str) else note
-        yield replace(record, text=f"{', '.join([subject, *columns])}: {record.text}", subject=", ".join(columns))
+    yield from reading_notes(subject, rows)
     ignored = ignored_columns(table, taken)
     if names := tuple(rows.names[key] for key in ignored if rows.names[key] in kept):
         text = f"{subject}, own columns: {', '.join(names)}; {DROP_HINT}"
@@ -42,6 +40,13 @@ def column_notes(
             yield from _second_candidate(subject, rows, taken[name], ignored)
     lacking = [name for name in _wanted_meanings(subject, taken) if name not in {*taken, *table.columns}]
     yield from suggestions(subject, rows, lacking, ignored, taken)
+
+
+def reading_notes(subject: str, rows: Rows) -> Iterator[WarningRecord]:
+    """List what was noted while a table's columns were read."""
+    for note, columns in rows.notes.items():
+        record = inference(note) if isinstance(note, str) else note
+        yield replace(record, text=f"{', '.join([subject, *columns])}: {record.text}", subject=", ".join(columns))
 
 
 def _second_candidate(subject: str, rows: Rows, read: Taken, ignored: Collection[str]) -> Iterator[WarningRecord]:

@@ -16,6 +16,7 @@ from ksched.traces.jobs.build_steps import (
 )
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
+from ksched.traces.jobs.edges import read_edges
 from ksched.traces.jobs.import_notes import import_notes
 from ksched.traces.jobs.kept_columns import check_dropped
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
@@ -36,6 +37,8 @@ def from_jobs(
     usage_columns: Mapping[str, str] | None = None,
     usage_units: Mapping[str, str] | None = None,
     run_times: Table | None = None,
+    edges: Table | None = None,
+    bandwidth: str | float | None = None,
     signals: Table | Sequence[Table] | None = None,
     time_format: str | None = None,
     timezone: str | None = None,
@@ -69,6 +72,9 @@ def from_jobs(
         usage_units: Like ``units``, for the usage, such as ``{"cpu_used": "%request"}``.
         run_times: A matrix of seconds. Its first column names jobs or the values of a job column, and its other headers
             nodes or the values of a node column. A job cannot run where its cell is empty.
+        edges: Pairs of jobs: each ``target`` waits for its ``source``. A column ``transfer_s`` has the seconds that the
+            data takes between two nodes, or a column ``bytes`` its size.
+        bandwidth: The speed at which those bytes are sent, such as "10MB/s", or a number of bytes per second.
         signals: A table of values that change with time, such as carbon intensity, or a list of such tables. It has a
             time, and may have a column such as ``zone``, or a column for each zone.
         time_format: The ``strptime`` format of dates.
@@ -114,7 +120,7 @@ def from_jobs(
     table = read_job_table(jobs, columns or {}, units or {}, options)
     del jobs  # free the source of a large table
     listed = read_node_table(nodes, run_times, table.table, options)
-    matched = match_columns(table, usage, clock, options)
+    matched = match_columns(table, usage, read_edges(edges, bandwidth, decimal), clock, options)
     check_dropped(options.drop_columns, matched.rows, matched.taken, None if listed is None else listed.table.rows)
     converted = convert_jobs(matched, listed, clock, options)
     measured = collect_samples(converted, matched)
@@ -123,7 +129,7 @@ def from_jobs(
         listed, machines = settle_reference_speed(converted, matched, listed, machines, measured, options)
     built = build_tables(converted, matched, listed, machines, measured, options)
     notes = import_notes(converted, matched, listed, machines, measured, built, options)
-    description = describe(converted, listed, machines, measured, options)
+    description = describe(converted, matched, listed, machines, measured, options)
 
     where = matched.rows.where
     meanings = set(converted.taken)

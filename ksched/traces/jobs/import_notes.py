@@ -14,7 +14,7 @@ from ksched.traces.jobs.advice import doubts, millicore_doubts
 from ksched.traces.jobs.assumed_units import assumed_units
 from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
 from ksched.traces.jobs.cells import resource_columns
-from ksched.traces.jobs.column_notes import column_notes
+from ksched.traces.jobs.column_notes import column_notes, reading_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.gpu_memory import gpu_memory_offers
 from ksched.traces.jobs.idle_columns import idle_columns
@@ -50,6 +50,7 @@ def import_notes(
     if options.infers:
         notes += column_notes("jobs", table, jobs.taken, built.kept)
         notes += nodes.notes
+        notes += reading_notes("edges", matched.edges.rows) if matched.edges else []
         notes += implausible(jobs, nodes.table)
     notes += _endless_jobs(jobs, matched, notes, options)
     if options.infers:

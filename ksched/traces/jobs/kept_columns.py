@@ -16,13 +16,13 @@ from ksched.objects.validation.names import label_value, qualified_name
 from ksched.traces.jobs.placement import parsed
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken
+from ksched.traces.jobs.usual_columns import Taken, is_alias
 from ksched.traces.jobs.vocabulary import IMAGE_MEANINGS
 from ksched.traces.own_columns import stored_name
 from ksched.traces.rows import Array, Rows, cell_text, matches
 
 EVERY_COLUMN = "*"
-_ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "role")
+_ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "role", "successors")
 """The meanings that plugins have no other accessor for."""
 _OF_NODES = "nodes."
 _IDENTIFIER = r"^[-+]?(0\d+|\d{16,})$"
@@ -37,6 +37,8 @@ def kept_job_columns(table: InputTable, rows: Rows, taken: Mapping[str, Taken], 
     if table.consumed:  # the log of a batch system may hold commands and paths
         return {}
     hidden = {name: column for name, column in taken.items() if name not in _ALSO_KEPT}
+    if "after" in hidden and not is_alias(hidden["after"].column, hidden["after"].meaning):
+        del hidden["after"]  # plugins may read a column such as `parents`
     return _read(rows, ignored_columns(table, hidden), dropped)
 
 

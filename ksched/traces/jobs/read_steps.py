@@ -14,6 +14,8 @@ from ksched.errors import InputError
 from ksched.traces.jobs.advice import missing_submission
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock
+from ksched.traces.jobs.dependencies import settle_dependencies
+from ksched.traces.jobs.edges import Edges
 from ksched.traces.jobs.kept_columns import EVERY_COLUMN
 from ksched.traces.jobs.node_list import largest_node, read_nodes
 from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
@@ -95,6 +97,7 @@ class MatchedJobs(NamedTuple):
     has_usage_table: bool
     usage_tables: Iterable[InputTable]
     pod_names: Mapping[str, pa.Array]
+    edges: Edges | None
 
 
 class MatchedNodes(NamedTuple):
@@ -147,7 +150,7 @@ def _lists_tasks(rows: Rows) -> bool:
 
 
 def match_columns(
-    read: JobTable, usage: Table | Sequence[Table] | None, clock: Clock, options: ImportOptions
+    read: JobTable, usage: Table | Sequence[Table] | None, edges: Edges | None, clock: Clock, options: ImportOptions
 ) -> MatchedJobs:
     """Give the columns their meanings, and join the rows that describe one pod.
 
@@ -173,6 +176,7 @@ def match_columns(
 
     if is_generic:
         settle_rows(table, taken, clock)
+        settle_dependencies(table, taken, edges)
     else:
         taken = {name: column for name, column in taken.items() if name not in JOINING}
     if "prefers" in taken and "prefers" not in table.columns and not has_preferences(table.rows, taken["prefers"]):
@@ -182,7 +186,9 @@ def match_columns(
         tasks = group_tasks(table, taken, ignored_columns(table, taken), set(options.totals))
 
     rows = _job_rows(table, taken)
-    return MatchedJobs(table, rows, taken, tasks, read.is_slurm, is_generic, usage is not None, further, pod_names)
+    return MatchedJobs(
+        table, rows, taken, tasks, read.is_slurm, is_generic, usage is not None, further, pod_names, edges
+    )
 
 
 def _job_rows(table: InputTable, taken: Mapping[str, Taken]) -> Rows:

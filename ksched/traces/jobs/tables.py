@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Container, Iterator
 from typing import Any
 
 import numpy as np
@@ -16,6 +15,8 @@ from ksched.common.warning_record import Rank
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.jobs.cells import extended
+from ksched.traces.jobs.dependencies import dependency_columns
+from ksched.traces.jobs.edges import Edges
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.placement import (
     gpu_resource,
@@ -34,7 +35,7 @@ from ksched.traces.trace import Array
 from ksched.traces.usage_windows import REUSED_NAME
 
 
-def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[str, pa.Table]:
+def tables_of(jobs: JobRows, nodes: pa.Table, edges: Edges | None, *, preempt: bool | None) -> dict[str, pa.Table]:
     """Build ``workloads`` and ``pods``, and the optional tables for which the jobs have data.
 
     ``preempt`` is whether priorities preempt; None lets the table decide.
@@ -45,7 +46,7 @@ def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[s
     owned = list(required)
     if owned:
         jobs.changed(~is_in(queues, owned), "queues without nodes of their own: may run on any")
-    tables = {"workloads": _workloads(jobs, states), "pods": _pods(jobs, nodes, states, queues, owned)}
+    tables = {"workloads": _workloads(jobs, states, edges), "pods": _pods(jobs, nodes, states, queues, owned)}
     orders_only = "priority" in jobs.taken and not (_preempts(jobs, states) if preempt is None else preempt)
     if templates := pod_templates(jobs.rows, jobs.taken, nodes, {"preemptionPolicy": "Never"} if orders_only else {}):
         tables["templates"], references = templates
@@ -72,7 +73,7 @@ def _preempts(jobs: JobRows, states: pa.Array) -> bool:
     return False
 
 
-def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
+def _workloads(jobs: JobRows, states: pa.Array, edges: Edges | None) -> pa.Table:
     first = pa.array(jobs.first)
     submit = np.full(len(jobs.first), np.iinfo(np.int64).max)
     np.minimum.at(submit, jobs.job, jobs.submit)
@@ -124,9 +125,7 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         labels, codes = parsed(jobs.rows, jobs.taken["labels"])
         encoded = [json.dumps({POD_LABELS: dict(pairs)}) if pairs else None for pairs in labels]
         columns["source_meta"] = pa.array(encoded, pa.utf8()).take(codes[jobs.first])
-    if "after" in jobs.taken:
-        columns["deps"] = _dependencies(jobs)
-    return table_of(WORKLOADS, columns)
+    return table_of(WORKLOADS, columns | dependency_columns(jobs, edges))
 
 
 def _preemptible(jobs: JobRows) -> pa.Array:
@@ -140,40 +139,6 @@ def _preemptible(jobs: JobRows) -> pa.Array:
         text = f"{words[row].as_py()!r} is neither yes nor no, so it protects no job; first: {jobs.rows.place(row)}"
         jobs.rows.warn(jobs.taken["preemptible"].column, "unknown-value", text, Rank.DECISIVE)
     return masked(allows[jobs.first], (allows | forbids)[jobs.first])
-
-
-def _dependencies(jobs: JobRows) -> pa.Array:
-    """Collect the dependencies of each job from all its rows."""
-    number = dict(zip(jobs.names.take(pa.array(jobs.first)).to_pylist(), range(len(jobs.first)), strict=True))
-    tasks = jobs.texts("task")
-    if "job" not in jobs.taken and not tasks.null_count and len(tasks.unique()) == len(tasks):  # each task is a job
-        number = dict(zip(tasks.to_pylist(), jobs.job.tolist(), strict=True))
-    waits: dict[int, dict[int, None]] = {}
-    missing = 0
-    has_spaced_names = any(" " in name for name in number if name)
-    texts = jobs.texts("after")
-    rows = np.flatnonzero(texts.is_valid())
-    for job, text in zip(jobs.job[rows].tolist(), texts.drop_null().to_pylist(), strict=True):
-        for name in _listed_jobs(text, number, has_spaced_names):
-            if name in number:
-                waits.setdefault(job, {})[number[name]] = None
-            else:
-                missing += 1
-    jobs.changes["dependencies left out: there is no such job"] = missing
-    return pa.array(
-        [list(waits[job]) if job in waits else None for job in range(len(jobs.first))], pa.list_(pa.int64())
-    )
-
-
-def _listed_jobs(cell: str, known: Container[str], has_spaced_names: bool) -> Iterator[str]:
-    """Split a list of jobs at bars, semicolons and commas, and at the spaces that belong to no name."""
-    for part in cell.replace(";", "|").replace(",", "|").split("|"):
-        name = part.strip()
-        words = name.split()
-        if name in known or (has_spaced_names and not all(word in known for word in words)):
-            yield name
-        else:
-            yield from words
 
 
 def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, owned: list[str]) -> pa.Table:

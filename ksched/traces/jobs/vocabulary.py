@@ -239,8 +239,9 @@ JOB_COLUMNS = (
              "resource_list.walltime"),
     _meaning("state", "text", "how it ended: a word or an exit code", "status end_state final_state phase job_state "
              "exit_status exit_code return_code"),
-    _meaning("after", "text", "jobs that must end first, with | or ; between them", "depends_on dependencies deps "
+    _meaning("after", "text", "jobs or tasks that must end first, as a list", "depends_on dependencies deps "
              "dependency preceding_job"),
+    _meaning("successors", "text", "jobs that wait for this one; read only on request"),
     _meaning("think_time", "duration", "how long after the end of those jobs it is submitted at the earliest"),
     _meaning("node", "text", "node the source placed it on", "node_name machine machine_id host hostname"),
     _meaning("before", "text", "whether it ran already when the trace began, and the run time is the rest (boolean)",
@@ -323,10 +324,14 @@ EXPORTED_COLUMNS = (
 
 NODE_MEANINGS = {meaning.name: meaning for meaning in NODE_COLUMNS}
 MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
+WORKFLOW_HEADERS = tuple(
+    f"{word}{ending}" for word in ("workflow", "wf", "dag", "graph", "pipeline") for ending in ("", "_id", "_name")
+)
 IMAGE_MEANINGS = ("image", "image_size")
 FOUND_BY_CONTEXT = (
     *(MEANINGS[name] for name in ("service", "length", "cpu_peak", "memory_peak", *LIMITS, *IMAGE_MEANINGS)),
     MEANINGS["gpu_memory"],
+    MEANINGS["successors"],
     *(NODE_MEANINGS[name] for name in ("speed", "mips")),
 )
 """The meanings for which a header is not enough: see ``usage_headers.py``, ``services.py`` and ``node_speeds.py``."""

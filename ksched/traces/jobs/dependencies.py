@@ -1,0 +1,304 @@
+"""Find the dependencies between the rows of a job table, in its own columns and in an edge list."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from graphlib import CycleError, TopologicalSorter
+from itertools import product
+from typing import Any, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.common.csv_files import column_key
+from ksched.common.nouns import first_of
+from ksched.common.warning_record import Rank
+from ksched.errors import InputError
+from ksched.traces.build import masked
+from ksched.traces.jobs.edges import Edges
+from ksched.traces.jobs.header_words import words_of
+from ksched.traces.jobs.job_rows import JobRows, codes
+from ksched.traces.jobs.references import JobNames, qualified
+from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usual_columns import Taken, column_option
+from ksched.traces.jobs.vocabulary import MEANINGS, WORKFLOW_HEADERS
+from ksched.traces.rows import Array, Rows, matches
+
+_WORKFLOW = "(workflow)"
+_TASK = "(task)"
+_FULL_NAME = "(workflow/task)"
+"""Added columns of a table in which each task is a job."""
+_CERTAIN = re.compile(r"(parents|parent_tasks?|pred(ecessor)?s?|prerequisites?)(_ids?|_tasks?|_jobs?|_list)?")
+"""Headers that are read if their cells name other rows. A job's ``parent`` may also be the one that it belongs to."""
+_EARLIER = re.compile(r"parent|pre[dcv]|prereq|dep(?!l|t|art)|after|requires|upstream|wait.*for|blocked")
+_LATER = re.compile(r"child|succ(?!ess(?!or))|next|downstream|dependents")
+_SAMPLE = 2000
+"""The cells of a column that decide whether it names other rows."""
+
+
+class _Link(NamedTuple):
+    """A reference in a table's cell. One end has no jobs if ``name`` is unknown."""
+
+    edges: Edges
+    row: int
+    column: str
+    name: str
+    sources: list[int]
+    targets: list[int]
+
+    def fault(self, text: str, hint: str) -> InputError:
+        return self.edges.rows.fault(self.row, self.column, f"{self.name!r} {text}", hint)
+
+    @property
+    def joins_jobs(self) -> bool:
+        return bool(self.sources and self.targets) and self.sources != self.targets
+
+
+def _links(edges: Edges, jobs: Array, names: JobNames) -> Iterator[_Link]:
+    """Resolve the references of a table. ``jobs`` numbers the job of each row of the job table."""
+    rows = edges.rows
+    columns = [column for column in (edges.source, edges.target) if column is not None]
+    filled = np.flatnonzero(np.logical_and.reduce([np.asarray(rows.text(column).is_valid()) for column in columns]))
+    scopes, sources, targets = (
+        rows.text(column).take(filled).to_pylist() if column else [None] * len(filled)
+        for column in (edges.scope, edges.source, edges.target)
+    )
+    for row, scope, *cells in zip(filled.tolist(), scopes, sources, targets, strict=True):
+        ends = [[("", [jobs.item(row)])] if cell is None else names.listed(cell, scope) for cell in cells]
+        for (source, earlier), (target, later) in product(*ends):
+            is_about_target = edges.source is None or (edges.target is not None and not later)
+            column, name = (columns[-1], target) if is_about_target else (columns[0], source)
+            yield _Link(edges, row, column, name, earlier, later)
+
+
+def _own_edges(rows: Rows, taken: Mapping[str, Taken], scope: str | None) -> list[Edges]:
+    """Describe the job table's columns of dependencies as edge lists."""
+    own = []
+    if "after" in taken:
+        own.append(Edges(rows, taken["after"].column, None, scope))
+    if "successors" in taken:
+        own.append(Edges(rows, None, taken["successors"].column, scope))
+    return own
+
+
+# ------------------------------------------------------------------------------------------- what the names mean
+
+
+class _Reading(NamedTuple):
+    """A way to divide the rows into jobs that depend on each other. With a ``scope``, each of its tasks is a job."""
+
+    rows: Rows
+    jobs: Array
+    names: JobNames
+    scope: str | None = None
+
+    def count(self, edges: Sequence[Edges]) -> int:
+        """Count the references that lead from one job to another."""
+        return sum(link.joins_jobs for one in edges for link in _links(one, self.jobs, self.names))
+
+
+def _job_names(rows: Rows, taken: Mapping[str, Taken], jobs: Array, names: pa.Array) -> JobNames:
+    """Collect the names by which references may call the jobs."""
+    if _TASK not in rows:
+        tasks = rows.text(taken["task"].column) if "task" in taken and "job" not in taken else None
+        return JobNames(jobs, [names if tasks is None or len(tasks.unique()) < len(tasks) else tasks])
+    workflows, tasks, full_names = (rows.text(column) for column in (_WORKFLOW, _TASK, _FULL_NAME))
+    columns = [full_names]
+    if len(tasks.unique()) == len(full_names.unique()):
+        columns.append(tasks)
+    if not pc.any(pc.is_in(workflows, value_set=tasks)).as_py():  # a whole job ends with its last task
+        columns.append(workflows)
+    return JobNames(jobs, columns)
+
+
+def _readings(table: InputTable, taken: Mapping[str, Taken]) -> list[_Reading]:
+    """List the ways in which references could name the rows: by their jobs, or by their tasks."""
+    rows = table.rows
+    naming = [taken[name].column for name in ("job", "task") if name in taken]
+    names = rows.text(taken["job"].column) if "job" in taken else pa.nulls(len(rows), pa.utf8())
+    jobs = codes(names) if "job" in taken else np.arange(len(rows))
+    readings = [_Reading(rows, jobs, _job_names(rows, taken, jobs, names))]
+    workflow = next((rows.names[key] for key in ignored_columns(table, taken) if key in WORKFLOW_HEADERS), None)
+    if len(naming) == 1 and workflow and len(rows.text(naming[0]).unique()) < len(rows):
+        naming.insert(0, workflow)
+        readings = []
+    if len(naming) == 2:
+        scopes, tasks = (pc.fill_null(rows.text(column), "") for column in naming)
+        full_names = pa.array(map(qualified, scopes.to_pylist(), tasks.to_pylist()), pa.utf8())
+        split = rows.with_columns({_WORKFLOW: scopes, _TASK: tasks, _FULL_NAME: full_names})
+        jobs = codes(full_names)
+        readings.append(_Reading(split, jobs, _job_names(split, taken, jobs, full_names), naming[0]))
+    return readings
+
+
+def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> None:
+    """Find columns that name other rows, and make each task a job if dependencies name tasks. Updates both arguments.
+
+    Raises:
+        InputError: References could name jobs as well as tasks.
+    """
+    if taken.keys().isdisjoint(("job", "task")):
+        return
+    has_column = not {*taken, *table.columns}.isdisjoint(("after", "successors"))
+    candidates = [] if has_column or listed else _candidates(table, taken)
+    if not (has_column or listed or candidates):
+        return
+    readings = _readings(table, taken)
+    for column in candidates:
+        if "after" not in taken and any(_names_other_rows(reading, column) for reading in readings):
+            _read_or_offer(table.rows, taken, column)
+
+    edges = [[*_own_edges(one.rows, taken, one.scope), *([listed] if listed else [])] for one in readings]
+    if readings[-1].scope is None or not edges[-1]:
+        return
+    if len(readings) == 1 or _names_tasks(*zip(readings, edges, strict=True)):
+        _make_tasks_jobs(table, taken, readings[-1])
+
+
+def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
+    """List the unread columns that have names or lists, or whose header suggests dependencies."""
+    rows = table.rows
+    names = [rows.text(taken[name].column) for name in ("job", "task") if name in taken]
+    candidates = []
+    for key in ignored_columns(table, taken):
+        if key in rows.conflicting:
+            continue
+        if _EARLIER.search(key) or _LATER.search(key):
+            candidates.append(rows.names[key])
+        elif rows.is_text(key):
+            cells = rows.text(key).drop_null()[:_SAMPLE]
+            words = cells.filter(matches(cells, r"\pL"))
+            has_names = any(pc.any(pc.is_in(words, value_set=column)).as_py() for column in names)
+            # Any column of small numbers would name rows, but hardly one in which the first row lists none.
+            starts_empty = not matches(rows.text(key)[:1], r"\w").any()
+            if has_names or (starts_empty and matches(cells, r"[|;\[]|, ").any()):
+                candidates.append(rows.names[key])
+    return candidates
+
+
+def _names_other_rows(reading: _Reading, column: str) -> bool:
+    """Tell whether most references in a column lead to other jobs, and these form no cycle."""
+    rows = np.flatnonzero(reading.rows.text(column).is_valid())[:_SAMPLE]
+    edges = Edges(reading.rows.kept(rows, ""), column, None, reading.scope)
+    links = list(_links(edges, reading.jobs[rows], reading.names))
+    joining = [link for link in links if link.joins_jobs]
+    return 2 * len(joining) > len(links) and _cycle(_predecessors(joining)) is None
+
+
+def _read_or_offer(rows: Rows, taken: dict[str, Taken], column: str) -> None:
+    if _CERTAIN.fullmatch(words_of(column)):
+        taken["after"] = Taken(MEANINGS["after"], column)
+        rows.note(column, "names the jobs that must end first; --column after= ignores it")
+        return
+    meaning, relation = ("successors", "wait for it") if _LATER.search(column_key(column)) else ("after", "end first")
+    option = column_option(meaning, column)
+    text = (
+        f"names other rows, but is not read: if those jobs must {relation}, give {option}; if not, --column {meaning}="
+    )
+    rows.warn(column, "unread-dependencies", text, Rank.DECISIVE)
+
+
+def _names_tasks(*options: tuple[_Reading, Sequence[Edges]]) -> bool:
+    """Tell whether more references are valid between tasks than between jobs."""
+    (by_job, job_edges), (by_task, task_edges) = options
+    only_tasks = [by_task.rows.text(_FULL_NAME)]
+    if len(by_task.rows.text(_TASK).unique()) == by_task.jobs.max() + 1:
+        only_tasks.append(by_task.rows.text(_TASK))
+    of_jobs = by_job.count(job_edges)
+    of_tasks = by_task._replace(names=JobNames(by_task.jobs, only_tasks)).count(task_edges)
+    if of_tasks and of_tasks == of_jobs and by_task.jobs.max() > by_job.jobs.max():
+        link = next(link for one in job_edges for link in _links(one, by_job.jobs, by_job.names) if link.joins_jobs)
+        hint = "write a task as JOB/TASK, or give --column task= if the dependencies are between jobs"
+        raise link.fault("may name a job or a task, like all other dependencies", hint)
+    # A column may also mix both, which only the reading by tasks resolves.
+    return of_tasks > 0 and by_task.count(task_edges) > of_jobs
+
+
+def _make_tasks_jobs(table: InputTable, taken: dict[str, Taken], reading: _Reading) -> None:
+    table.rows = reading.rows
+    table.counted.update((_WORKFLOW, _TASK, _FULL_NAME))
+    taken["job"] = Taken(MEANINGS["job"], _FULL_NAME)
+    assert reading.scope is not None
+    table.rows.note(reading.scope, "dependencies name tasks, so each task is a job, and this column is its workflow")
+
+
+# ---------------------------------------------------------------------------------------- the columns of the trace
+
+
+def dependency_columns(jobs: JobRows, listed: Edges | None) -> dict[str, Any]:
+    """Build the columns ``deps``, ``transfer_us`` and ``parent_id`` of the workloads, as far as they have data.
+
+    Raises:
+        InputError: In a user's table, no reference matches, or they form a cycle.
+    """
+    rows = jobs.rows
+    tables = [*_own_edges(rows, jobs.taken, _WORKFLOW if _TASK in rows else None), *([listed] if listed else [])]
+    if not tables:
+        return {}
+    names = _job_names(rows, jobs.taken, jobs.job, jobs.names)
+    links = []
+    unmatched = 0
+    for edges in tables:
+        found = list(_links(edges, jobs.job, names))
+        unknown = [link for link in found if not (link.sources and link.targets)]
+        if unknown and jobs.clock.strict:
+            _report_unknown(jobs, unknown, len(found))
+        links += found
+        unmatched += len(unknown)
+    jobs.changes["dependencies left out: there is no such job"] = unmatched
+
+    predecessors = _predecessors(links)
+    if jobs.clock.strict and (cycle := _cycle(predecessors)):
+        link = next(link for link in links if cycle[0] in link.sources and cycle[1] in link.targets)
+        members = [str(jobs.names[jobs.first[job]].as_py() or rows.place(jobs.first[job])) for job in cycle[1:]]
+        raise link.fault(f"closes a cycle of dependencies ({first_of(members, 5)})", "remove one of its dependencies")
+
+    inputs = [predecessors.get(job) for job in range(len(jobs.first))]
+    columns = {"deps": pa.array([sources and list(sources) for sources in inputs], pa.list_(pa.int64()))}
+    if listed is not None and listed.transfer_us is not None:
+        columns["transfer_us"] = pa.array(
+            [sources and list(sources.values()) for sources in inputs], pa.list_(pa.int64())
+        )
+    if _TASK in rows:
+        workflows = codes(rows.text(_WORKFLOW).take(jobs.first))
+        parents = np.unique(workflows, return_index=True)[1][workflows]
+        columns["parent_id"] = masked(parents, parents != np.arange(len(parents)))
+    return columns
+
+
+def _report_unknown(jobs: JobRows, unknown: Sequence[_Link], total: int) -> None:
+    """Warn of references to missing jobs, which a cut from a log has. Refuse a table that has no others."""
+    first = unknown[0]
+    if len(unknown) == total:
+        naming = [jobs.taken[name].column for name in ("job", "task") if name in jobs.taken]
+        hint = f"name jobs as the column {naming[0]} does, or " if naming else ""
+        hint += "choose the column of names with --column job=COLUMN"
+        if first.edges.rows is jobs.rows:
+            hint += f"; --column {'after' if first.edges.source else 'successors'}= ignores the dependencies"
+        raise first.fault(f"is not the name of one job in {jobs.rows.where}, and no other dependency matches", hint)
+    text = f"{len(unknown):,} of {total:,} dependencies name no job, and are left out"
+    text += f"; first: {first.name!r} at {first.edges.rows.place(first.row)}"
+    first.edges.rows.warn(first.column, "unmatched-dependencies", text, Rank.DECISIVE)
+
+
+def _predecessors(links: Sequence[_Link]) -> dict[int, dict[int, int]]:
+    """Map each job to those that it waits for, with the time of their data (us). That of repeated edges adds up."""
+    predecessors: dict[int, dict[int, int]] = {}
+    for link in links:
+        transfer_us = 0 if link.edges.transfer_us is None else link.edges.transfer_us.item(link.row)
+        for source, target in product(link.sources, link.targets):
+            inputs = predecessors.setdefault(target, {})
+            inputs[source] = inputs.get(source, 0) + transfer_us
+    return predecessors
+
+
+def _cycle(predecessors: Mapping[int, Mapping[int, int]]) -> list[int] | None:
+    """Find jobs of which each precedes the next, and the last is the first."""
+    try:
+        TopologicalSorter(predecessors).prepare()
+    except CycleError as error:
+        return list(error.args[1])
+    return None

@@ -1,0 +1,133 @@
+"""Read an edge list: pairs of jobs, and the data that passes between them."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.errors import InputError
+from ksched.traces.build import MAX_US, US_PER_S
+from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs.table_files import Table, rows_of
+from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
+from ksched.traces.jobs.vocabulary import MEANINGS, WORKFLOW_HEADERS, Kind, Meaning
+from ksched.traces.rows import Array, Rows
+
+_BANDWIDTH = re.compile(r"(\d+\.?\d*(?:e[-+]?\d+)?) ?(?:([kmgt])(i?))?(bits?|bytes?|b)(?:/s|ps)", re.IGNORECASE)
+_BANDWIDTH_HINT = "write for example 10MB/s, 100MiB/s or 1Gbit/s"
+
+
+def _meaning(name: str, kind: Kind, stems: str, endings: str = "", further: tuple[str, ...] = ()) -> Meaning:
+    headers = [f"{stem}_{ending}" for stem in stems.split() for ending in endings.split()]
+    return Meaning(name, kind, "", (*stems.split(), *headers, *further))
+
+
+_OF_JOB = "task job node id name task_id job_id node_id task_name job_name"
+_COLUMNS = (
+    _meaning("source", "text", "source src from parent predecessor pred upstream producer u", _OF_JOB),
+    _meaning("target", "text", "target dst dest destination to child successor succ downstream consumer v", _OF_JOB),
+    _meaning("parents", "text", "parents predecessors after", further=MEANINGS["after"].aliases),
+    _meaning("children", "text", "children successors"),
+    _meaning("task", "text", "task", "id name"),
+    _meaning("job", "text", "job", "id name"),
+    _meaning("workflow", "text", "workflow", further=WORKFLOW_HEADERS),
+    _meaning("transfer", "duration", "transfer comm communication delay latency", "time cost delay", ("time", "cost")),
+    _meaning("data", "memory", "bytes data size volume file transfer comm communication", "size volume bytes data"),
+    _meaning("weight", "number", "weight"),
+)
+"""A row may also name one job, with its parents or its children."""
+
+
+class Edges(NamedTuple):
+    """The columns of a table that name the two ends of edges, and the workflow in which those names are valid.
+
+    Attributes:
+        source: None for the row's own job, in a job table.
+        target: Likewise.
+        transfer_us: The time of each row's data; None if the table has none.
+    """
+
+    rows: Rows
+    source: str | None
+    target: str | None
+    scope: str | None = None
+    transfer_us: Array | None = None
+
+
+def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str | None) -> Edges | None:
+    """Read an edge list, if there is one. Raise InputError if its columns or the bandwidth cannot be used."""
+    if table is None:
+        if bandwidth is not None:
+            raise InputError("there is a bandwidth, but no edge list", hint="give --edges FILE with a column bytes")
+        return None
+    rows = rows_of(table, usual_names(_COLUMNS), called="edges", decimal=decimal, has_options=False)
+    taken = assign(rows, _COLUMNS, {}, {})
+    source = _first(taken, "source", "parents") or _first(taken, "task", "job")
+    target = _first(taken, "target", "children") or _first(taken, "task", "job")
+    if source is None or target is None:
+        text = f"expected the columns source and target, found {', '.join(rows.names.values())}"
+        raise InputError(text, where=rows.where, hint="name the job that ends first source, and the other one target")
+    scope = _first(taken, "workflow", "job")
+    seconds = _transfer_seconds(rows, taken, bandwidth)
+
+    read = {source, target, scope, *(one.column for one in taken.values())}
+    for header in rows.names.values():
+        if seconds is None and header and header not in read and not header.startswith("Unnamed"):
+            rows.warn(header, "missing-column", "not read, so data takes no time; call it transfer_s or bytes if it is")
+    transfer_us = None if seconds is None else np.rint(np.nan_to_num(seconds) * US_PER_S).astype(np.int64)
+    return Edges(rows, source, target, scope, transfer_us)
+
+
+def _first(taken: dict[str, Taken], *meanings: str) -> str | None:
+    """Remove the first of some meanings that has a column, and return the column."""
+    return next((taken.pop(meaning).column for meaning in meanings if meaning in taken), None)
+
+
+def _transfer_seconds(rows: Rows, taken: dict[str, Taken], bandwidth: str | float | None) -> Array | None:
+    """Read the times, or with a bandwidth the sizes. A column ``weight`` can be either."""
+    if bandwidth is not None:
+        column = taken.get("data") or taken.get("weight")
+        if column is None:
+            hint = "add a column bytes, or leave out --bandwidth"
+            raise InputError(
+                "there is a bandwidth, but no column has the size of the data", where=rows.where, hint=hint
+            )
+        unit = column.unit or "bytes"
+        rows.note(column.column, f"read in {unit}, and sent at {bandwidth}")
+        size = 1 if unit in ("b", "bytes") else _multiple(unit[0], is_binary="i" in unit)
+        seconds = rows.numbers(column.column) * size / bytes_per_second(bandwidth)
+    elif column := taken.get("transfer") or taken.get("weight"):
+        seconds, column = amounts(rows, Taken(MEANINGS["run"], column.column, column.unit, has_options=False))
+        rows.note(column.column, f"read in {column.unit} as the time of the data between two nodes")
+    elif column := taken.get("data"):
+        hint = "give for example --bandwidth 10MB/s, or call the column transfer_s if it has seconds"
+        raise InputError(f"column {column.column} has sizes, which need a bandwidth", where=rows.where, hint=hint)
+    else:
+        return None
+    rows.refuse(seconds < 0, column.column, "is negative")
+    rows.refuse(seconds > MAX_US / US_PER_S, column.column, "takes more than 290 years")
+    return np.asarray(seconds)
+
+
+def bytes_per_second(bandwidth: str | float) -> float:
+    """Parse a bandwidth. In Python, a number is in bytes per second."""
+    speed = bandwidth
+    if isinstance(speed, str):
+        found = _BANDWIDTH.fullmatch(speed.strip())
+        if found is None:
+            raise InputError(f"bandwidth {bandwidth!r} is no number with a unit", hint=_BANDWIDTH_HINT)
+        number, prefix, binary, unit = found.groups()
+        if unit == "b" and speed.islower() and speed.endswith("/s"):
+            raise InputError(f"bandwidth {bandwidth!r} may be in bits or in bytes", hint=_BANDWIDTH_HINT)
+        is_in_bits = unit == "b" or unit.casefold().startswith("bit")
+        speed = float(number) * (_multiple(prefix, is_binary=bool(binary)) if prefix else 1) / (8 if is_in_bits else 1)
+    if not speed > 0:
+        raise InputError(f"bandwidth {bandwidth!r} is not above 0", hint=_BANDWIDTH_HINT)
+    return float(speed)
+
+
+def _multiple(prefix: str, *, is_binary: bool) -> float:
+    """Return the factor of a prefix. As in networking, MB is a million bytes."""
+    return float((1024 if is_binary else 1000) ** (1 + "kmgt".index(prefix.casefold())))

@@ -1,0 +1,214 @@
+"""Dependencies in a job table and in an edge list are read, offered in a warning, or refused."""
+
+import pandas as pd
+import pytest
+
+from ksched.errors import InputError
+from ksched.traces import from_jobs
+from ksched.traces.jobs.edges import bytes_per_second
+from ksched.traces.replaying.dependencies import dependencies
+
+CHAIN = {"1": [], "2": ["1"], "3": ["1", "2"]}
+
+
+def imported(edges=None, bandwidth=None, columns=None, **cells):
+    edges = None if edges is None else pd.DataFrame(edges)
+    jobs = pd.DataFrame({"run": 10, "cpu": 1} | cells)
+    return from_jobs(jobs, edges=edges, bandwidth=bandwidth, columns=columns)
+
+
+def graph(trace):
+    names = trace.workloads["name"].to_pylist()
+    after = dependencies(trace).after
+    return {name: [names[source] for source in after.get(job, ())] for job, name in enumerate(names)}
+
+
+def transfers_s(trace):
+    return [time_us / 1e6 for time_us in dependencies(trace).transfers_us.values()]
+
+
+def warnings_of(trace, kind):
+    return [record.text for record in trace.manifest.records if record.kind == kind]
+
+
+@pytest.mark.parametrize(
+    "cells",
+    [
+        [None, "1", "1|2"],
+        ["[]", "[1]", "[1, 2]"],
+        ["[]", "['1']", '["1", "2"]'],
+        ["set()", "{1}", "(1, 2)"],
+        ["[]", "[np.int64(1)]", "[np.int64(1), np.int64(2)]"],
+        ["-1", "1.0", "1.0;2.0"],
+        ["0", "afterok:1", "afterok:1:2(unfulfilled)"],
+        [[], [1], [1, 2]],
+    ],
+    ids=str,
+)
+def test_each_spelling_of_a_list_is_read(cells):
+    trace = imported(job=[1, 2, 3], depends_on=cells)
+    assert graph(trace) == CHAIN
+    assert not warnings_of(trace, "unmatched-dependencies")
+
+
+def test_quoted_names_may_have_commas_and_spaces():
+    trace = imported(job=["a, b", "c d", "e"], after=["[]", "['a, b']", "['a, b', 'c d']"])
+    assert graph(trace)["e"] == ["a, b", "c d"]
+
+
+@pytest.mark.parametrize(("scope", "name"), [("job", "task"), ("workflow", "task"), ("dag_id", "job")])
+def test_tasks_that_each_job_numbers_from_one_become_jobs(scope, name):
+    trace = imported(**{scope: [1, 1, 1, 2, 2], name: [1, 2, 3, 1, 2]}, after=[None, "1", "2", None, "1"])
+    assert graph(trace) == {"1/1": [], "1/2": ["1/1"], "1/3": ["1/2"], "2/1": [], "2/2": ["2/1"]}
+    assert trace.workloads["parent_id"].to_pylist() == [None, 0, 0, None, 3]
+
+
+def test_jobs_of_several_tasks_stay_whole_if_dependencies_name_jobs():
+    trace = imported(job=[1, 1, 2, 2], task=[0, 1, 0, 1], after=[None, None, "1", "1"])
+    assert graph(trace) == {"1": [], "2": ["1"]}
+
+
+def test_a_task_may_wait_for_a_whole_job():
+    trace = imported(job=list("aabb"), task=list("wxyz"), after=[None, "w", "a", "y"])
+    assert graph(trace) == {"a/w": [], "a/x": ["a/w"], "b/y": ["a/w", "a/x"], "b/z": ["b/y"]}
+
+
+def test_names_that_fit_jobs_and_tasks_alike_are_refused():
+    with pytest.raises(InputError, match=r"row 4.*may name a job or a task"):
+        imported(job=[1, 1, 2, 2], task=[1, 2, 1, 2], after=[None, None, None, "1"])
+
+
+@pytest.mark.parametrize("header", ["parents", "Predecessors", "parent_task"])
+def test_a_column_of_parents_is_read_and_stays_an_own_column(header):
+    trace = imported(task_id=[1, 2, 3], **{header: [None, "1", "1;2"]})
+    assert graph(trace) == CHAIN
+    assert any(header in name for name in trace.pods.column_names)
+
+
+@pytest.mark.parametrize(
+    ("header", "cells", "meaning"),
+    [
+        ("inputs", [None, "a", "b"], "after"),
+        ("parent", [None, "a", "b"], "after"),
+        ("children", ["b", "c", None], "successors"),
+    ],
+)
+def test_another_column_that_names_rows_is_offered(header, cells, meaning):
+    table = {"job": list("abc"), header: cells}
+    (text,) = warnings_of(imported(**table), "unread-dependencies")
+    assert f"--column {meaning}={header}" in text
+    assert graph(imported(columns={meaning: header}, **table)) == {"a": [], "b": ["a"], "c": ["b"]}
+    assert not warnings_of(imported(columns={meaning: ""}, **table), "unread-dependencies")
+
+
+@pytest.mark.parametrize("cells", [{"level": [2, 3, 3]}, {"parent": [7, 7, 8]}, {"next": [2, 3, 1]}], ids=str)
+def test_numbers_that_happen_to_be_ids_are_not_offered(cells):
+    assert not warnings_of(imported(job=[1, 2, 3], **cells), "unread-dependencies")
+
+
+def test_a_cut_from_a_log_gets_a_warning():
+    trace = imported(job=[11, 12, 13], after=["9", "11", "12"])
+    (text,) = warnings_of(trace, "unmatched-dependencies")
+    assert "1 of 3 dependencies name no job" in text
+    assert "'9' at jobs, row 1" in text
+
+
+@pytest.mark.parametrize(
+    ("after", "message"),
+    [
+        ([None, "x", "y"], r"row 2.*'x'.*no other dependency matches"),
+        (["c", "a", "b"], "cycle"),
+        ([None, "b", None], "row 2.*cycle"),
+    ],
+)
+def test_dependencies_that_cannot_hold_are_refused(after, message):
+    with pytest.raises(InputError, match=message):
+        imported(job=list("abc"), after=after)
+
+
+@pytest.mark.slow
+def test_a_long_chain_needs_no_recursion():
+    jobs = range(1, 100_001)
+    trace = imported(job=jobs, edges={"source": jobs[:-1], "target": jobs[1:]})
+    assert len(dependencies(trace).after) == len(jobs) - 1
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        "source target",
+        "From To",
+        "src dst",
+        "parent child",
+        "parent_id child_id",
+        "sourceTask targetTask",
+        "depends_on task",
+        "job children",
+    ],
+)
+def test_the_ends_of_edges_have_many_names(headers):
+    edges = dict(zip(headers.split(), ([1, 1, 2], [2, 3, 3]), strict=True))
+    assert graph(imported(job=[1, 2, 3], edges=edges)) == CHAIN
+
+
+@pytest.mark.parametrize(
+    ("header", "value", "bandwidth"),
+    [
+        ("transfer_s", 2.5, None),
+        ("transfer_ms", 2500, None),
+        ("Comm Cost", 2.5, None),
+        ("weight", 2.5, None),
+        ("weight", 25, 10),
+        ("bytes", 25e6, "10MB/s"),
+        ("data_size_mb", 25, "80 Mbit/s"),
+        ("size (MiB)", 25, "10MiB/s"),
+    ],
+)
+def test_an_edge_has_a_time_or_a_size(header, value, bandwidth):
+    edges = {"source": ["a"], "target": ["b"], header: [value]}
+    assert transfers_s(imported(job=["a", "b"], edges=edges, bandwidth=bandwidth)) == [2.5]
+
+
+def test_edges_join_the_column_and_the_data_of_repeated_ones_adds_up():
+    edges = {"source": [1, 1], "target": [3, 3], "transfer_s": [1, 2]}
+    trace = imported(job=[1, 2, 3], after=[None, "1", None], edges=edges)
+    assert graph(trace) == {"1": [], "2": ["1"], "3": ["1"]}
+    assert transfers_s(trace) == [0, 3]
+
+
+def test_edges_may_name_their_workflow():
+    edges = {"workflow": ["x", "y"], "source": [1, 2], "target": [2, 1]}
+    trace = imported(workflow=list("xxyy"), task=[1, 2, 1, 2], edges=edges)
+    assert graph(trace) == {"x/1": [], "x/2": ["x/1"], "y/1": ["y/2"], "y/2": []}
+
+
+def test_an_unknown_column_of_edges_gets_a_warning():
+    trace = imported(job=["a", "b"], edges={"source": ["a"], "target": ["b"], "payload": [5]})
+    assert any("payload" in text for text in warnings_of(trace, "missing-column"))
+
+
+@pytest.mark.parametrize(
+    ("further", "bandwidth", "message"),
+    [
+        ({"bytes": [5]}, None, "need a bandwidth"),
+        ({"transfer_s": [5]}, "1MB/s", "no column has the size"),
+        ({"transfer_s": [-5]}, None, "row 1.*negative"),
+        ({"bytes": [5]}, "10", "no number with a unit"),
+        ({"bytes": [5]}, "10mb/s", "bits or in bytes"),
+        ({"bytes": [5]}, "0MB/s", "not above 0"),
+        ({"target": ["z"]}, None, "'z' is not the name of one job"),
+    ],
+)
+def test_edges_that_cannot_be_used_are_refused(further, bandwidth, message):
+    with pytest.raises(InputError, match=message):
+        imported(job=["a", "b"], edges={"source": ["a"], "target": ["b"]} | further, bandwidth=bandwidth)
+
+
+def test_a_bandwidth_needs_edges():
+    with pytest.raises(InputError, match="no edge list"):
+        imported(job=["a"], bandwidth="1MB/s")
+
+
+def test_bits_and_bytes_are_told_apart():
+    speeds = {text: bytes_per_second(text) for text in ("1Gbps", "1Gb/s", "1GB/s", "1GBps", "2KiB/s", "8 bits/s")}
+    assert list(speeds.values()) == [125e6, 125e6, 1e9, 1e9, 2048, 1]
