@@ -18,6 +18,7 @@ PROVISIONED: Final = ("nodes_provisioned", "capacity_provisioned", "cost_provisi
 """The metrics that weigh nodes by their number, their size and their price: without node groups, and with them."""
 MEAN_WAIT: Final = "job_wait_mean"
 MEAN_JCT: Final = "job_completion_mean"
+WORKFLOW_COMPLETION: Final = "workflow_completion_mean"
 UNSCHEDULED: Final = "unscheduled_pods"
 FEW_WAITING = 0.01
 """If a smaller share of the jobs waits under the baseline, no policy can be judged by the waits."""
@@ -161,7 +162,9 @@ class TraceTraits(NamedTuple):
         has_image_sizes: Whether it gives the sizes of its images.
         signals: The names of its signals.
         is_packing: Whether its pods arrive at once and never end, so that even a timed replay lasts no time.
-        is_workflow: Whether its jobs are submitted at once, and some depend on others.
+        is_workflow: Whether some jobs depend on others, and they are submitted at once or are all linked.
+        has_dependencies: Whether any job depends on another. With ``has_transfers``, data passes between some.
+        is_workflow_stream: Whether most jobs are parts of workflows, which arrive over time.
     """
 
     own_metric: str = ""
@@ -179,6 +182,16 @@ class TraceTraits(NamedTuple):
     is_packing: bool = False
     has_image_sizes: bool = False
     is_workflow: bool = False
+    has_dependencies: bool = False
+    has_transfers: bool = False
+    is_workflow_stream: bool = False
+
+    @property
+    def workflow_metric(self) -> str:
+        """The metric of its workflows; "" if it does not consist of any."""
+        if self.is_workflow:
+            return "makespan"
+        return WORKFLOW_COMPLETION if self.is_workflow_stream else ""
 
     @property
     def is_running_today(self) -> bool:

@@ -9,6 +9,7 @@ from types import ModuleType
 NAMES = (
     "columns",
     "forecast",
+    "workflows",
     "faults",
     "outages",
     "traffic",

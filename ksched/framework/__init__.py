@@ -28,6 +28,7 @@ from ksched.framework.extensions.requests import RunningWorkload
 from ksched.framework.extensions.scaling import ConsolidationProposal, OfferingView
 from ksched.framework.framework import Framework
 from ksched.framework.jobs.completed import CompletedJobs
+from ksched.framework.jobs.graph import JobGraph
 from ksched.framework.jobs.node_request import NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import JobTable
@@ -57,6 +58,7 @@ __all__ = [
     "Framework",
     "Handle",
     "InputFile",
+    "JobGraph",
     "JobPlan",
     "JobTable",
     "MinMaxNormalizer",

@@ -10,23 +10,18 @@ that a user's score may stand in their place.
 from __future__ import annotations
 
 from collections.abc import Collection
-from graphlib import TopologicalSorter
 from typing import Any
-
-import numpy as np
 
 from ksched.framework.protocols import is_shipped
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.runs.estimates import Estimates
 from ksched.runs.feature import Setup
-from ksched.runs.jobs.least_times import top_speeds
+from ksched.runs.jobs.least_times import earliest_ends_us
 from ksched.traces.named.named_workloads import has_synthetic_requests
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.recorded.recorded_sizing import service_names_by_job
 from ksched.traces.replaying.dependencies import dependencies
-from ksched.traces.speeds import has_speeds
-from ksched.traces.times import first_submission, observed_span
-from ksched.traces.trace import Trace, column, per_trace, workload_rows
+from ksched.traces.times import observed_span
 
 
 def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scores: Collection[str]) -> dict[str, Any]:
@@ -42,8 +37,8 @@ def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scor
         disclosures["service_names"] = names
     if setup.is_timed and (observed_us := observed_span(setup.trace())) is not None:
         disclosures["observed_us"] = observed_us
-    if setup.is_timed and (path_us := critical_path_us(setup.trace())) is not None:
-        disclosures["critical_path_us"] = path_us
+    if setup.is_timed and dependencies(setup.trace()).after:
+        disclosures["critical_path_us"] = int(earliest_ends_us(setup.trace()).max())
 
     unscored = set()
     has_own_score = False
@@ -69,27 +64,3 @@ def _foresight(setup: Setup, run_times_read: Collection[str]) -> str:
             return "exact" if estimates.is_exact else "derived"
         reads_requests |= estimates.source == "requested"
     return "derived" if reads_requests and has_synthetic_requests(setup.trace()) else ""
-
-
-@per_trace
-def critical_path_us(trace: Trace) -> int | None:
-    """Return the earliest end of the last job on the clock of a replay; None without dependencies.
-
-    The jobs run on the fastest nodes, and wait only for each other.
-    """
-    after = dependencies(trace).after
-    if not after:
-        return None
-    rows = {workload: row for row, workload in enumerate(column(trace.workloads, "workload_id").tolist())}
-    run_us = np.zeros(len(rows), dtype=np.int64)
-    pod_us = column(trace.pods, "run_us")
-    if has_speeds(trace):
-        pod_us = (pod_us / top_speeds(trace)).astype(np.int64)
-    np.maximum.at(run_us, workload_rows(trace), pod_us)
-    think_us = column(trace.workloads, "think_us")
-    ends_us = column(trace.workloads, "t_submit") + run_us
-    for workload in TopologicalSorter(after).static_order():
-        row = rows[workload]
-        for awaited in after.get(workload, ()):
-            ends_us[row] = max(ends_us[row], ends_us[rows[awaited]] + think_us[row] + run_us[row])
-    return int(ends_us.max()) - first_submission(trace)

@@ -212,7 +212,7 @@ class Timestamp(TimedDriver):
             ledger.on_closed.append(self._scales.closed)
         if self.replay.awaited:
             ledger.on_closed.append(lambda arrival: self._dependencies.replica_ended(arrival.workload_id))
-        self._dependencies = Dependencies(self.replay, self.kernel, self._release, self._end)
+        self._dependencies = Dependencies(self.replay, self.kernel, self._release, self._end, ledger.on_awaited_ended)
         self._wait_for_next()
         self._wait_for_end_of_history()
         self._begin_samples()

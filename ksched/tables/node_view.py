@@ -41,7 +41,7 @@ from ksched.tables.node_table import (
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import HostPort, PodView
-from ksched.tables.run_times import annotated_speed
+from ksched.tables.run_times import annotated_speed, shown_inputs
 from ksched.tables.signals import Forecast, shown_signals
 from ksched.tables.unknown_names import note, note_column, note_input, watched_nodes
 from ksched.tables.usage_history import Unknown, history_of, query
@@ -410,6 +410,19 @@ class NodeView:
             np.divide(work_s, speeds, out=seconds, where=speeds > 0)
         model = self._table.run_times
         return seconds if model is None else seconds + model.added_seconds(pod, self._table)[self._select]
+
+    def input_ready_s(self, pod: PodView) -> FloatArray:
+        """Return when the data from a pod's predecessors would be on each node, float64[n]; 0 if it has none.
+
+        It is on the clock of ``cycle.now_s``. A pod that is placed earlier holds its node and waits, so it would end
+        :meth:`run_time` after the later of the two. Of a job that is still held, only the ended predecessors count.
+        """
+        inputs = shown_inputs()
+        if inputs is None:
+            return np.zeros(self.n)
+        self.reads |= NODE | SPECIFIC
+        note_input("dependencies")
+        return inputs.ready_s(pod, self._table)[self._select]
 
     def declares(self, resource: str) -> BoolArray:
         """Return whether status.allocatable lists ``resource``, even as 0, bool[n]."""

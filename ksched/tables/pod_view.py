@@ -6,8 +6,10 @@ kept in a :class:`SpecInfo`; a :class:`PodView` adds the pod's own metadata.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields, replace
+from functools import lru_cache
 from operator import attrgetter
 from typing import Any, NamedTuple
 
@@ -44,6 +46,7 @@ from ksched.objects.wellknown import (
     DEFAULT_NAMESPACE,
     DEFAULT_SCHEDULER,
     ESTIMATED_RUN,
+    ESTIMATED_SHARES,
     GANG_MIN,
     MODEL,
     PREEMPTIBLE_LABEL,
@@ -306,7 +309,10 @@ class PodView:
             note("estimate", "estimated_run_s")
         else:
             note_run_time(ESTIMATED_RUN)
-        return _number(estimate)
+        seconds = _number(estimate)
+        if seconds is None or ESTIMATED_SHARES not in self.plain_annotations:
+            return seconds
+        return round(seconds * _shares(self.plain_annotations[ESTIMATED_SHARES]).get(str(self.index), 1.0), 6)
 
     @property
     def job(self) -> str:
@@ -644,6 +650,11 @@ def _number(text: str | None) -> float | None:
         return None if text is None else float(text)
     except ValueError:
         return None
+
+
+@lru_cache(maxsize=256)
+def _shares(text: str) -> dict[str, float]:
+    return dict(json.loads(text))
 
 
 def _compile_amounts(spec: PodSpec, template: SpecInfo) -> SpecInfo:

@@ -42,6 +42,22 @@ _shown = Shown[RunTimes | None](None)
 showing_run_times = _shown.showing
 
 
+class InputTimes(Protocol):
+    """Where the outputs of the jobs that have ended are."""
+
+    def ready_s(self, pod: PodView, table: NodeTable) -> FloatArray:
+        """Return when the input from a pod's ended predecessors is on each node, float64[n]."""
+
+
+_inputs = Shown[InputTimes | None](None)
+showing_inputs = _inputs.showing
+
+
+def shown_inputs() -> InputTimes | None:
+    """Return those of the present run; None if no job depends on another."""
+    return _inputs.value
+
+
 def shown_run_times() -> RunTimes | None:
     """Return the model of the present run; None if no run time depends on its node."""
     return _shown.value

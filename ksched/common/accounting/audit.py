@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NoReturn
 
 import numpy as np
 import pyarrow as pa
@@ -47,10 +48,15 @@ def audit(
         *_check_capacity(tables["nodes"], pods, "t_running_us" if kubelets else "t_scheduled_us"),
     ]
     if problems:
-        raise AccountingError(
-            f"the run failed its audit and is not stored: {'; '.join(problems)}\n  unless a plugin or container "
-            "runtime of your own explains this, it is a bug in ksched: please report it with the experiment file"
-        )
+        fail_audit(problems)
+
+
+def fail_audit(problems: Sequence[str]) -> NoReturn:
+    """Raise AccountingError with what contradicts the rules of a run."""
+    raise AccountingError(
+        f"the run failed its audit and is not stored: {'; '.join(problems)}\n  unless a plugin or container "
+        "runtime of your own explains this, it is a bug in ksched: please report it with the experiment file"
+    )
 
 
 def _violations(table: pa.Table, checks: Mapping[str, Bools]) -> Iterator[str]:

@@ -56,7 +56,7 @@ _ACCESSORS = {
     "gpu": "pod.gpu or jobs.gpus",
     "pods": "jobs.pods",
     "time_limit": "pod.requested_run_s or jobs.requested_s",
-    "after": "jobs.successors",
+    "after": "jobs.graph",
 }
 """What a plugin reads in place of a column, by the column's meaning."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from functools import cached_property, partial
+from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
@@ -19,11 +19,11 @@ from ksched.cluster.scheduler.workloads import LostPods
 from ksched.common.options import Options
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError, nearest
-from ksched.framework.jobs.store import Job, JobStore, Successor
+from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.plugin_record import PluginRecord
 from ksched.objects import Deployment, ObjectMeta, Pod
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, WORKER_SUFFIX
-from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import JOB_ANNOTATION, MODEL, WORKLOAD_ANNOTATION
 from ksched.runs.feature import Feature
 from ksched.runs.jobs.interruptions import Interruption
 from ksched.runs.jobs.ledger import Attempt, JobLedger, Replica
@@ -32,9 +32,7 @@ from ksched.runs.workloads import WorkloadClient
 from ksched.sim.delays import Duration
 from ksched.tables import PodView
 from ksched.traces.replaying.pod_metadata import LABELS
-from ksched.traces.replaying.pod_templates import pods_of
 from ksched.traces.replaying.replay import Arrival
-from ksched.traces.replaying.specs import object_name
 from ksched.units import SECOND
 
 if TYPE_CHECKING:
@@ -139,7 +137,6 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         self._batches: list[pa.RecordBatch] = []
         self._policies = {policy.name: policy for level in self._levels for policy in level.planner.policies}
         self._ledger.progress.start_overhead = self.options.start if self.options else 0
-        self._ledger.on_held.append(self._held)
         workers = _Workers(cast("AssembledCluster", cluster).workload_client(cluster.api.client("trace")))
         for level in self._levels:
             self._ledger.on_pod_completed.append(level.planner.store.mark_succeeded)
@@ -200,19 +197,6 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         if self._rows:
             self._batches.append(pa.record_batch(list(zip(*self._rows, strict=True)), schema=_SCHEMA))
             self._rows = []
-
-    @cached_property
-    def _names(self) -> dict[int, str]:
-        workloads = self.setup.trace().workloads
-        pairs = zip(workloads["workload_id"].to_pylist(), workloads["name"].to_pylist(), strict=True)
-        return {number: object_name(name, number) for number, name in pairs}
-
-    def _held(self, arrival: Arrival) -> None:
-        written = pods_of(arrival.objects[0]).metadata.annotations
-        estimate = float(written.get(ESTIMATED_RUN) or written.get(REQUESTED_RUN) or "inf")
-        for level in self._levels:
-            successor = Successor(self._names[arrival.workload_id], estimate, len(arrival.run_ns))
-            level.planner.store.add_successor([self._names[number] for number in arrival.after], successor)
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         found = [warning for level in self._levels for warning in level.planner.warnings]

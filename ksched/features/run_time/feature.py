@@ -43,6 +43,7 @@ from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables.run_times import showing_run_times
 from ksched.tables.unknown_names import UnknownNames, reading_for_the_model
+from ksched.traces.replaying.dependencies import has_transfers
 from ksched.traces.speeds import has_derived_speeds, has_speeds
 
 _METHODS = ("speed", "job_speed", "added_seconds")
@@ -67,9 +68,16 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             return False
         return has_speeds(self.setup.trace()) if self.setup.traits is None else self.setup.traits.has_speeds
 
+    @cached_property
+    def _has_transfers(self) -> bool:
+        """Whether pods may have to wait on their nodes for the data of other jobs."""
+        if not self.setup.is_timed:
+            return False
+        return has_transfers(self.setup.trace()) if self.setup.traits is None else self.setup.traits.has_transfers
+
     @property
     def is_enabled(self) -> bool:
-        return self._has_options or self._has_speeds
+        return self._has_options or self._has_speeds or self._has_transfers
 
     def check(self, replay: Mapping[str, Any]) -> None:
         if self._has_speeds:
@@ -179,12 +187,12 @@ class RunTimeFeature(Feature[RunTimeOptions]):
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
         """Say whether the trace alone decides the run times, and then give the lower bound of a batch's makespan."""
         feature = cls(setup)
-        if not feature._has_speeds:
+        if not (feature._has_speeds or feature._has_transfers):
             return {}
         if feature._has_options and feature.options != RunTimeOptions(gangs="lockstep"):  # that only slows pods
             return {}
         facts: dict[str, Any] = {"has_only_trace_speeds": True}
-        if not any(other.changes_nodes for other in setup.features()):
+        if feature._has_speeds and not any(other.changes_nodes for other in setup.features()):
             facts["least_makespan_s"] = least_makespan_s(setup.trace())
         return facts
 

@@ -296,6 +296,10 @@ class CapacityModel:
         self._eligible[key] = (table.structure, log.position, mask)
         return mask
 
+    def suitable(self, shape: int) -> BoolArray:
+        """Return the eligible nodes on which a pod of a shape would fit if they were empty, bool[nodes]."""
+        return self.eligible(shape) & (count_fitting(self.free(empty=True), self.requests[shape]) > 0)
+
     def _exclusion(self, node: Node, spec: PodSpec) -> str | None:
         """Return what keeps a pod off a node whatever is free there, as the predicate of a sentence about nodes."""
         if "NodeAffinity" in self._filters and not spec.selects(node):

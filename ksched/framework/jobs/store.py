@@ -11,6 +11,7 @@ from ksched.framework.groups.quorum import quorum
 from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
 from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
+from ksched.framework.jobs.graph import GraphStore
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.jobs.speeds import JobSpeeds
 from ksched.framework.jobs.states import GONE, WAITING, JobStates
@@ -25,14 +26,6 @@ from ksched.units import SECOND
 
 _MAX_ABSENT = 10_000
 """Interrupted jobs without pods whose age and service are kept for their replacements."""
-
-
-class Successor(NamedTuple):
-    """A submitted job that waits for others to end. ``estimate_s`` is infinite if unknown."""
-
-    name: str
-    estimate_s: float
-    pods: int
 
 
 class Start(NamedTuple):
@@ -151,8 +144,7 @@ class JobStore:
         """The jobs that changed since ``cycle.queue`` last listed their pods; None for all."""
         self._hidden: set[Job] = set()
         """The jobs that are left out of the job table."""
-        self.successors: dict[str, dict[str, Successor]] = {}
-        self.dependency_count = 0
+        self.graph = GraphStore(capacity, self.by_pod)
         self.speeds = JobSpeeds(capacity.table)
         self.priorities: set[int] = set()
         self.can_grow = False
@@ -275,14 +267,6 @@ class JobStore:
         if changed:
             self._write(job, now)
 
-    def add_successor(self, predecessors: list[str], job: Successor) -> None:
-        """Record a job that waits for others. Its pods may be submitted separately."""
-        for name in predecessors:
-            known = self.successors.setdefault(name, {})
-            before = known.get(job.name, Successor(job.name, 0, 0))
-            known[job.name] = Successor(job.name, max(job.estimate_s, before.estimate_s), job.pods + before.pods)
-            self.dependency_count += 1
-
     def gang_of(self, pod: PodView) -> Job | None:
         """Find the job of a gang's pod, which may have ended."""
         return self.by_key.get((pod.namespace, pod.job))
@@ -294,6 +278,8 @@ class JobStore:
         annotations = pod.plain_annotations
         job = self.by_key[key] = Job(key, row, pod)
         self.next_id += 1
+        if self.graph.is_active:
+            self.graph.enter(job)
         if row.is_daemon:
             self.daemon_ids.append(row.id)
         self.priorities.add(row.priority)

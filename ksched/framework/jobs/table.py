@@ -14,7 +14,8 @@ from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import CLAIMED_GPUS
 from ksched.framework.jobs.columns import TEXT_COLUMNS
 from ksched.framework.jobs.completed import CompletedJobs
-from ksched.framework.jobs.store import Job, JobStore, Successor
+from ksched.framework.jobs.graph import JobGraph, Successor
+from ksched.framework.jobs.store import Job, JobStore
 from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, StrArray
@@ -288,11 +289,25 @@ class JobTable:
         times += self._store.speeds.added_s[slots]
         return times
 
+    @property
+    def graph(self) -> JobGraph:
+        """The submitted jobs and their dependencies, including the jobs that wait for others and have no row yet."""
+        self._store.graph.activate()
+        if self._store.graph.dependency_count:
+            note_input("dependencies")
+        return JobGraph(self._store.graph)
+
+    @_Column
+    def graph_index(self) -> Int64Array:
+        """Its job's number in :attr:`graph`. The replicas of a job share it."""
+        self._store.graph.activate()
+        return np.frombuffer(self._store.graph.by_id, dtype=np.int64)[self.id]
+
     def successors(self, name: str) -> Sequence[Successor]:
         """Return the submitted jobs that wait for the named one. They get rows when their dependencies have ended."""
-        return tuple(self._store.successors.get(name, {}).values())
+        return self._store.graph.successors(name)
 
     @property
     def dependency_count(self) -> int:
         """The number of dependencies submitted so far. :meth:`successors` changes only when it does."""
-        return self._store.dependency_count
+        return self._store.graph.dependency_count

@@ -20,8 +20,8 @@ import pandas as pd
 from ksched.common import nouns
 from ksched.common.accounting import states
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.averaging import window_end_us
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
-from ksched.report.data.nodes_in_use import window_end_us
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes
@@ -261,7 +261,7 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
     bars, names = {}, set()
     for policy in shown:
         tables = comparison.tables(runs[policy])
-        bars[policy] = _bars(tables)
+        bars[policy] = pod_bars(tables)
         names |= {*tables.nodes["node"].tolist(), *bars[policy]["node"].unique()}
     if not any(map(len, bars.values())):
         return None
@@ -288,7 +288,8 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
     return Gantt(caption, nodes.tolist(), jobs.tolist(), columns)
 
 
-def _bars(run: RunTables) -> pd.DataFrame:
+def pod_bars(run: RunTables) -> pd.DataFrame:
+    """List the pods that held a node, in the order of their starts, with times in ms."""
     times = (seconds(run.pods["t_create_us"]), seconds(run.pods["t_scheduled_us"]), end_seconds(run))
     created, start, end = (np.rint(1000 * values[run.held_node]).astype(np.int64) for values in times)
     interrupted = run.pods["outcome"].isin(states.INTERRUPTED).to_numpy(dtype=np.int8)[run.held_node]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from ksched.cluster.priorities import SUBMIT
 from ksched.runs.jobs.run_end import RunEnd
@@ -13,7 +13,15 @@ from ksched.traces.replaying.replay import Arrival, Replay
 class Dependencies:
     """Passes each held arrival to ``release`` once the workloads it waits for have ended and its think time is over."""
 
-    def __init__(self, replay: Replay, kernel: Kernel, release: Callable[[Arrival], object], end: RunEnd) -> None:
+    def __init__(
+        self,
+        replay: Replay,
+        kernel: Kernel,
+        release: Callable[[Arrival], object],
+        end: RunEnd,
+        on_ended: Sequence[Callable[[int, int], object]] = (),
+    ) -> None:
+        self._on_ended = on_ended
         self._left = dict(replay.awaited)
         self._think_ns = replay.think_ns
         self._kernel, self._release, self._end = kernel, release, end
@@ -52,6 +60,8 @@ class Dependencies:
         self._left[workload] -= 1
         if not self._left[workload]:
             self._ended_ns[workload] = self._kernel.now
+            for listener in self._on_ended:
+                listener(workload, self._kernel.now)
             for arrival in self._held.pop(workload, ()):
                 if not self.hold(arrival):
                     # Deferred: other components have yet to see the pod that ended.

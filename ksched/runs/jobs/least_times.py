@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from graphlib import TopologicalSorter
+
 import numpy as np
 import pyarrow as pa
 
+from ksched.common.accounting.arrays import Ints
 from ksched.common.makespan_lp import MAX_PAIRS, relax, resource_shares
 from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.recorded.recorded_placement import start_nodes
+from ksched.traces.replaying.dependencies import dependencies
 from ksched.traces.replaying.specs import object_name
-from ksched.traces.speeds import speed_matrix
+from ksched.traces.speeds import has_speeds, speed_matrix
+from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _CHUNK_PAIRS = 1_000_000
@@ -88,3 +93,22 @@ def _amounts(trace: Trace) -> tuple[Array, Array]:
         column(nodes, "max_pods", 1 << 30),
     ]
     return np.column_stack(requests).astype(np.int64), np.column_stack(capacities).astype(np.int64)
+
+
+@per_trace
+def earliest_ends_us(trace: Trace) -> Ints:
+    """Return when each workload would end on a replay's clock, on the fastest nodes, if it waited only for others."""
+    after = dependencies(trace).after
+    rows = {workload: row for row, workload in enumerate(column(trace.workloads, "workload_id").tolist())}
+    run_us = np.zeros(len(rows), dtype=np.int64)
+    pod_us = column(trace.pods, "run_us")
+    if has_speeds(trace):
+        pod_us = (pod_us / top_speeds(trace)).astype(np.int64)
+    np.maximum.at(run_us, workload_rows(trace), pod_us)
+    think_us = column(trace.workloads, "think_us")
+    ends_us = column(trace.workloads, "t_submit") + run_us
+    for workload in TopologicalSorter(after).static_order():
+        row = rows[workload]
+        for awaited in after.get(workload, ()):
+            ends_us[row] = max(ends_us[row], ends_us[rows[awaited]] + think_us[row] + run_us[row])
+    return np.asarray(ends_us - first_submission(trace))

@@ -151,6 +151,8 @@ class JobLedger:
         """Called with the uid of a pod that has done its work, unless its replica is only counted."""
         self.on_held: list[Callable[[Arrival], object]] = []
         """Called with arrivals that have to wait for their dependencies."""
+        self.on_awaited_ended: list[Callable[[int, int], object]] = []
+        """Called with the ID of a workload that others depend on, and the time, once its last replica has ended."""
         self.on_change: list[Callable[[], object]] = []
         self._cluster = cluster
         self._kernel = cluster.kernel

@@ -241,6 +241,8 @@ class Work:
         self._job_models = job_models
         self._job_speeds: dict[tuple[str, str], float] = {}
         self.on_stop: list[Callable[[Ran], object]] = []
+        self.input_ready_ns: Callable[[PodView, str], int] | None = None
+        """Returns when the data from a pod's predecessors is on a node."""
         self._kernel = kernel
         self._model = model
         self._find_node = find_node
@@ -265,8 +267,8 @@ class Work:
         if run is None:
             view = RunningPod(pod)
             added = 0
-            if self._delaying is not None and uid not in self._stopped:  # a restarted container has its data
-                added = round(added_seconds(self._delaying, view, self._machine(node, [view])) * SECOND)
+            if uid not in self._stopped:  # a restarted container has its data
+                added = self._added_ns(view, node)
             run = self._runs[uid] = _Run(view, node, now, self._stopped.pop(uid, 0), added)
             self._on_node[node][uid] = run
             if (self._lockstep or self._job_models) and (run.view.gang or SCALING in pod.metadata.annotations):
@@ -277,6 +279,15 @@ class Work:
         run.processes[container] = _Process(None if run_ns is None else run.clock + run_ns * UNIT, then)
         run.view.containers.append(container)
         self._schedule_update(node)
+
+    def _added_ns(self, pod: RunningPod, node: str) -> int:
+        """Return the time before a pod's work begins: the wait for its input, and then what the model adds."""
+        added = 0
+        if self.input_ready_ns is not None:
+            added = max(self.input_ready_ns(pod, node) - self._kernel.now, 0)
+        if self._delaying is not None:
+            added += round(added_seconds(self._delaying, pod, self._machine(node, [pod])) * SECOND)
+        return added
 
     def stop(self, container: RuntimeContainer) -> None:
         """Stop the process's work, if it is running."""

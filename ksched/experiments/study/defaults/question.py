@@ -56,7 +56,9 @@ def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
         return None
     metric = goal.metric
     # A replay submits a workflow's jobs one after another, so their JCTs leave out most of its time.
-    if goal.batch_metric and (request.traits.is_workflow or facts.get(Fact.AT_ONCE, False)):
+    if goal.batch_metric and request.traits.workflow_metric:
+        metric = request.traits.workflow_metric
+    elif goal.batch_metric and facts.get(Fact.AT_ONCE, False):
         metric = goal.batch_metric
     elif goal is BY_WATTS and not request.workload.takes_time:
         metric = "power_final"

@@ -9,10 +9,12 @@ import pytest
 from ksched.errors import PluginError
 from ksched.framework.jobs import store as store_module
 from ksched.framework.jobs.states import STARTING
-from ksched.framework.jobs.store import Start, Successor
+from ksched.framework.jobs.store import Start
 from ksched.framework.jobs.table import JobTable
+from ksched.objects import ObjectMeta, Pod
 from ksched.objects.apis.pod_groups import gang_of
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
+from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.sim import SECOND
 from ksched.tables import PodView
 from ksched.tables.unknown_names import noting_unknown_names
@@ -365,10 +367,11 @@ def test_required_labels_pass_to_replacements_until_they_are_lifted():
 def test_successors_add_up_their_pods_and_count_the_dependencies():
     bench = Bench(nodes(1))
     assert bench.jobs().dependency_count == 0
-    bench.store.add_successor(["a", "b"], Successor("c", 0.5, 2))
-    bench.store.add_successor(["a"], Successor("c", 0.25, 3))
+    for estimate_s, pods, sources in ((0.5, 2, "ab"), (0.25, 3, "a")):
+        metadata = ObjectMeta(name="c", namespace="default", uid="c", annotations={ESTIMATED_RUN: str(estimate_s)})
+        bench.store.graph.hold("c", PodView(Pod(metadata=metadata)), pods, dict.fromkeys(sources, 0.0))
     jobs = bench.jobs()
-    assert [jobs.successors(name) for name in "abc"] == [(("c", 0.5, 5),), (("c", 0.5, 2),), ()]
+    assert [jobs.successors(name) for name in "abc"] == [(("c", 0.5, 5),), (("c", 0.5, 5),), ()]
     assert jobs.dependency_count == 3
 
 
