@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from statistics import NormalDist
 from typing import Any, Literal
@@ -11,9 +12,10 @@ from pydantic import Field, model_validator
 
 from ksched.common import randomness
 from ksched.common.options import Options
-from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.objects.wellknown import ESTIMATED_RUN, ESTIMATED_SHARES
 from ksched.runs.jobs.least_times import top_speeds
 from ksched.traces.named.named_workloads import is_named_workload
+from ksched.traces.replaying.dependencies import has_transfers
 from ksched.traces.replaying.pod_metadata import seconds_text
 from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival, Replay
@@ -21,6 +23,8 @@ from ksched.traces.speeds import has_derived_speeds, has_speeds
 from ksched.traces.trace import Trace, column, valid, workload_rows
 from ksched.units import SECOND
 
+MAX_TASKS = 8000
+"""The most tasks of a job whose estimates fit into the 256 KiB of a pod's annotations."""
 _NORMAL = NormalDist()
 _Key = tuple[object, ...]
 
@@ -30,7 +34,7 @@ class Estimates(Options):
 
     An estimate is the source's value times ``factor`` times two random draws, for ``error`` and ``spread``. The
     draws depend only on the seed and the workload, so all policies see the same errors. Pods that are submitted
-    together share the estimate of the longest.
+    together share the estimate of the longest, except for the true run times of up to 8,000 tasks of a job table's job.
     """
 
     source: Literal["run-time", "requested", "history"] = Field(
@@ -69,7 +73,7 @@ class Estimates(Options):
 def default_estimates(trace: Trace) -> Estimates | None:
     """Return the estimates of a timestamp replay that sets none: a named workload may bring its own."""
     has_requests = valid(trace.workloads, "requested_runtime_us").any()
-    if has_speeds(trace) and not has_requests:  # a study of speeds takes the jobs' sizes as known
+    if (has_speeds(trace) or has_transfers(trace)) and not has_requests:  # such a study takes the jobs' sizes as known
         return Estimates()
     if has_requests and (is_named_workload(trace) or has_derived_speeds(trace)):
         return Estimates(source="requested")
@@ -81,13 +85,36 @@ def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int
     if estimates.source == "history":
         return replay
     requested = _requested(trace) if estimates.source == "requested" else None
+    bags = _bags_of_tasks(trace)
 
     def estimated(arrival: Arrival) -> Arrival:
         if requested is not None:
             return _estimated(arrival, requested.get(arrival.workload_id), estimates, seed)
+        if arrival.workload_id in bags:
+            arrival = _with_shares(arrival)
         return _estimated(arrival, max(ns or 0 for ns in arrival.run_ns) / SECOND, estimates, seed)
 
     return replay.changed(estimated, only_annotates=True)
+
+
+def _bags_of_tasks(trace: Trace) -> set[int]:
+    """Return the workloads of a user's table whose pods are tasks that start one by one."""
+    if trace.manifest.importer != "ksched.traces.from_jobs":
+        return set()
+    pods = column(trace.workloads, "n_pods")
+    is_bag = (pods > 1) & (pods <= MAX_TASKS) & (column(trace.workloads, "gang_min") == 1)
+    return set(column(trace.workloads, "workload_id")[is_bag].tolist())
+
+
+def _with_shares(arrival: Arrival) -> Arrival:
+    """Annotate the pods with their run times relative to the longest, if these differ."""
+    times_ns = [ns or 0 for ns in arrival.run_ns]
+    longest_ns = max(times_ns)
+    shares = {index: ns / longest_ns for index, ns in zip(arrival.indexes, times_ns, strict=True) if ns < longest_ns}
+    if not shares:
+        return arrival
+    added = {ESTIMATED_SHARES: json.dumps(shares, separators=(",", ":"))}
+    return arrival.with_objects(tuple([with_annotations(obj, added) for obj in arrival.objects]))
 
 
 class RunTimeHistory:

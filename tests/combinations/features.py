@@ -250,6 +250,13 @@ def think_times(s, rng):
         job.think = rng.choice([0, 20, 400]) if job.after else 0
 
 
+@feature(0.5, needs="dependencies")
+def edges(s, rng):
+    for job in s.jobs:
+        job.transfers = [rng.choice([0, 7, 90]) for _ in job.after]
+    s.speeds = (0, s.speeds[1])
+
+
 @feature(0.4)
 def priorities(s, rng):
     for job in s.jobs:
@@ -1440,6 +1447,12 @@ def observer(s, rng):
 @feature(0.08, group="job_policy")
 def mapping(s, rng):
     s.enable(rng.choice(["MCT", "MinMin", "MaxMin", "Sufferage", "LpRounding"]))
+    _estimates(s, rng)
+
+
+@feature(0.08, group="job_policy")
+def list_scheduling(s, rng):
+    s.enable(rng.choice(["HEFT", "CPOP", "PEFT"]))
     _estimates(s, rng)
 
 

@@ -176,6 +176,20 @@ def submissions(run: Observed):
             yield f"{job.name} was due at {due / US} s and submitted at {submitted / US} s"
 
 
+def transfers(run: Observed):
+    """No pod completes its work on a node before the data of its predecessors has arrived there."""
+    for job in run.submitted:
+        for name, seconds in zip(job.after, job.transfers, strict=False):
+            inputs = [pod for pod in run.tables["pods"] if pod["workload"] == name and accepted(pod)]
+            if not inputs or any(pod["t_finished_us"] is None for pod in inputs):
+                continue
+            arrival = max(pod["t_finished_us"] for pod in inputs) + seconds * US
+            for pod in run.pods(job):
+                is_remote = all(pod["node"] != source["node"] for source in inputs)
+                if is_remote and (pod["t_finished_us"] or math.inf) < arrival:
+                    yield f"{pod['pod']} finished before the data of {name} arrived at {arrival / US} s"
+
+
 def completion(run: Observed):
     """Every feasible job completes, unless the restart rules kill it or the run has a reason to stop."""
     scenario = run.scenario
@@ -297,6 +311,7 @@ RUN_INVARIANTS = (
     availability,
     placement,
     protection,
+    transfers,
     work,
     quotas,
     gangs,

@@ -56,6 +56,8 @@ class Job:
     deadline: int | None = None
     deleted: int | None = None
     after: list[str] = field(default_factory=list)
+    transfers: list[int] = field(default_factory=list)
+    """The seconds that the data of each of ``after`` takes to another node."""
     think: int = 0
     """Least time from the end of ``after`` to its submission."""
     one_per_node: bool = False
@@ -321,6 +323,7 @@ def _workload_row(job: Job, ids: dict[str, int]) -> dict:
         "deadline": _us(job.deadline),
         "requested_runtime_us": _us(job.estimate),
         "deps": [ids[name] for name in job.after] or None,
+        "transfer_us": [seconds * US for seconds in job.transfers] or None,
         "think_us": _us(job.think or None),
         "one_per_node": job.one_per_node or None,
         "max_per_node": job.max_per_node,

@@ -9,6 +9,9 @@ import numpy.typing as npt
 
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 
+_ROUNDING = 1e-15
+"""The share by which a sum of times may exceed an equal one."""
+
 
 class Timeline:
     """A step function for each node, from ``now`` on. The steps of all nodes are in one array, sorted by node and time.
@@ -106,6 +109,22 @@ class Timeline:
         size = len(times) + 1
         fitting = np.add.accumulate(np.bincount(opens, heights, size) - np.bincount(closes, heights, size))
         return times[fitting[:-1] >= pods]
+
+    def first_gap(self, request: Int64Array, ready: FloatArray, length: FloatArray) -> FloatArray:
+        """Return when a request first fits on each node for its ``length``, from its ``ready`` time; or infinity."""
+        fits = np.ones(len(self.nodes), dtype=np.bool_)
+        for amount in np.flatnonzero(request).tolist():
+            fits &= self.free[:, amount] >= request[amount]
+        continues = np.zeros(len(fits) + 1, dtype=np.bool_)
+        continues[1:-1] = fits[:-1] & fits[1:] & (self._ends[:-1] < inf)
+        firsts = np.flatnonzero(fits & ~continues[:-1])
+        nodes = self.nodes[firsts]
+        begins = np.maximum(self._begins[firsts], ready[nodes])
+        ends = self._ends[fits & ~continues[1:]]
+        is_long_enough = begins + length[nodes] <= ends * (1 + _ROUNDING)
+        gaps = np.full(len(self._all), inf)
+        np.minimum.at(gaps, nodes[is_long_enough], begins[is_long_enough])
+        return gaps
 
     # -- nodes that start their jobs in order, so that what is free never decreases ------------------------------
 

@@ -83,6 +83,9 @@ ESTIMATING_POLICIES = {
     "max-min": QueuePolicy("The job whose earliest end is the latest chooses its node first.", ("MaxMin",)),
     "sufferage": QueuePolicy("The job that would lose most on its second-best node chooses first.", ("Sufferage",)),
     "lp-rounding": QueuePolicy("A rounded linear programme for the shortest makespan.", ("LpRounding",)),
+    "heft": QueuePolicy("By its longest path to the end, each job takes the gap in which it ends first.", ("HEFT",)),
+    "cpop": QueuePolicy("A workflow's critical path runs on the node that is fastest for it.", ("CPOP",)),
+    "peft": QueuePolicy("Each job takes the gap from which its workflow could end first.", ("PEFT",)),
 }
 """They take any estimates. If none are set, they get the time limits, or the true run times if a job has no limit."""
 FIRST_IN_TABLE = "first-fit-table"

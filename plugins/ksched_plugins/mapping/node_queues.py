@@ -79,7 +79,7 @@ class Schedule:
 class NodeQueues:
     """Maps the waiting jobs by :meth:`map_jobs` when jobs arrive or nodes change, higher priorities first.
 
-    Jobs of several pods, and those without an estimate, are not mapped. They start first, wherever they fit.
+    Gangs, and those without an estimate, are not mapped. They start first, wherever they fit.
     """
 
     saves_work = False
@@ -166,8 +166,12 @@ class NodeQueues:
             plan.wake_at(plan.now_s + 1e-6)
 
 
-def _new_schedule(plan: JobPlan, jobs: JobTable, timeline: Timeline, rows: IntArray) -> Schedule:
+def run_times_of(plan: JobPlan, jobs: JobTable, rows: IntArray) -> FloatArray:
+    """Return the run times of some rows, float64[rows, nodes]; infinite on the nodes that they may not use."""
     shapes, shape_of = np.unique(jobs.shape[rows], return_inverse=True)
     is_eligible = np.array([plan.capacity.eligible(shape) for shape in shapes.tolist()])
-    times = np.where(is_eligible[shape_of], jobs.run_times(rows), np.inf)
-    return Schedule(timeline, plan.now_s, times, plan.capacity.requests[jobs.shape[rows]])
+    return np.where(is_eligible[shape_of], jobs.run_times(rows), np.inf)
+
+
+def _new_schedule(plan: JobPlan, jobs: JobTable, timeline: Timeline, rows: IntArray) -> Schedule:
+    return Schedule(timeline, plan.now_s, run_times_of(plan, jobs, rows), plan.capacity.requests[jobs.shape[rows]])

@@ -30,6 +30,7 @@ from ksched.question import (
     TOPICS,
     TRAFFIC,
     WAITS,
+    WORKFLOW_COMPLETION,
     Question,
     Topic,
 )
@@ -53,12 +54,14 @@ class Member(NamedTuple):
     Attributes:
         needs: The condition under which it takes part, as :func:`_conditions` names it; "" for none.
         usual_for: The topics, metrics and conditions for which it is the usual rival, unless an earlier row is.
+        shown_for: Those for which the report has it beside the usual rival, however it ranks.
     """
 
     name: str
     kind: Kind
     needs: str = ""
     usual_for: tuple[Topic | str, ...] = ()
+    shown_for: tuple[Topic | str, ...] = ()
 
 
 _TIMES = tuple(topic for topic in TOPICS.values() if topic.is_about_times)
@@ -74,6 +77,9 @@ PANEL = (
     Member("mct", Kind.SPECIALIST, BY_RUN_TIMES.input, BY_RUN_TIMES.metrics),
     Member("min-min", Kind.SPECIALIST, "batch"),
     Member("max-min", Kind.SPECIALIST, "batch"),
+    Member("heft", Kind.SPECIALIST, "workflows", shown_for=("makespan", WORKFLOW_COMPLETION)),
+    Member("cpop", Kind.SPECIALIST, "workflows"),
+    Member("peft", Kind.SPECIALIST, "workflows"),
     Member("shortest-remaining-time", Kind.ORDER, "suspensions", _TIMES),
     Member("shortest-first+Backfill", Kind.ORDER, "requested estimates", _TIMES),
     Member("shortest-oracle+Backfill", Kind.ORDER, "run-time estimates", _TIMES),
@@ -87,7 +93,7 @@ PANEL = (
     Member("LoadVariationRiskBalancing", Kind.SCORE, "overload", (OVERLOAD,)),
     Member("PodTopologySpread", Kind.SCORE, "outages", (OUTAGES,)),
     Member(DIKTYO, Kind.SCORE, "traffic", (TRAFFIC,)),
-    Member(PACKING, Kind.SCORE, usual_for=(COST, "today's nodes")),
+    Member(PACKING, Kind.SCORE, usual_for=(COST, "today's nodes"), shown_for=(PREFERENCES,)),
     Member("FirstFit", Kind.SCORE, usual_for=(PLACEMENT, PREFERENCES)),
     Member("best-fit", Kind.SCORE, usual_for=(WAITS, FILL, SNAPSHOT, OTHER)),
     Member("WorstFit", Kind.SCORE),
@@ -102,11 +108,13 @@ class Panel(NamedTuple):
     Attributes:
         usual: The usual rival of each kind that has one, the most specific first.
         of_topic: The usual score for the topic alone, whatever the workload has.
+        shown: The further members that the report has in any case.
     """
 
     members: tuple[Member, ...]
     usual: dict[Kind, str]
     of_topic: str
+    shown: tuple[str, ...]
 
     def usual_rivals(self, *, orders_jobs: bool, chooses_nodes: bool) -> list[str]:
         """List the usual rivals of a policy, the most similar first. One that also places pods gets a score too."""
@@ -133,7 +141,8 @@ def panel_of(request: Request, facts: Facts, question: Question) -> Panel:
         if subjects.intersection(member.usual_for):
             usual.setdefault(member.kind, member.name)
     of_topic = next(one.name for one in members if one.kind is Kind.SCORE and question.topic in one.usual_for)
-    return Panel(members, usual, of_topic)
+    shown = tuple(member.name for member in members if subjects.intersection(member.shown_for))
+    return Panel(members, usual, of_topic, shown)
 
 
 def _conditions(request: Request, facts: Facts, question: Question) -> set[str]:
@@ -147,6 +156,8 @@ def _conditions(request: Request, facts: Facts, question: Question) -> set[str]:
         conditions.add("suspensions")
     if BY_RUN_TIMES.input in conditions and facts.get(Fact.AT_ONCE, False):
         conditions.add("batch")
+    if request.traits.workflow_metric and request.is_timed:
+        conditions.add("workflows")
     if request.workload.filled == "gpu":
         conditions.add("filled GPUs")
     if request.workload.traits.has_prices:

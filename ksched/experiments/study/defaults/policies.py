@@ -161,8 +161,8 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
         return lineup.rivals(facts, {}, "")
 
     panel = panel_of(request, facts, question)
-    if question.topic is PREFERENCES:  # programs look up this baseline of earlier releases
-        lineup.add(PACKING)
+    for name in panel.shown:
+        lineup.add(name)
     if request.is_survey:
         for name in _surveyed_policies(request, question, panel):
             lineup.add(name)
@@ -269,7 +269,7 @@ def _ranked_panel(
         names = [name for name in names if name not in ESTIMATING_POLICIES]  # they would get the true run times
     lineup = _Lineup(request, baseline)
     # Of equal members, the first wins, so a tie adds no policy to the study.
-    for name in (DEFAULT, *usual, *names):
+    for name in (DEFAULT, *usual, *panel.shown, *names):
         if _MOVER not in name.split("+"):
             lineup.add(name)
     is_built_in = any(fragment_of_names(name.split("+")) == baseline.keys for name in (DEFAULT, *names))
