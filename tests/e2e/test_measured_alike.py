@@ -91,7 +91,7 @@ def test_a_node_that_no_job_fits_changes_no_jobs_times(seed):
     nodes = nodes.assign(mips=1000 * nodes.pop("speed"))
     tiny = nodes[:1].assign(name="z", cpu=0.5, mips=np.random.default_rng(seed).integers(10, 50_000))
     crash = {"at": "500s", "for": "60s", "node_crash": {"node": "c"}}
-    keys = {"faults": {"schedule": [crash], "checkpoints": {"every": "100s"}}, "replay": {"estimates": "run-time"}}
+    keys = {"faults": {"schedule": [crash], "checkpoints": [{"every": "100s"}]}, "replay": {"estimates": "run-time"}}
     times = []
     for cluster in (nodes, pd.concat([nodes, tiny])):
         result = ksched.evaluate(["default", "BestFit", "mct"], jobs, nodes=cluster, **keys, **QUIET)

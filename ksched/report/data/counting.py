@@ -67,7 +67,7 @@ def arrivals_us(run: Run, replicas: pd.DataFrame) -> Floats:
     # Releases up to 0.14 stored no arrivals, but no job of a draw arrives after its measured time.
     last_us = run.replicate.get("measure_to_us")
     if "critical_path_us" in run.facts and last_us is not None and not run.is_window_of_replay:
-        return np.minimum(submitted, last_us - 1)
+        return np.asarray(np.minimum(submitted, last_us - 1))
     return submitted
 
 
@@ -76,7 +76,7 @@ def job_arrivals_us(run: Run, jobs: pd.DataFrame, replicas: pd.DataFrame) -> Flo
     if "critical_path_us" not in run.facts:
         return jobs["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
     first = pd.Series(arrivals_us(run, replicas)).groupby(replicas["job"].astype(str).to_numpy()).min()
-    return first.reindex(pd.Index(jobs["job"].astype(str))).to_numpy()
+    return first.reindex(pd.Index(jobs["job"].astype(str))).to_numpy(dtype=np.float64)
 
 
 def counted_rows(tables: RunTables) -> tuple[Bools, Bools] | None:

@@ -106,7 +106,7 @@ def load_intervals(replay: RunTables) -> pd.DataFrame:
     The final state lasts until the end of the common period, unless an autoscaler could remove the node.
     """
     intervals = pd.DataFrame(usage_intervals(replay) if has_served_usage(replay) else node_intervals(replay))
-    ends_us = np.minimum(intervals["end"], replay.run.t_end_us).to_numpy(copy=True)
+    ends_us = np.minimum(intervals["end"].to_numpy(), replay.run.t_end_us)
     final = np.flatnonzero(intervals["end"] > replay.run.t_end_us)
     ends_us[final[_stay_on(replay)[intervals["row"].to_numpy()[final]]]] = energy_end_us(replay.run)
     nodes = hardware(replay)[["node", "cpu_milli", "gpu_count", "gpu_model", *_UNKNOWN]]

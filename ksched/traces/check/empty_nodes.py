@@ -64,7 +64,7 @@ def usable_nodes(trace: Trace) -> Array:
     """Mark the rows of ``nodes`` that some pod fits, whenever they are in the cluster."""
     nodes = [node_of_row(trace, row, node_names(row)[0]) for row in trace.nodes.to_pylist()]
     cluster = EmptyCluster(trace, nodes)
-    return np.asarray(cluster.takes.any(axis=0)[cluster.kind])
+    return np.asarray(cluster.takes.any(axis=0))[cluster.kind]
 
 
 def _named_nodes(specs: Sequence[PodSpec]) -> set[str]:

@@ -305,7 +305,7 @@ def nodes_needed(start: Array, run: Array, shares: Iterable[Array]) -> int:
 def _nodes_to_hold(shares: Array) -> int:
     """Count the nodes for pods with these shares of a node, with the remainder that equal pods would leave unused."""
     per_node = np.floor(1 / shares[shares > 0] + _TOLERANCE)
-    return math.ceil((1 / per_node).sum() - _TOLERANCE)
+    return math.ceil(float((1 / per_node).sum()) - _TOLERANCE)
 
 
 def level(start: Array, run: Array, share: Array) -> float:

@@ -25,7 +25,7 @@ def reference_mips(mips: Array, weights: Array, lengths: Array) -> float:
         step = 10**decimals
         steps = round(us_per_million / step)
         if steps and (np.round(known, decimals) == known).all():
-            return US_PER_S / (steps * step)
+            return float(US_PER_S / (steps * step))
     return US_PER_S / us_per_million
 
 

@@ -52,7 +52,7 @@ class JobNames:
         """Return the jobs of a name, preferably a task of the ``scope``; none if it is unknown."""
         if scope is not None and (own := self._jobs.get(qualified(scope, name))):
             return list(own)
-        return list(self._jobs.get(name) or self._jobs.get(_plain(name), ()))
+        return list(self._jobs.get(name) or self._jobs.get(_plain(name), {}))
 
     def listed(self, cell: str, scope: str | None) -> list[tuple[str, list[int]]]:
         """Split a cell into names, and find the jobs of each."""

@@ -256,7 +256,8 @@ def _pods(plan: JobPlan, jobs: JobTable, numbers: IntArray, rows: IntArray) -> d
     pods: dict[int, list[_Pod]] = defaultdict(list)
     if len(rows):
         times = np.where((jobs.pods[rows] > 1)[:, None], inf, run_times_of(plan, jobs, rows))
-        for row, own in zip(rows.tolist(), times, strict=True):
+        longest_first = (-times.min(1)).argsort(kind="stable")
+        for row, own in zip(rows[longest_first].tolist(), times[longest_first], strict=True):
             pods[jobs.graph_index.item(row)].append(
                 _Pod(own, plan.capacity.requests[jobs.shape[row]], jobs.id.item(row))
             )

@@ -13,7 +13,7 @@ from ksched.traces.replaying.dependencies import dependencies
 from .own_heft import OwnHeft
 
 NODES = pd.DataFrame({"name": ["p", "q"], "cpu": 1, "mem_gb": 8})
-FORK = pd.DataFrame({"job": list("abcd"), "run": [10, 20, 5, 1], "cpu": 1, "host": list("ppqq")})
+FORK = pd.DataFrame({"job": list("abcd"), "run": [10, 20, 5, 1], "cpu": 1, "pin": list("ppqq")})
 FORK_EDGES = {("a", "b"): 100, ("a", "c"): 7, ("b", "d"): 3, ("c", "d"): 100}
 
 
@@ -38,7 +38,7 @@ class Pinned:
     def filter(self, cycle, pod, nodes):
         ready = nodes.input_ready_s(pod)
         cycle.record(ready=float(ready.sum()))
-        return nodes.names == pod.column("host")
+        return nodes.names == pod.column("pin")
 
 
 @pytest.mark.slow
@@ -86,13 +86,13 @@ class Looking:
             assert {(source, target): time for source, target, time in edges} == FORK_EDGES
             order = graph.name.argsort()
             assert graph.held[order].tolist() == [False, False, False, True]
-            assert graph.column("host")[order].tolist() == list("ppqq")
+            assert graph.column("pin")[order].tolist() == list("ppqq")
             assert graph.request("cpu").tolist() == [1000] * 4 and graph.pods.tolist() == [1] * 4
             assert graph.run_times(order).tolist() == [[10, 5], [20, 10], [5, 2.5], [1, 0.5]]
             assert graph.name[jobs.graph_index].tolist() == jobs.name.tolist()
             plan.record(looked=1)
         for row in np.flatnonzero(plan.waiting):
-            plan.start(row, among=nodes.names == jobs.column("host")[row])
+            plan.start(row, among=nodes.names == jobs.column("pin")[row])
 
 
 @pytest.mark.slow

@@ -1,0 +1,86 @@
+"""The automatic rival is the best of a panel of built-in policies, and a placebo never beats it."""
+
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.report.analysis.panel import stored_ranking
+
+pytestmark = pytest.mark.slow
+
+NODES = pd.DataFrame({"name": list("abcd"), "cpu": [4, 8, 4, 8], "mem_gb": 32})
+PLACEBO = """
+import numpy as np
+
+class Placebo:
+    name = "Placebo"
+
+    def score(self, cycle, pod, nodes):
+        return np.full(len(nodes), 50)
+"""
+
+
+@pytest.fixture
+def compared(cli):
+    draw = np.random.default_rng(1)
+    jobs = pd.DataFrame(
+        {"submit": np.arange(40) * 20, "run": draw.integers(40, 90, 40), "cpu": draw.choice([1, 2], 40)}
+    )
+    Path("placebo.py").write_text(PLACEBO)
+
+    def compare(*words, job_columns=None, node_columns=None):
+        jobs.assign(**job_columns or {}).to_csv("jobs.csv", index=False)
+        NODES.assign(**node_columns or {}).to_csv("nodes.csv", index=False)
+        tables = ("jobs.csv", "--nodes", "nodes.csv", "--policy", "default+placebo.py")
+        done = cli("compare", *tables, *words, "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
+        assert done.code == 0, done.err
+        return ksched.report.compare("out"), " ".join(done.out.split())
+
+    return compare
+
+
+def values_of(comparison, metric):
+    rows = comparison.per_run
+    return rows[rows["metric"] == metric].groupby("policy")["value"].mean().to_dict()
+
+
+def test_a_placebo_gains_nothing_in_preferences(compared):
+    comparison, _ = compared(
+        "--metric", "preferences_met", job_columns={"prefers": "disk=ssd"}, node_columns={"disk": ["ssd", *["hdd"] * 3]}
+    )
+    values = values_of(comparison, "preferences_met")
+    assert comparison.baseline == "default"
+    assert values["default+Placebo"] == values["default"]
+    assert "MostAllocated" in values
+
+
+def test_a_specialist_that_beats_the_usual_rival_is_shown(compared):
+    def deadlines(jobs):
+        return jobs["submit"] + jobs["run"]
+
+    words = ("--metric", "deadline_misses")
+    comparison, summary = compared(
+        *words, job_columns={"deadline": deadlines}, node_columns={"speed": [0.5, 2, 0.5, 2]}
+    )
+    values = values_of(comparison, "deadline_misses")
+    ranking = stored_ranking(comparison.results)
+    assert {"default", "edf", "mct"} <= set(ranking.policies)
+    assert values[ranking.winners[0]] == min(one.value for one in ranking.standings) == 0 < values["edf"]
+    assert f"the best of {len(ranking.policies)} built-in policies" in summary
+
+
+def test_a_named_rival_skips_the_panel(compared):
+    comparison, _ = compared("--rival", "WorstFit")
+    assert stored_ranking(comparison.results) is None
+    assert {"default", "WorstFit"} <= set(comparison.policies)
+
+
+def test_heft_is_a_rival_on_a_workflow(compared):
+    columns = {"job": range(40), "submit": 0, "after": [None, *(job // 3 for job in range(39))]}
+    comparison, _ = compared(job_columns=columns, node_columns={"speed": [0.5, 2, 1, 1]})
+    assert comparison.answer.column.metric == "makespan"
+    assert {"heft", "cpop", "peft"} <= set(stored_ranking(comparison.results).policies)
+    assert "heft" in comparison.policies

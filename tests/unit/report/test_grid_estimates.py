@@ -1,0 +1,67 @@
+"""One estimate over the cells of a grid, on invented values."""
+
+import numpy as np
+import pytest
+
+from ksched.report.answer.grid_estimates import GridEstimates
+
+from .invented import invented
+
+METRIC = "job_wait_mean"
+SEEDS = 8
+
+
+def grid(factors):
+    """Compare a baseline with policies whose values are its own times ``factors[policy][cell, seed]``."""
+    cells = len(next(iter(factors.values())))
+    values = {}
+    for cell in range(cells):
+        base = 10.0**cell * np.linspace(10, 20, SEEDS)
+        values[f"cell {cell}"] = {"base": {METRIC: base}} | {
+            name: {METRIC: base * own[cell]} for name, own in factors.items()
+        }
+    return invented(values)
+
+
+def overall(comparison, policy="mine"):
+    return GridEstimates(comparison, comparison.answer.column).result((policy, "base")).difference
+
+
+def test_cells_of_any_scale_weigh_alike():
+    difference = overall(grid({"mine": np.array([[0.5] * SEEDS, [0.8] * SEEDS, [1.25] * SEEDS])}))
+    assert difference.value / difference.other_value == pytest.approx(0.5 ** (1 / 3))
+
+
+def test_a_gain_that_no_cell_shows_is_found_over_the_grid():
+    # In each cell, half of the seeds lose 10% and half gain 20%. Each seed has both.
+    pattern = np.tile([[0.8, 1.1], [1.1, 0.8]], (2, SEEDS // 2)) * np.linspace(0.99, 1.01, SEEDS)
+    comparison = grid({"mine": pattern})
+    (result,) = comparison.answer.grid_results
+    assert {cell.verdict for cell in result.cells} == {"undecided"}
+    assert result.difference.verdict == "better"
+    assert (result.difference.evidence.wins, result.difference.evidence.replicates) == (SEEDS, SEEDS)
+
+
+def test_cells_that_repeat_their_seeds_add_no_evidence():
+    by_seed = [0.7, 0.8, 0.9, 0.75, 0.85, 1.3, 1.2, 1.1]
+    few, many = (overall(grid({"mine": np.tile(by_seed, (cells, 1))})) for cells in (2, 8))
+    assert many.verdict == "undecided"
+    assert many.evidence.p_holm == pytest.approx(few.evidence.p_holm)
+
+
+def test_the_leaders_are_those_that_no_paired_test_puts_behind_the_best():
+    noise = np.exp(np.random.default_rng(1).normal(0, 0.02, (3, 4, SEEDS)))
+    comparison = grid({"first": 0.6 * noise[0], "second": 0.6 * noise[1], "third": 0.9 * noise[2]})
+    assert set(GridEstimates(comparison, comparison.answer.column).leading()) == {"first", "second"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("grids", [40, pytest.param(1000, marks=pytest.mark.release)])
+def test_equal_policies_rarely_get_a_verdict(grids):
+    draw = np.random.default_rng(1)
+    verdicts = 0
+    for _ in range(grids):
+        # Most of a seed's luck is common to all cells, which a test across cells would count four times.
+        factors = np.exp(draw.normal(0, 0.2, SEEDS) + draw.normal(0, 0.05, (4, SEEDS)))
+        verdicts += overall(grid({"mine": factors})).verdict != "undecided"
+    assert verdicts <= 0.05 * grids + 2 * (0.05 * grids) ** 0.5
