@@ -99,7 +99,7 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
     experiment = load_experiment("out/experiment.yaml").document.data
     fit = experiment["axes"]["policy"]["gather"]["args"]["NodeResourcesFit"]
     assert fit["scoringStrategy"]["type"] == "MostAllocated"
-    assert list(experiment["axes"]["policy"]) == ["MostAllocated", "gather", "Consolidate"]
+    assert list(experiment["axes"]["policy"]) == ["MostAllocated", "gather", "default", "Consolidate"]
 
     pods = ksched.open_results("out").table("pods", policy="gather", seed="0").dropna(subset="node")
     moves = sum((nodes.to_numpy()[1:] != nodes.to_numpy()[:-1]).sum() for _, nodes in pods.groupby("job")["node"])
