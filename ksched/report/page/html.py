@@ -107,6 +107,7 @@ def render(
         explanation=[*explanation(comparison), *chain.from_iterable(map(next_steps, comparison.answer.findings))],
         context=_context(comparison),
         warnings=validity.warnings(comparison),
+        import_notes=validity.import_notes(comparison),
         imports=comparison.results.plan.get("imports", {}),
         baseline=comparison.baseline,
         description=known[comparison.baseline],

@@ -43,8 +43,8 @@ Selection = Callable[[Iterable[WarningRecord]], Iterable[WarningRecord]]
 
 
 def warnings(comparison: Comparison) -> list[str]:
-    """Return a paragraph for each warning about a comparison, and the :func:`import_notes`."""
-    return [*(warning.text for warning in ranked_warnings(comparison)), *import_notes(comparison)]
+    """Return a paragraph for each warning about a comparison."""
+    return [warning.text for warning in ranked_warnings(comparison)]
 
 
 def ranked_warnings(comparison: Comparison, select: Selection = list) -> list[WarningRecord]:
