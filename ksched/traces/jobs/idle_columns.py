@@ -25,7 +25,8 @@ def idle_columns(
     if listed is not None and "gpu" not in listed.taken and "extended" not in tables["nodes"].column_names:
         for name in ("gpu_model", "gpu_memory"):
             reason = "no column counts their GPUs: give --column nodes.gpu=COLUMN"
-            yield from _warning("nodes", listed.table.rows, listed.taken.get(name), reason)
+            if name in listed.taken and listed.taken[name].column != listed.speeds.key:
+                yield from _warning("nodes", listed.table.rows, listed.taken[name], reason)
 
 
 def _of_jobs(jobs: JobRows, listed: MatchedNodes | None, tables: Mapping[str, pa.Table]) -> Iterator[tuple[str, str]]:

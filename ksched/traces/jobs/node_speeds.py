@@ -55,6 +55,7 @@ class Speeds(NamedTuple):
         columns: For each row of the node table, its column of the matrix.
         seconds: The run times from which ``matrix`` follows, and NaN where a job cannot run.
         length: The job column with the million instructions.
+        key: The node column that has the names of the matrix's columns.
     """
 
     of_nodes: Array | None = None
@@ -63,6 +64,7 @@ class Speeds(NamedTuple):
     columns: Array | None = None
     seconds: Array | None = None
     length: str | None = None
+    key: str | None = None
 
     @property
     def is_derived(self) -> bool:
@@ -301,7 +303,7 @@ def _from_matrix(
     text = f"run times come from {source}, by this column and the nodes' {node_match.column}"
     jobs.rows.note(job_match.column, f"{text}, and not from {' or '.join(replaced)}" if replaced else text)
     speeds = np.nan_to_num(nominal[:, None] / matrix.seconds)
-    return Speeds(matrix=speeds, columns=node_match.positions, seconds=matrix.seconds)
+    return Speeds(matrix=speeds, columns=node_match.positions, seconds=matrix.seconds, key=node_match.column)
 
 
 def matrix_nodes(matrix: Matrix) -> Rows:

@@ -221,7 +221,7 @@ def test_a_summary_computes_only_the_metrics_asked_for():
 def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloaded, tmp_path, monkeypatch, capsys):
     directory, calls = shutil.copytree(overloaded.directory, tmp_path / "results"), []
 
-    def write_report(directory, *, comparison, figures):
+    def write_report(directory, *, comparison, figures, details):
         calls.append((figures, "A single replay gives no verdict" in " ".join(capsys.readouterr().out.split())))
 
     monkeypatch.setattr("ksched.report.write.write_report", write_report)
