@@ -21,6 +21,7 @@ import pyarrow as pa
 from ksched.common.files import file_sha256, replacing
 from ksched.common.result_directory.axes import axis_columns, result_columns
 from ksched.common.result_directory.layout import (
+    INPUTS,
     ORIGIN,
     POLICIES_FILE,
     SCHEMA_VERSION,
@@ -39,7 +40,6 @@ except ImportError:  # Windows has no flock; the atomic rename alone keeps resul
     fcntl = None  # type: ignore[assignment]
 
 
-INPUTS = "inputs"
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _DERIVED = ("divergence.json", "until.json", POLICIES_FILE)
 _PART = "part-0.parquet"
@@ -193,7 +193,7 @@ class ResultStore(ResultDirectory):
     def write_origin(self, experiment: Path, data: Path | None) -> None:
         """Record the locations of the experiment file, of the data folder and of this directory."""
         places = {"experiment": str(experiment.resolve()), "data": None if data is None else str(data.resolve())}
-        places["place"] = place_of(self.root)
+        places |= {"root": str(self.root.resolve()), "place": place_of(self.root)}
         self.write(self.root / ORIGIN, pretty_json(places))
 
     def write(self, path: Path, data: bytes) -> None:

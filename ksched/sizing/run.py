@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.files import scratch_folder
+from ksched.common.result_directory.layout import INPUTS
 from ksched.errors import InputError
 from ksched.experiments.evaluation.run import check_jobs, inline_experiment
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.store import INPUTS
 from ksched.experiments.study.loading import given_experiment, is_experiment_file, load_experiment
 from ksched.experiments.study.metrics import experiment_metrics
 from ksched.experiments.table_replicates import SIZE_AXIS

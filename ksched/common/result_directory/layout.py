@@ -45,6 +45,7 @@ TABLES = (
 )
 OPTIONAL_TABLES = TABLES[TABLES.index("fragmentation") :]
 """A run has these only if its experiment uses what they describe."""
+INPUTS = "inputs"
 ORIGIN = "origin.json"
 """Where the experiment file, its data and the directory itself were."""
 POLICIES_FILE = "policies.json"

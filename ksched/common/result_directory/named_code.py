@@ -14,9 +14,10 @@ from contextlib import suppress
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
+from typing import Any
 
 from ksched.common.documents import read_documents
-from ksched.common.result_directory.layout import ORIGIN, ResultDirectory, possible_places, read_json
+from ksched.common.result_directory.layout import INPUTS, ORIGIN, ResultDirectory, possible_places, read_json
 from ksched.common.warning_record import print_warning
 from ksched.errors import InputError
 
@@ -42,8 +43,37 @@ def moved_file(file: Path, directory: Path) -> Path | None:
     if not is_moved(directory):  # its code runs unannounced, so no namesake may stand in for a deleted file
         return None
     former = Path(os.path.abspath(file))
-    present = possible_places(former, directory)[0]
-    return None if present == former or os.path.isfile(file) else present
+    root = _former_root(directory)
+    is_inside = root is not None and former.is_relative_to(root)
+    if os.path.exists(file) and not is_inside:
+        return None
+    places = possible_places(former, directory)
+    if root is not None and root.anchor == former.anchor:
+        places.insert(0, Path(os.path.normpath(directory.resolve() / os.path.relpath(former, root))))
+    return next((place for place in places if place != former and os.path.exists(place)), None)
+
+
+def _former_root(directory: Path) -> Path | None:
+    """Return where a result directory was written. Earlier releases show that only if it holds its inputs."""
+    origin = read_json(directory / ORIGIN)
+    if "root" in origin:
+        return Path(origin["root"])
+    return next(
+        (folder.parent for folder in Path(origin.get("experiment") or "").parents if folder.name == INPUTS), None
+    )
+
+
+def with_moved_files(settings: Any, directory: Path) -> Any:
+    """Replace the absolute paths in a stored experiment by those to which their files have moved."""
+    if isinstance(settings, dict):
+        return {with_moved_files(key, directory): with_moved_files(item, directory) for key, item in settings.items()}
+    if isinstance(settings, list):
+        return [with_moved_files(item, directory) for item in settings]
+    if not isinstance(settings, str):
+        return settings
+    file = found[1] if (found := _FILE.fullmatch(settings)) else settings
+    moved = moved_file(Path(file), directory) if os.path.isabs(file) else None
+    return settings if moved is None else str(moved) + settings.removeprefix(file)
 
 
 def metric_code(references: Iterable[object], folder: Path) -> Iterator[str]:
@@ -60,7 +90,7 @@ def simulation_code(directory: Path, folders: Iterable[Path]) -> Iterator[str]:
     """Name the files and modules that simulating its runs again may load, from an experiment in one of ``folders``."""
     stored = ResultDirectory(directory)
     settings = [stored.facts(run_id).get("config") for run_id in stored.run_ids()]
-    settings.append(_content(directory / "experiment.yaml"))
+    settings.append(with_moved_files(_content(directory / "experiment.yaml"), directory))
     for folder in folders:
         yield from _code_in(settings, folder, set())
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from ksched.common.documents import Document, read_documents, validated
 from ksched.common.result_directory.layout import ORIGIN, read_json
+from ksched.common.result_directory.named_code import with_moved_files
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import expand
 from ksched.experiments.file import FILE, read_experiment
@@ -31,6 +32,7 @@ def choose_policy(given: str | Path | Mapping[str, Any] | None, name: str | None
             hint = "name a policy, a file or a result directory"
             raise InputError(f"Is a directory, and has no {FILE}", where=text, hint=hint)
         document = read_documents(path / FILE, "experiment file")[0]
+        document.data = with_moved_files(document.data, path)
         # The paths in a stored copy are relative to the original.
         path = Path(read_json(path / ORIGIN).get("experiment") or path / FILE)
     else:

@@ -18,10 +18,22 @@ from typing import Any, cast
 
 from ksched._version import __version__
 from ksched.common.documents import Document, merge
+from ksched.common.power.options import EnergyOptions
 from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places, read_json
+from ksched.common.result_directory.named_code import moved_file, with_moved_files
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand
-from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, read_experiment_file
+from ksched.experiments.file import (
+    FILE,
+    SEED,
+    Axis,
+    AxisValue,
+    Experiment,
+    experiment_document,
+    find_axis,
+    find_value,
+    read_experiment,
+)
 from ksched.experiments.inspection.reopen import RecordedRun
 from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated
@@ -75,6 +87,7 @@ def spec_of_fragments(
     data: Path | str | None,
     probes: Iterable[str] = (),
     cell: Cell | None = None,
+    energy: EnergyOptions | None = None,
 ) -> RunSpec:
     """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``.
 
@@ -89,6 +102,7 @@ def spec_of_fragments(
         axes=axes,
         probes=tuple(probes),
         exports=(),
+        energy=energy,
         path=file,
         document=_Fragments(fragments, file, cell),
     )
@@ -140,14 +154,17 @@ def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
     if given is not None:
         return [Path(given) / FILE if Path(given).is_dir() else Path(given)]
     original = Path(read_json(root / ORIGIN).get("experiment") or root / FILE)
-    return possible_places(original, root)
+    moved = moved_file(original, root) if not original.is_relative_to(root) else None
+    return list(dict.fromkeys([*filter(None, [moved]), *possible_places(original, root)]))
 
 
 def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
     """Plan the run's cell from the current experiment file, to find its trace and plugins."""
     facts = run.facts
     kept = run.directory.root / FILE
-    experiment = read_experiment_file(kept if kept.is_file() else file)
+    document = experiment_document(kept if kept.is_file() else file)
+    document.data = with_moved_files(document.data, run.directory.root)
+    experiment = read_experiment(document, kept if kept.is_file() else file)
     experiment = with_size_axis(experiment, Workloads(file.resolve().parent, None if data is None else Path(data)))
     # A run of an earlier version of the experiment may have axis values that are gone.
     axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
@@ -164,7 +181,7 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
-        return spec_of_fragments(fragments, seed, file, data, facts["config"]["probes"], cell)
+        return spec_of_fragments(fragments, seed, file, data, facts["config"]["probes"], cell, experiment.energy)
 
     with suppress(InputError):
         return plan(cell.policy.data)
