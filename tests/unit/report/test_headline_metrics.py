@@ -237,6 +237,6 @@ def test_every_metric_of_a_headline_or_cost_has_a_value_by_hand():
     assert {"cost_provisioned", "evicted_pods", "energy", "stranded_mean"} <= needed
     # A zero or a missing value would survive a wrong factor.
     tested = {row[1].partition(".")[0] for row in (*BY_HAND, *EXPECTED) if row[-1] > 0}
-    # These need the tables of their features: see tests/unit/features/traffic and test_costs.py.
-    tested |= {"startup_mean", *(metric.name for metric in traffic.METRICS)}
+    # These need the tables of their features: see tests/unit/features/traffic and workflows, and test_costs.py.
+    tested |= {"startup_mean", "workflow_completion_mean", *(metric.name for metric in traffic.METRICS)}
     assert needed - tested == set()

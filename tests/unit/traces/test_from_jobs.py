@@ -225,7 +225,7 @@ def test_attempts_end_as_the_last_one_did_and_times_come_in_order_where_clocks_g
     [
         (["1", "2", "3"], "1 2 9", [0, 1]),
         (["a", "a b", "c"], "a b", [1]),
-        (["1", "step 2", "c"], "step 1", None),
+        (["1", "step 2", "c"], "step 1; step 2", [1]),
     ],
 )
 def test_spaces_separate_dependencies_unless_they_belong_to_a_name(names, after, expected):

@@ -222,7 +222,7 @@ def test_a_key_that_takes_only_plugins_names_the_plugin_of_an_abbreviation():
 
 def test_no_other_policy_is_suggested_for_one_that_is_missing():
     missing = (
-        "pso aco ga sa hrrn mlfq lru wfq wrr ljf lpt lifo lrtf llf met olb heft peft cfs nf nfd wfd mbfd pabfd f2 "
+        "pso aco ga sa hrrn mlfq lru wfq wrr ljf lpt lifo lrtf llf met olb cfs nf nfd wfd mbfd pabfd f2 "
         "next-fit last-fit next-fit-decreasing worst-fit-decreasing first-fit-increasing longest-job-first max-max "
         "min-max least-connections least-loaded weighted-round-robin priority lottery genetic greedy tabu throttled "
         "gandiva themis optimus sparrow decima three-choices least-laxity-first latest-deadline-first"
