@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from graphlib import CycleError, TopologicalSorter
-from itertools import product
+from itertools import islice, product
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -24,15 +24,18 @@ from ksched.traces.jobs.references import JobNames, qualified
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, column_option
-from ksched.traces.jobs.vocabulary import MEANINGS, WORKFLOW_HEADERS
+from ksched.traces.jobs.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS
 from ksched.traces.rows import Array, Rows, matches
 
 _WORKFLOW = "(workflow)"
 _TASK = "(task)"
 _FULL_NAME = "(workflow/task)"
 """Added columns of a table in which each task is a job."""
-_CERTAIN = re.compile(r"(parents|parent_tasks?|pred(ecessor)?s?|prerequisites?)(_ids?|_tasks?|_jobs?|_list)?")
-"""Headers that are read if their cells name other rows. A job's ``parent`` may also be the one that it belongs to."""
+_CERTAIN = re.compile(
+    r"(parents|parent_task|pred|predecessor|prerequisite|dependency|upstream_task)s?(_?(ids?|tasks?|jobs?|list|\d))?"
+)
+"""Headers that are read if a cell names another row. A job's ``parent`` may also be the one that it belongs to."""
+_TRANSFER = re.compile(r"transfer_(s|time)|comm(unication)?_(cost|time)")
 _EARLIER = re.compile(r"parent|pre[dcv]|prereq|dep(?!l|t|art)|after|requires|upstream|wait.*for|blocked")
 _LATER = re.compile(r"child|succ(?!ess(?!or))|next|downstream|dependents")
 _SAMPLE = 2000
@@ -66,7 +69,11 @@ def _links(edges: Edges, jobs: Array, names: JobNames) -> Iterator[_Link]:
         rows.text(column).take(filled).to_pylist() if column else [None] * len(filled)
         for column in (edges.scope, edges.source, edges.target)
     )
+    # In a job table without empty cells, 0 may stand for no job.
+    has_zero_for_none = len(columns) == 1 and len(filled) == len(rows)
     for row, scope, *cells in zip(filled.tolist(), scopes, sources, targets, strict=True):
+        if has_zero_for_none and {"0", "0.0"} & {*cells} and not names.find("0", scope):
+            continue
         ends = [[("", [jobs.item(row)])] if cell is None else names.listed(cell, scope) for cell in cells]
         for (source, earlier), (target, later) in product(*ends):
             is_about_target = edges.source is None or (edges.target is not None and not later)
@@ -95,9 +102,14 @@ class _Reading(NamedTuple):
     names: JobNames
     scope: str | None = None
 
-    def count(self, edges: Sequence[Edges]) -> int:
-        """Count the references that lead from one job to another."""
-        return sum(link.joins_jobs for one in edges for link in _links(one, self.jobs, self.names))
+    def pairs(self, edges: Sequence[Edges]) -> list[tuple[int, int]]:
+        """List the references that lead from one job to another, each by its first pair of jobs."""
+        links = (link for one in edges for link in _links(one, self.jobs, self.names))
+        return [(link.sources[0], link.targets[0]) for link in links if link.joins_jobs]
+
+    def sources(self, taken: Mapping[str, Taken], listed: Edges | None) -> list[Edges]:
+        """List the tables of dependencies that are read."""
+        return [*_own_edges(self.rows, taken, self.scope), *([listed] if listed else [])]
 
 
 def _job_names(rows: Rows, taken: Mapping[str, Taken], jobs: Array, names: pa.Array) -> JobNames:
@@ -114,48 +126,79 @@ def _job_names(rows: Rows, taken: Mapping[str, Taken], jobs: Array, names: pa.Ar
     return JobNames(jobs, columns)
 
 
+def _by_job(rows: Rows, taken: Mapping[str, Taken]) -> _Reading:
+    names = rows.text(taken["job"].column) if "job" in taken else pa.nulls(len(rows), pa.utf8())
+    jobs = codes(names) if "job" in taken else np.arange(len(rows))
+    return _Reading(rows, jobs, _job_names(rows, taken, jobs, names))
+
+
+def _by_task(rows: Rows, taken: Mapping[str, Taken], scopes: Sequence[str], name: str) -> _Reading:
+    workflows, tasks = _joined(rows, scopes), pc.fill_null(rows.text(name), "")
+    full_names = pa.array(map(qualified, workflows.to_pylist(), tasks.to_pylist()), pa.utf8())
+    split = rows.with_columns({_WORKFLOW: workflows, _TASK: tasks, _FULL_NAME: full_names})
+    jobs = codes(full_names)
+    return _Reading(split, jobs, _job_names(split, taken, jobs, full_names), _WORKFLOW)
+
+
+def _joined(rows: Rows, columns: Sequence[str]) -> pa.Array:
+    return pc.binary_join_element_wise(*(pc.fill_null(rows.text(column), "") for column in columns), "/")
+
+
+def _workflow_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
+    """List the unread columns that name a row's workflow, and one of its executions."""
+    unread = [key for key in ignored_columns(table, taken) if key not in table.rows.conflicting]
+    workflows = [key for key in unread if key in WORKFLOW_HEADERS][:1]
+    return workflows and workflows + [key for key in unread if key == "run_id"]
+
+
 def _readings(table: InputTable, taken: Mapping[str, Taken]) -> list[_Reading]:
     """List the ways in which references could name the rows: by their jobs, or by their tasks."""
     rows = table.rows
     naming = [taken[name].column for name in ("job", "task") if name in taken]
-    names = rows.text(taken["job"].column) if "job" in taken else pa.nulls(len(rows), pa.utf8())
-    jobs = codes(names) if "job" in taken else np.arange(len(rows))
-    readings = [_Reading(rows, jobs, _job_names(rows, taken, jobs, names))]
-    workflow = next((rows.names[key] for key in ignored_columns(table, taken) if key in WORKFLOW_HEADERS), None)
-    if len(naming) == 1 and workflow and len(rows.text(naming[0]).unique()) < len(rows):
-        naming.insert(0, workflow)
-        readings = []
     if len(naming) == 2:
-        scopes, tasks = (pc.fill_null(rows.text(column), "") for column in naming)
-        full_names = pa.array(map(qualified, scopes.to_pylist(), tasks.to_pylist()), pa.utf8())
-        split = rows.with_columns({_WORKFLOW: scopes, _TASK: tasks, _FULL_NAME: full_names})
-        jobs = codes(full_names)
-        readings.append(_Reading(split, jobs, _job_names(split, taken, jobs, full_names), naming[0]))
-    return readings
+        return [_by_job(rows, taken), _by_task(rows, taken, naming[:1], naming[1])]
+    if naming and len(rows.text(naming[0]).unique()) < len(rows):
+        scopes = _workflow_columns(table, taken)
+        if "job" not in taken and "app" in taken:
+            scopes = scopes or [taken["app"].column]
+        if scopes:
+            return [_by_task(rows, taken, scopes, naming[0])]
+    return [_by_job(rows, taken)]
 
 
 def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> None:
-    """Find columns that name other rows, and make each task a job if dependencies name tasks. Updates both arguments.
+    """Find the columns that name other rows, and what they name. Updates ``table`` and ``taken``.
 
     Raises:
         InputError: References could name jobs as well as tasks.
     """
-    if taken.keys().isdisjoint(("job", "task")):
+    is_declined = "" in (table.columns.get("after"), table.columns.get("successors"))
+    candidates = [] if is_declined else _candidates(table, taken)
+    if not candidates and listed is None and taken.keys().isdisjoint(("after", "successors")):
         return
-    has_column = not {*taken, *table.columns}.isdisjoint(("after", "successors"))
-    candidates = [] if has_column or listed else _candidates(table, taken)
-    if not (has_column or listed or candidates):
-        return
+    certain = [column for column in candidates if _CERTAIN.fullmatch(words_of(column))]
+    if certain and "after" not in taken:
+        taken["after"] = Taken(MEANINGS["after"], certain[0])
     readings = _readings(table, taken)
+    if not any(one.pairs(one.sources(taken, listed)) for one in readings):
+        readings = _with_other_names(table, taken, listed) or readings
+    if certain and taken["after"].column == certain[0]:
+        if any(one.pairs(one.sources({"after": taken["after"]}, None)) for one in readings):
+            table.rows.note(certain[0], "names the jobs that must end first; --column after= ignores it")
+        else:  # it may be a count, so the table is not refused
+            del taken["after"]
     for column in candidates:
-        if "after" not in taken and any(_names_other_rows(reading, column) for reading in readings):
-            _read_or_offer(table.rows, taken, column)
+        if column_key(column) in ignored_columns(table, taken):
+            _offer(readings, taken, listed, column, is_certain=column in certain)
 
-    edges = [[*_own_edges(one.rows, taken, one.scope), *([listed] if listed else [])] for one in readings]
-    if readings[-1].scope is None or not edges[-1]:
-        return
-    if len(readings) == 1 or _names_tasks(*zip(readings, edges, strict=True)):
-        _make_tasks_jobs(table, taken, readings[-1])
+    if readings[0].sources(taken, listed):
+        by_task = readings[-1]
+        if by_task.scope and (len(readings) == 1 or _names_tasks(readings[0], by_task, taken, listed)):
+            _make_tasks_jobs(table, taken, by_task)
+        elif workflows := _workflow_columns(table, taken):
+            table.rows = table.rows.with_columns({_WORKFLOW: _joined(table.rows, workflows)})
+            table.counted.add(_WORKFLOW)
+        _warn_of_other_layouts(table, taken)
 
 
 def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
@@ -179,50 +222,104 @@ def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
     return candidates
 
 
-def _names_other_rows(reading: _Reading, column: str) -> bool:
-    """Tell whether most references in a column lead to other jobs, and these form no cycle."""
-    rows = np.flatnonzero(reading.rows.text(column).is_valid())[:_SAMPLE]
-    edges = Edges(reading.rows.kept(rows, ""), column, None, reading.scope)
-    links = list(_links(edges, reading.jobs[rows], reading.names))
+def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> list[_Reading]:
+    """Name the jobs after another column, such as ``id`` beside ``name``, if that is what the references use."""
+    rows = table.rows
+    if "job" in table.columns or ("job" in taken and len(rows.text(taken["job"].column).unique()) < len(rows)):
+        return []
+    keys = [key for key in ignored_columns(table, taken) if key not in rows.conflicting]
+    if "node" in taken and "node" not in table.columns:  # of the graph
+        keys.append(column_key(taken["node"].column))
+    for key in keys:
+        cells = rows.text(key)
+        may_be_names = ID_HEADER.search(key) or key == next(iter(rows.names)) or matches(cells, r"\pL").all()
+        if not may_be_names or cells.null_count or len(cells.unique()) < len(rows):
+            continue
+        renamed = {name: one for name, one in taken.items() if column_key(one.column) != key}
+        renamed["job"] = Taken(MEANINGS["job"], rows.names[key])
+        reading = _by_job(rows, renamed)
+        if any(_names_other_rows(reading, edges) for edges in reading.sources(taken, listed)):
+            taken.clear()
+            taken.update(renamed)
+            rows.note(key, "names the jobs, since the dependencies refer to it")
+            return [reading]
+    return []
+
+
+def _names_other_rows(reading: _Reading, edges: Edges) -> bool:
+    """Tell whether most references lead to other jobs, and these form no cycle."""
+    links = list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
     joining = [link for link in links if link.joins_jobs]
     return 2 * len(joining) > len(links) and _cycle(_predecessors(joining)) is None
 
 
-def _read_or_offer(rows: Rows, taken: dict[str, Taken], column: str) -> None:
-    if _CERTAIN.fullmatch(words_of(column)):
-        taken["after"] = Taken(MEANINGS["after"], column)
-        rows.note(column, "names the jobs that must end first; --column after= ignores it")
-        return
-    meaning, relation = ("successors", "wait for it") if _LATER.search(column_key(column)) else ("after", "end first")
-    option = column_option(meaning, column)
-    text = (
-        f"names other rows, but is not read: if those jobs must {relation}, give {option}; if not, --column {meaning}="
-    )
-    rows.warn(column, "unread-dependencies", text, Rank.DECISIVE)
+def _offer(
+    readings: Sequence[_Reading], taken: Mapping[str, Taken], listed: Edges | None, column: str, *, is_certain: bool
+) -> None:
+    """Warn of an unread column that has, or seems to have, further dependencies."""
+    is_later = bool(_LATER.search(column_key(column)))
+    meaning = "successors" if is_later else "after"
+    rows = readings[0].rows
+    text = ""
+    if is_certain and matches(rows.text(column), r"\pL|[1-9]").any():
+        text = "names no other job; choose the column of names with --column job=COLUMN"
+    for reading in readings:
+        (edges,) = reading.sources({meaning: Taken(MEANINGS[meaning], column)}, None)
+        if not _names_other_rows(reading, edges):
+            continue
+        if {*reading.pairs([edges])} <= {*reading.pairs(reading.sources(taken, listed))}:
+            return
+        relation = "wait for it" if is_later else "end first"
+        text = f"names other rows; if those jobs must {relation}, "
+        if meaning in taken:
+            text += f"add them to the lists in {taken[meaning].column}"
+        else:
+            text += f"give {column_option(meaning, column)}"
+    if text:
+        other = "after" if "successors" in taken else "successors"
+        text = f"is not read, but {text}; --column {other if meaning in taken else meaning}= ends this warning"
+        rows.warn(column, "unread-dependencies", text, Rank.DECISIVE)
 
 
-def _names_tasks(*options: tuple[_Reading, Sequence[Edges]]) -> bool:
+def _names_tasks(by_job: _Reading, by_task: _Reading, taken: Mapping[str, Taken], listed: Edges | None) -> bool:
     """Tell whether more references are valid between tasks than between jobs."""
-    (by_job, job_edges), (by_task, task_edges) = options
+    job_edges, task_edges = by_job.sources(taken, listed), by_task.sources(taken, listed)
     only_tasks = [by_task.rows.text(_FULL_NAME)]
     if len(by_task.rows.text(_TASK).unique()) == by_task.jobs.max() + 1:
         only_tasks.append(by_task.rows.text(_TASK))
-    of_jobs = by_job.count(job_edges)
-    of_tasks = by_task._replace(names=JobNames(by_task.jobs, only_tasks)).count(task_edges)
+    of_jobs = len(by_job.pairs(job_edges))
+    of_tasks = len(by_task._replace(names=JobNames(by_task.jobs, only_tasks)).pairs(task_edges))
     if of_tasks and of_tasks == of_jobs and by_task.jobs.max() > by_job.jobs.max():
         link = next(link for one in job_edges for link in _links(one, by_job.jobs, by_job.names) if link.joins_jobs)
         hint = "write a task as JOB/TASK, or give --column task= if the dependencies are between jobs"
         raise link.fault("may name a job or a task, like all other dependencies", hint)
     # A column may also mix both, which only the reading by tasks resolves.
-    return of_tasks > 0 and by_task.count(task_edges) > of_jobs
+    return of_tasks > 0 and len(by_task.pairs(task_edges)) > of_jobs
 
 
 def _make_tasks_jobs(table: InputTable, taken: dict[str, Taken], reading: _Reading) -> None:
     table.rows = reading.rows
+    table.rows.note(
+        (taken.get("task") or taken["job"]).column, "dependencies name tasks, so each is a job of its workflow"
+    )
     table.counted.update((_WORKFLOW, _TASK, _FULL_NAME))
     taken["job"] = Taken(MEANINGS["job"], _FULL_NAME)
-    assert reading.scope is not None
-    table.rows.note(reading.scope, "dependencies name tasks, so each task is a job, and this column is its workflow")
+
+
+def _warn_of_other_layouts(table: InputTable, taken: Mapping[str, Taken]) -> None:
+    """Warn if a job table is in part an edge list."""
+    rows = table.rows
+    for key in filter(_TRANSFER.fullmatch, ignored_columns(table, taken)):
+        rows.warn(key, "missing-column", "delays no job; give the time of each dependency with --edges", Rank.DECISIVE)
+    if {"job", "after"} <= taken.keys() and taken.keys().isdisjoint(("task", "attempt")):
+        lists = codes(rows.text(taken["after"].column))
+        jobs = codes(rows.text(taken["job"].column))
+        is_listed = np.asarray(rows.text(taken["after"].column).is_valid())
+        if len({*zip(jobs[is_listed].tolist(), lists[is_listed].tolist(), strict=True)}) > len(
+            np.unique(jobs[is_listed])
+        ):
+            text = "differs between the rows of a job, which are its pods; list a job's dependencies in one row"
+            rows.warn(taken["after"].column, "repeated-rows", text, Rank.DECISIVE)
 
 
 # ---------------------------------------------------------------------------------------- the columns of the trace
@@ -262,10 +359,12 @@ def dependency_columns(jobs: JobRows, listed: Edges | None) -> dict[str, Any]:
         columns["transfer_us"] = pa.array(
             [sources and list(sources.values()) for sources in inputs], pa.list_(pa.int64())
         )
-    if _TASK in rows:
-        workflows = codes(rows.text(_WORKFLOW).take(jobs.first))
+    if _WORKFLOW in rows:
+        names_of_workflows = rows.text(_WORKFLOW).take(jobs.first)
+        workflows = codes(names_of_workflows)
         parents = np.unique(workflows, return_index=True)[1][workflows]
-        columns["parent_id"] = masked(parents, parents != np.arange(len(parents)))
+        has_parent = (parents != np.arange(len(parents))) & np.asarray(names_of_workflows.is_valid())
+        columns["parent_id"] = masked(parents, has_parent)
     return columns
 
 
@@ -276,6 +375,8 @@ def _report_unknown(jobs: JobRows, unknown: Sequence[_Link], total: int) -> None
         naming = [jobs.taken[name].column for name in ("job", "task") if name in jobs.taken]
         hint = f"name jobs as the column {naming[0]} does, or " if naming else ""
         hint += "choose the column of names with --column job=COLUMN"
+        if _TASK in jobs.rows:
+            hint = "write tasks as WORKFLOW/TASK, or give an edge list a column workflow"
         if first.edges.rows is jobs.rows:
             hint += f"; --column {'after' if first.edges.source else 'successors'}= ignores the dependencies"
         raise first.fault(f"is not the name of one job in {jobs.rows.where}, and no other dependency matches", hint)

@@ -13,9 +13,10 @@ from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
 from ksched.traces.jobs.vocabulary import MEANINGS, WORKFLOW_HEADERS, Kind, Meaning
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, Rows, matches
 
 _BANDWIDTH = re.compile(r"(\d+\.?\d*(?:e[-+]?\d+)?) ?(?:([kmgt])(i?))?(bits?|bytes?|b)(?:/s|ps)", re.IGNORECASE)
+_IN_BITS = re.compile(r"[ _(\[][KMGT]i?b[)\]]?$")
 _BANDWIDTH_HINT = "write for example 10MB/s, 100MiB/s or 1Gbit/s"
 
 
@@ -25,15 +26,17 @@ def _meaning(name: str, kind: Kind, stems: str, endings: str = "", further: tupl
 
 
 _OF_JOB = "task job node id name task_id job_id node_id task_name job_name"
+_DEPENDS_ON = tuple(f"depends_on_{ending}" for ending in _OF_JOB.split())
 _COLUMNS = (
     _meaning("source", "text", "source src from parent predecessor pred upstream producer u", _OF_JOB),
     _meaning("target", "text", "target dst dest destination to child successor succ downstream consumer v", _OF_JOB),
-    _meaning("parents", "text", "parents predecessors after", further=MEANINGS["after"].aliases),
+    _meaning("parents", "text", "parents predecessors after", further=(*MEANINGS["after"].aliases, *_DEPENDS_ON)),
     _meaning("children", "text", "children successors"),
     _meaning("task", "text", "task", "id name"),
     _meaning("job", "text", "job", "id name"),
     _meaning("workflow", "text", "workflow", further=WORKFLOW_HEADERS),
-    _meaning("transfer", "duration", "transfer comm communication delay latency", "time cost delay", ("time", "cost")),
+    _meaning("transfer", "duration", "transfer comm communication", "time cost delay", ("time", "cost")),
+    _meaning("latency", "duration", "latency delay"),
     _meaning("data", "memory", "bytes data size volume file transfer comm communication", "size volume bytes data"),
     _meaning("weight", "number", "weight"),
 )
@@ -64,20 +67,39 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
         return None
     rows = rows_of(table, usual_names(_COLUMNS), called="edges", decimal=decimal, has_options=False)
     taken = assign(rows, _COLUMNS, {}, {})
+    is_list_of_pairs = {"source", "target"} <= taken.keys()
     source = _first(taken, "source", "parents") or _first(taken, "task", "job")
     target = _first(taken, "target", "children") or _first(taken, "task", "job")
     if source is None or target is None:
         text = f"expected the columns source and target, found {', '.join(rows.names.values())}"
         raise InputError(text, where=rows.where, hint="name the job that ends first source, and the other one target")
     scope = _first(taken, "workflow", "job")
-    seconds = _transfer_seconds(rows, taken, bandwidth)
+    if is_list_of_pairs:
+        for column in (source, target):
+            _warn_of_empty(rows, column, np.asarray(rows.text(column).is_null()), "so these rows are no edges")
 
-    read = {source, target, scope, *(one.column for one in taken.values())}
+    parts = _transfer_seconds(rows, taken, bandwidth)
+    for column, seconds in parts.items():
+        rows.refuse(seconds < 0, column, "is negative")
+        rows.refuse(seconds > MAX_US / US_PER_S, column, "takes more than 290 years")
+        if is_list_of_pairs:
+            _warn_of_empty(rows, column, np.isnan(seconds), "and read as 0")
     for header in rows.names.values():
-        if seconds is None and header and header not in read and not header.startswith("Unnamed"):
-            rows.warn(header, "missing-column", "not read, so data takes no time; call it transfer_s or bytes if it is")
-    transfer_us = None if seconds is None else np.rint(np.nan_to_num(seconds) * US_PER_S).astype(np.int64)
-    return Edges(rows, source, target, scope, transfer_us)
+        is_amount = matches(rows.text(header), r"^\d").any() and not header.startswith("Unnamed")
+        is_known = any(header == one.column for one in taken.values())
+        if header and is_amount and (is_known or not parts) and header not in (source, target, scope, *parts):
+            rows.warn(
+                header, "missing-column", "is not read; the data of an edge is transfer_s, or bytes with --bandwidth"
+            )
+    if not parts:
+        return Edges(rows, source, target, scope)
+    return Edges(rows, source, target, scope, np.rint(np.nansum([*parts.values()], 0) * US_PER_S).astype(np.int64))
+
+
+def _warn_of_empty(rows: Rows, column: str, is_empty: Array, consequence: str) -> None:
+    if is_empty.any():
+        text = f"is empty in {is_empty.sum():,} of {len(rows):,} rows, {consequence}"
+        rows.warn(column, "empty-cells", f"{text}; first: {rows.place(int(is_empty.argmax()))}")
 
 
 def _first(taken: dict[str, Taken], *meanings: str) -> str | None:
@@ -85,30 +107,40 @@ def _first(taken: dict[str, Taken], *meanings: str) -> str | None:
     return next((taken.pop(meaning).column for meaning in meanings if meaning in taken), None)
 
 
-def _transfer_seconds(rows: Rows, taken: dict[str, Taken], bandwidth: str | float | None) -> Array | None:
-    """Read the times, or with a bandwidth the sizes. A column ``weight`` can be either."""
+def _transfer_seconds(rows: Rows, taken: dict[str, Taken], bandwidth: str | float | None) -> dict[str, Array]:
+    """Read the seconds that add up to a transfer, by column. A column ``weight`` is a size if there is a bandwidth."""
+    parts = {}
     if bandwidth is not None:
-        column = taken.get("data") or taken.get("weight")
-        if column is None:
+        size = taken.get("data") or taken.get("weight")
+        if size is None:
             hint = "add a column bytes, or leave out --bandwidth"
             raise InputError(
                 "there is a bandwidth, but no column has the size of the data", where=rows.where, hint=hint
             )
-        unit = column.unit or "bytes"
-        rows.note(column.column, f"read in {unit}, and sent at {bandwidth}")
-        size = 1 if unit in ("b", "bytes") else _multiple(unit[0], is_binary="i" in unit)
-        seconds = rows.numbers(column.column) * size / bytes_per_second(bandwidth)
-    elif column := taken.get("transfer") or taken.get("weight"):
-        seconds, column = amounts(rows, Taken(MEANINGS["run"], column.column, column.unit, has_options=False))
-        rows.note(column.column, f"read in {column.unit} as the time of the data between two nodes")
-    elif column := taken.get("data"):
+        parts[size.column] = _bytes(rows, size) / bytes_per_second(bandwidth)
+    elif time := taken.get("transfer") or taken.get("weight"):
+        parts[time.column] = _seconds(rows, time)
+    elif size := taken.get("data"):
         hint = "give for example --bandwidth 10MB/s, or call the column transfer_s if it has seconds"
-        raise InputError(f"column {column.column} has sizes, which need a bandwidth", where=rows.where, hint=hint)
-    else:
-        return None
-    rows.refuse(seconds < 0, column.column, "is negative")
-    rows.refuse(seconds > MAX_US / US_PER_S, column.column, "takes more than 290 years")
-    return np.asarray(seconds)
+        raise InputError(f"column {size.column} has sizes, which need a bandwidth", where=rows.where, hint=hint)
+    if latency := taken.get("latency"):
+        parts[latency.column] = _seconds(rows, latency)
+    return parts
+
+
+def _seconds(rows: Rows, time: Taken) -> Array:
+    seconds, read = amounts(rows, Taken(MEANINGS["run"], time.column, time.unit, has_options=False))
+    rows.note(time.column, f"read in {read.unit} as a time that data takes between two nodes")
+    return seconds
+
+
+def _bytes(rows: Rows, size: Taken) -> Array:
+    unit = size.unit or "bytes"
+    factor = 1 if unit in ("b", "bytes") else _multiple(unit[0], is_binary="i" in unit)
+    if _IN_BITS.search(size.column):
+        factor /= 8
+    rows.note(size.column, f"read in units of {factor:,.0f} bytes" if factor > 1 else "read in bytes")
+    return np.asarray(rows.numbers(size.column) * factor)
 
 
 def bytes_per_second(bandwidth: str | float) -> float:

@@ -14,8 +14,9 @@ _WHOLE_NUMBER = re.compile(r"(\d+)\.0+")
 _BRACKETED = re.compile(r"(?:set|c)?[\[({](.*)[\])}]", re.DOTALL)
 _NUMPY_SCALAR = re.compile(r"np\.\w+\((.*?)\)")
 _QUOTED = re.compile(r"""(['"])(.*?)\1""")
-_SLURM_CONDITION = re.compile(r"\bafter(?:ok|any|notok|corr)?((?::[\d_]+)+)(?:\(\w+\))?")
-_NO_JOB = ("0", "-1", "nan", "None", "null")
+_SLURM_CONDITION = re.compile(r"\bafter(?:ok|any|notok|corr)?((?::[\d_]+)+)(?:\(\w+\))?\??")
+_VALUE_OF_KEY = re.compile(r":\s*[\d.]+")
+_NO_JOB = ("-1", "nan", "None", "null")
 """What a job without predecessors may list, unless a job has that name."""
 
 
@@ -66,6 +67,8 @@ class JobNames:
         cell = _SLURM_CONDITION.sub(lambda condition: condition[1].replace(":", "|"), cell)
         if bracketed := _BRACKETED.fullmatch(cell):
             cell = _NUMPY_SCALAR.sub(r"\1", bracketed[1])
+            if bracketed[0].startswith("{"):
+                cell = _VALUE_OF_KEY.sub("", cell)
             yield from (name for _, name in _QUOTED.findall(cell))
             cell = _QUOTED.sub("", cell)
         for part in re.split(r"[|;,\n]", cell):

@@ -212,3 +212,54 @@ def test_a_bandwidth_needs_edges():
 def test_bits_and_bytes_are_told_apart():
     speeds = {text: bytes_per_second(text) for text in ("1Gbps", "1Gb/s", "1GB/s", "1GBps", "2KiB/s", "8 bits/s")}
     assert list(speeds.values()) == [125e6, 125e6, 1e9, 1e9, 2048, 1]
+
+
+@pytest.mark.parametrize(
+    "naming", [{"id": [1, 2, 3], "name": list("xyz")}, {"Activity": ["t1", "t2", "t3"]}, {"node": [1, 2, 3]}], ids=str
+)
+def test_the_jobs_are_named_by_the_column_that_dependencies_use(naming):
+    first, second, third = map(str, next(iter(naming.values())))
+    jobs = pd.DataFrame(naming | {"run": 10, "cpu": 1, "preds": [None, first, second]})
+    assert graph(from_jobs(jobs)) == {first: [], second: [first], third: [second]}
+
+
+def test_a_column_of_parents_is_never_dropped_in_silence():
+    with pytest.raises(InputError, match="cycle"):
+        imported(job=list("abc"), parents=list("cab"))
+    assert warnings_of(imported(job=list("abc"), parents=list("xyb")), "unmatched-dependencies")
+    assert warnings_of(imported(job=[1, 2, 3], parents=[None, "1FS", "2FS"]), "unread-dependencies")
+    assert warnings_of(imported(parents=["[]", "[1]"]), "unread-dependencies")
+
+
+def test_a_second_column_is_named_unless_it_repeats_the_first():
+    table = {"job": list("abc"), "pred1": [None, None, "a"]}
+    (text,) = warnings_of(imported(**table, pred2=[None, None, "b"]), "unread-dependencies")
+    assert "add them to the lists in pred1" in text
+    assert not warnings_of(imported(**table, children=["c", None, None]), "unread-dependencies")
+
+
+def test_edges_that_count_from_zero_do_not_pass_for_jobs_that_count_from_one():
+    trace = imported(job=[1, 2, 3], edges={"source": [0, 0, 1], "target": [1, 2, 2]})
+    assert warnings_of(trace, "unmatched-dependencies")
+
+
+def test_a_workflow_has_its_unconnected_jobs_too():
+    trace = imported(workflow=list("xxxy"), job=list("abcd"), after=[None, "a", None, None])
+    assert trace.workloads["parent_id"].to_pylist() == [None, 0, 0, None]
+
+
+def test_each_execution_of_a_workflow_has_its_own_tasks():
+    trace = imported(dag_id="d", run_id=list("ppqq"), task_id=list("abab"), upstream_task_ids=["[]", "a"] * 2)
+    assert graph(trace) == {"d/p/a": [], "d/p/b": ["d/p/a"], "d/q/a": [], "d/q/b": ["d/q/a"]}
+
+
+def test_a_latency_adds_to_the_time_of_the_bytes():
+    edges = {"source": ["a"], "target": ["b"], "Data (Mb)": [800], "latency_ms": [500]}
+    assert transfers_s(imported(job=["a", "b"], edges=edges, bandwidth="100Mbps")) == [8.5]
+    with pytest.raises(InputError, match="need a bandwidth"):
+        imported(job=["a", "b"], edges=edges)
+
+
+def test_parts_of_an_edge_list_in_a_job_table_get_a_warning():
+    assert warnings_of(imported(job=list("abcc"), after=[None, None, "a", "b"]), "repeated-rows")
+    assert warnings_of(imported(job=list("ab"), after=[None, "a"], transfer_s=[None, 3]), "missing-column")
