@@ -101,7 +101,16 @@ def build_answer(comparison: Comparison) -> Answer:
         else "setting",
         best_built_in=next((policy for policy in shown_members if not estimates.is_barred(policy)), ""),
         panel_size=len(members),
+        panel_cell=_panel_cell(comparison),
     )
+
+
+def _panel_cell(comparison: Comparison) -> str:
+    """Name the one workload of several on which the panel was ranked."""
+    ranking = stored_ranking(comparison.results)
+    if ranking is None or len(comparison.workloads) == 1:
+        return ""
+    return ", ".join(f"{axis} {value}" for axis, value in ranking.axes.items() if axis not in comparison.variants)
 
 
 def _panel_members(comparison: Comparison, column: MetricColumn) -> list[str]:

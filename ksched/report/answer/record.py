@@ -493,6 +493,7 @@ class Answer:
             rival. The stronger of the two comes first.
         workload_noun: What a workload is: a "workload" if only the traces differ, and otherwise a "setting".
         best_built_in: The strongest policy shown of the ``panel_size`` built-in ones that were replayed, if any.
+        panel_cell: The workload on which they were ranked, if there are several.
 
     Examples:
         >>> results = ksched.open_results("results/example")
@@ -525,6 +526,7 @@ class Answer:
     workload_noun: str = "workload"
     best_built_in: str = ""
     panel_size: int = 0
+    panel_cell: str = ""
 
     @property
     def policies(self) -> list[str]:

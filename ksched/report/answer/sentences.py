@@ -306,7 +306,8 @@ def _opponent(answer: Answer, name: str, following: str = "") -> str:
     """Name the other side of a difference. ``following`` is the text in brackets after its name."""
     text = f"{name} ({following})" if following else name
     if name == answer.best_built_in and answer.panel_size > 1:
-        return f"{text}, the best of {answer.panel_size} built-in policies"
+        place = f" at {answer.panel_cell}" if answer.panel_cell else ""
+        return f"{text}, the best of {answer.panel_size} built-in policies{place}"
     return text
 
 
@@ -463,6 +464,8 @@ def _replicates(result: Difference, replicate_name: str) -> str:
     """Count the replicates that agree with a difference, and give the test's own estimate."""
     evidence = result.evidence
     if evidence.replicates < 2 or evidence.significance in (Significance.ONE_RUN, Significance.ONE_REPLAY):
+        return ""
+    if not evidence.wins + evidence.ties + evidence.losses:  # over a grid without a test
         return ""
     verb, number = ("loses", evidence.losses) if result.is_worse else ("wins", evidence.wins)
     if result.metric.better == "none":
