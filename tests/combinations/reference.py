@@ -251,7 +251,7 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
     jobs, replicas = list(run.jobs.values()), list(run.replicas.values())
     all_done = all(row["state"] in ("completed", "deleted") for row in replicas)
     all_done = all_done and all(accepted(run.pods(job, i)[-1]) for job in run.submitted for i in range(job.size))
-    first = min(job["t_submit_us"] for job in jobs)
+    first = min(_arrivals(run))
     expected = {
         ("submitted_jobs", ""): len(jobs),
         ("completed_jobs", ""): sum(job["state"] == "completed" for job in jobs),
@@ -268,6 +268,13 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
         for resource in RESOURCES:
             expected |= _resource_metrics(run, resource)
     return expected | _placement_metrics(run) | _job_carbon(run)
+
+
+def _arrivals(run: Observed) -> list[int]:
+    """Where dependencies delay submissions, the times of the trace count."""
+    if any(job.after for job in run.scenario.jobs):
+        return [job.submit * US for job in run.submitted]
+    return [job["t_submit_us"] for job in run.jobs.values()]
 
 
 def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
@@ -290,8 +297,7 @@ def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
 
 
 def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:
-    submissions = [job["t_submit_us"] for job in run.jobs.values()]
-    first, last = min(submissions), max(submissions)
+    first, last = min(_arrivals(run)), max(_arrivals(run))
     is_cut = run.scenario.windowed or set(run.scenario.replicates or ()) - {"separate_periods"}
     if first == last or is_cut:
         return {}
