@@ -24,24 +24,30 @@ class WorkStart(NamedTuple):
 def audit_inputs(
     pods: pa.Table, starts: Iterable[WorkStart], workload_ids: Mapping[str, int], dependencies: Dependencies
 ) -> None:
-    """Raise AccountingError if a pod got a node before its predecessors ended, or worked before their data arrived."""
-    ends_us: dict[int, float] = {}
+    """Raise AccountingError if a pod got a node before its predecessors finished, or worked before their data arrived.
+
+    A predecessor that was deleted ends with its deletion, which its pods may outlast. So only finished pods count.
+    """
+    ends_us: dict[int, int] = {}
     nodes: dict[int, set[str]] = {}
     bindings = []
-    columns = (pods[name].to_pylist() for name in ("workload", "node", "t_scheduled_us", "t_stopped_us", "t_end_us"))
-    for workload, node, scheduled_us, stopped_us, end_us in zip(*columns, strict=True):
+    names = ("workload", "node", "t_scheduled_us", "t_stopped_us", "t_finished_us")
+    for workload, node, scheduled_us, stopped_us, finished_us in zip(
+        *(pods[name].to_pylist() for name in names), strict=True
+    ):
         if workload not in workload_ids or scheduled_us is None:
             continue
         number = workload_ids[workload]
-        over_us = min((time for time in (stopped_us, end_us) if time is not None), default=float("inf"))
-        ends_us[number] = max(ends_us.get(number, 0), over_us)
+        if finished_us is not None:
+            over_us = finished_us if stopped_us is None else min(stopped_us, finished_us)
+            ends_us[number] = max(ends_us.get(number, 0), over_us)
         nodes.setdefault(number, set()).add(node)
         bindings.append(WorkStart(workload, node, scheduled_us))
 
     def require_inputs(start: WorkStart, *, with_transfers: bool) -> None:
         for source, transfer_us in dependencies.edges_into(workload_ids.get(start.workload, -1)):
             is_remote = with_transfers and start.node not in nodes.get(source, ())
-            if start.time_us + _ROUNDING_US < ends_us.get(source, 0) + transfer_us * is_remote:
+            if source in ends_us and start.time_us + _ROUNDING_US < ends_us[source] + transfer_us * is_remote:
                 fail_audit([f"job {start.workload} began on {start.node} before its input was there"])
 
     for binding in bindings:
