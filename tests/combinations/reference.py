@@ -153,7 +153,7 @@ def _is_fatal(scenario: Scenario, pod: dict) -> bool:
     """Tell whether a pod was stopped in a way after which nothing replaces it."""
     returns = scenario.has("checkpoints", "on_preemption", "recorded_autoscaler")
     preempted = pod["outcome"] == "preempted" and not returns
-    out_of_memory = pod["reason"] in ("Evicted", "OOMKilled") and scenario.has("memory_pressure")
+    out_of_memory = pod["reason"] in ("Evicted", "OOMKilled") and scenario.has("memory_pressure", "memory_limits")
     return scenario.has("bare_pods") and (preempted or out_of_memory)
 
 
@@ -313,12 +313,29 @@ def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:
 
 def _planned_end(run: Observed) -> int | None:
     """Return when all replicas would end without waits, if most of them run mainly after the last arrival."""
-    if any(job.after for job in run.scenario.jobs):
-        return None
     # A period ends with its last arrival. Seed 0 is the whole trace.
     if "separate_periods" in (run.scenario.replicates or {}) and run.seed != 0:
         return None
     horizon = pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US
+    spans = _workflow_spans(run) if any(job.after for job in run.scenario.jobs) else _replica_spans(run, horizon)
+    last_arrival = max(begin for begin, _ in spans)
+    if 2 * sum(end - last_arrival > last_arrival - begin for begin, end in spans) <= len(spans):
+        return None
+    return round(min(max(end for _, end in spans), horizon or math.inf))
+
+
+def _workflow_spans(run: Observed) -> list[tuple[float, float]]:
+    """Return each job's arrival, and its end if it waited only for its predecessors. A service takes no time."""
+    jobs = {job.name: job for job in run.scenario.jobs}
+
+    def end_s(job):
+        begin = max([job.submit, *(end_s(jobs[name]) + job.think for name in job.after)])
+        return begin + max(seconds or 0 for seconds in job.run_times) / _top_speed(run, job.name)
+
+    return [(job.submit * US, end_s(job) * US) for job in run.submitted]
+
+
+def _replica_spans(run: Observed, horizon: float) -> list[tuple[float, float]]:
     rows = list(run.replicas.values())
     spans = [
         (row["t_submit_us"], row["t_submit_us"] + row["nominal_s"] / _top_speed(run, name) * US)
@@ -326,11 +343,7 @@ def _planned_end(run: Observed) -> int | None:
         if row["nominal_s"] is not None
     ]
     endless = max(end for _, end in spans) if spans and not horizon else run.end_us
-    spans += [(row["t_submit_us"], row["t_end_us"] or endless) for row in rows if row["nominal_s"] is None]
-    last_arrival = max(begin for begin, _ in spans)
-    if 2 * sum(end - last_arrival > last_arrival - begin for begin, end in spans) <= len(spans):
-        return None
-    return round(min(max(end for _, end in spans), horizon or math.inf))
+    return spans + [(row["t_submit_us"], row["t_end_us"] or endless) for row in rows if row["nominal_s"] is None]
 
 
 def _nodes_up(run: Observed, time: int) -> set[str]:

@@ -96,6 +96,16 @@ BUGS = {
     "dependencies are ignored": Bug(
         "submissions", "dependencies", "ksched.runs.jobs.dependencies.Dependencies.hold", do_nothing
     ),
+    "data takes no time": Bug(
+        "transfers",
+        "dependencies edges",
+        "ksched.features.workflows.inputs.Inputs.ready_ns",
+        lambda *args: 0,
+    ),
+    # In place of the property, a method is always true.
+    "every pod is preemptible": Bug(
+        "protection", "priorities protected_jobs", "ksched.tables.pod_view.PodView.preemptible", do_nothing
+    ),
     "lost pods are not resubmitted": Bug("completion", "bare_pods node_churn", f"{RECOVERY}._resubmit", do_nothing),
     "the run ends at its first check": Bug("completion", "gangs", f"{RUN_END}._check", end_early),
     "time on a node counts as wait": Bug(
@@ -126,6 +136,7 @@ def plant(monkeypatch, bug):
     original = resolve_name(bug.target)
     monkeypatch.setattr(bug.target, lambda *args, **kwargs: bug.replacement(original, *args, **kwargs))
     monkeypatch.setattr("ksched.runs.simulation.audit", lambda *args, **kwargs: None)
+    monkeypatch.setattr("ksched.features.workflows.feature.audit_inputs", lambda *args: None)
 
 
 @pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
