@@ -21,7 +21,7 @@ from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.errors import InputError
 from ksched.framework import Framework
 from ksched.framework.configure.global_generators import seed_generators
-from ksched.framework.configure.private_copy import PrivateCopy
+from ksched.framework.configure.private_copy import PrivateCopy, is_isolating
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.diagnostics.metering import Meter
@@ -92,7 +92,8 @@ def simulate(
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
     """Take the fastest way that the run allows. If a plugin reads what that leaves out, start again with more."""
     not_direct = observer = "the kernel's events are logged" if log is not None else None
-    not_looped: str | None = None
+    # The loop may give up at its end, and the caller's own objects cannot be reset.
+    not_looped = None if is_isolating() else "the policy is not isolated"
     while True:
         with _fresh_setup(spec) as setup:
             not_direct = not_direct or next(full_model_reasons(setup), None)

@@ -229,3 +229,23 @@ def test_the_copies_of_finished_runs_are_freed(folder, way):
     before = alive()
     placements(policy, [1, 2, 3, 4, 5], folder)
     assert alive() <= before
+
+
+@pytest.mark.slow
+def test_an_object_that_is_not_isolated_sees_each_placement_once():
+    class Counting:
+        name = "Counting"
+        placed = 0
+
+        def filter(self, cycle, pod, nodes):
+            return nodes.allocatable("cpu") > 2 * pod.request("cpu")
+
+        def score(self, cycle, pod, nodes):
+            self.placed += 1
+            return 0 * nodes.allocatable("cpu")
+
+    jobs = [{"submit": 10 * job, "run": 5, "cpu": cpu} for job, cpu in enumerate([1, 1, 3, 1])]
+    trace = ksched.traces.from_jobs(jobs, [{"name": name, "cpu": 4} for name in "pq"])
+    policy = Counting()
+    ksched.evaluate({"mine": policy}, trace, replay={"decisions": "none"}, isolate=False, progress=False)
+    assert policy.placed == 3
