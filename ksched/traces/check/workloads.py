@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import numpy as np
 import pyarrow.compute as pc
-from scipy.sparse import csr_array
-from scipy.sparse.csgraph import breadth_first_order, connected_components
 
 from ksched.common import nouns
 from ksched.traces.check.finding import Finding
 from ksched.traces.replaying.remarks import left_out
 from ksched.traces.trace import Trace, column, logical_pods, workload_rows
+
+if TYPE_CHECKING:
+    from scipy.sparse import csr_array
 
 MOST_NAMED = 8
 
@@ -48,6 +50,9 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
     deps = trace.workloads.column("deps").combine_chunks()
     if deps.null_count == len(deps):
         return
+    from scipy.sparse import csr_array  # slow to import, and every replay loads this package
+    from scipy.sparse.csgraph import connected_components
+
     ids = column(trace.workloads, "workload_id")
     waiting = np.asarray(pc.list_parent_indices(deps))
     wanted = np.asarray(pc.list_flatten(deps))
@@ -70,6 +75,8 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
 
 def _circle(trace: Trace, edges: csr_array, first: int) -> str:
     """Describe the shortest dependency cycle through a workload."""
+    from scipy.sparse.csgraph import breadth_first_order
+
     reached, predecessors = breadth_first_order(edges, first)
     way = [first, next(int(workload) for workload in reached if edges[workload, first])]
     while way[-1] != first:
