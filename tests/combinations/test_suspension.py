@@ -20,6 +20,8 @@ NEEDS_OBJECTS = {"run_time_model", "witness", "reader", "untimed", "gang_schedul
 """Features and groups under which pods are seldom rows, or that replace the preemptive policy."""
 SUSPENDS_TWICE = 36
 """One of the few seeds in which a job is suspended again after it has resumed."""
+SUSPENDS_JOBS = 76
+"""One in which the suspended rows belong to Jobs."""
 
 
 def preemptive(seed):
@@ -54,7 +56,7 @@ def check_seed(seed, seen):
 @pytest.mark.slow
 def test_suspended_rows_give_the_tables_of_the_full_model(seeds, seed_limit):
     seen = Counter()
-    for seed in (SUSPENDS_TWICE, *seeds[:seed_limit]):
+    for seed in (SUSPENDS_TWICE, SUSPENDS_JOBS, *seeds[:seed_limit]):
         assert check_seed(seed, seen) == {}, seed
     assert all(seen[kind] for kind in ("bare", "of_jobs", "gangs", "again", "overheads")), seen
 

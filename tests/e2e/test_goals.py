@@ -67,6 +67,8 @@ def test_inputs_choose_the_metric_and_the_rival(study, case):
     jobs, nodes, method, options, metric, rival = CASES[case]
     summary, *chosen = study(jobs, nodes, method, *options)
     added = ["default", rival] if "--baseline" in options else [rival]
+    if case == "workflow":
+        added.insert(0, "heft")
     assert chosen == [metric, added]
     assert ("which decides the primary metric" in summary) == ("--metric" not in options)
     assert "no job waits" not in summary

@@ -37,7 +37,7 @@ def compared(cli):
         tables = ("jobs.csv", "--nodes", "nodes.csv", "--policy", "default+placebo.py")
         done = cli("compare", *tables, *words, "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
         assert done.code == 0, done.err
-        return ksched.report.compare("out"), " ".join(done.out.split())
+        return ksched.compare("out"), " ".join(done.out.split())
 
     return compare
 
