@@ -37,7 +37,7 @@ def compared(cli):
         tables = ("jobs.csv", "--nodes", "nodes.csv", "--policy", "default+placebo.py")
         done = cli("compare", *tables, *words, "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
         assert done.code == 0, done.err
-        return ksched.compare("out"), " ".join(done.out.split())
+        return ksched.compare(ksched.open_results("out")), " ".join(done.out.split())
 
     return compare
 
@@ -53,7 +53,7 @@ def test_a_placebo_gains_nothing_in_preferences(compared):
     )
     values = values_of(comparison, "preferences_met")
     assert comparison.baseline == "default"
-    assert values["default+Placebo"] == values["default"]
+    assert values["default+placebo"] == values["default"]
     assert "MostAllocated" in values
 
 
