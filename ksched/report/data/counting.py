@@ -76,7 +76,7 @@ def job_arrivals_us(run: Run, jobs: pd.DataFrame, replicas: pd.DataFrame) -> Flo
     if "critical_path_us" not in run.facts:
         return jobs["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
     first = pd.Series(arrivals_us(run, replicas)).groupby(replicas["job"].astype(str).to_numpy()).min()
-    return first.reindex(pd.Index(jobs["job"].astype(str))).to_numpy(dtype=np.float64)
+    return np.asarray(first.reindex(pd.Index(jobs["job"].astype(str))), dtype=np.float64)
 
 
 def counted_rows(tables: RunTables) -> tuple[Bools, Bools] | None:
