@@ -70,7 +70,7 @@ def workflow_completion_mean(run: RunTables) -> float:
 
 
 METRICS = (workflow_completion_mean,)
-GUARDRAILS: tuple[Guardrail, ...] = ()
+GUARDRAILS = (Guardrail((WORKFLOW_COMPLETION,)),)
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:

@@ -27,6 +27,7 @@ MAIN_METRICS = {
     "control_plane": "rejected_pods",
     "freed_nodes": "cost_kept",
     "energy": "job_carbon",
+    "workflows": "workflow_completion_mean",
 }
 
 
