@@ -83,7 +83,7 @@ def test_a_length_with_a_unit_of_time_is_a_run_time_beside_mips(length, options)
 
 
 def repeated(result):
-    return [note for note in result.notes if "are multiplied" in note]
+    return [warning for warning in result.answer.warnings if "are multiplied" in warning.text]
 
 
 class ByPool:
