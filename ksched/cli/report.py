@@ -162,8 +162,9 @@ def report_if_changed(
     if details or verbose:
         with Console(stderr=True).status("finding where the policies diverge"):
             lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
-        for line in lines if verbose else ():
-            Console().print(line, width=printed.width)
+        if verbose:
+            for line in lines:
+                Console().print(line, width=printed.width)
     with Console(stderr=True).status("writing the report"):
         page = write_report(
             directory,

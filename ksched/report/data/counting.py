@@ -42,11 +42,11 @@ def with_common_period(runs: list[Run]) -> list[Run]:
         return run.trace.get("content_hash"), run.axes.get("seed"), replay.get("horizon"), str(run.facts.get("start"))
 
     longest = {workload(run): run for run in sorted(filter(has_energy, runs), key=lambda run: run.t_end_us)}
-    told = []
+    with_period = []
     for run in runs:
         last = longest.get(workload(run), run)
-        told.append(replace(run, _longest=last if last.t_end_us > run.t_end_us else None))
-    return told
+        with_period.append(replace(run, _longest=last if last.t_end_us > run.t_end_us else None))
+    return with_period
 
 
 def has_energy(run: Run) -> bool:

@@ -1,4 +1,4 @@
-"""A job whose column ``preemptible`` says no runs to its end, whoever wants its place."""
+"""No policy preempts a job that is not preemptible."""
 
 from __future__ import annotations
 
