@@ -162,4 +162,6 @@ def test_shrinking_keeps_only_the_features_that_a_violation_needs(monkeypatch):
 
 
 def test_each_bug_has_a_place():
-    assert all(callable(resolve_name(bug.target)) for bug in BUGS.values())
+    for name, bug in BUGS.items():
+        target = resolve_name(bug.target)
+        assert callable(target) or isinstance(target, property), name
