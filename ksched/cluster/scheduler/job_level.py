@@ -108,6 +108,11 @@ class JobLevel:
         """Count the pods that no plan has admitted."""
         return sum(len(job.pods) - len(job.nodes) - len(job.queued) for job in self._store.by_key.values())
 
+    def recall_retries(self) -> None:
+        """Let the policies, and not the scheduling queue, decide in which order stalled jobs are tried again."""
+        if self._store.states.stalled and (jobs := self._stops.recall_rejected()):
+            self._starts.retry(jobs)
+
     def _step(self) -> None:
         dispatcher = self._state.dispatcher
         while self._loop.is_idle:
@@ -133,6 +138,8 @@ class JobLevel:
         if not self._starts.admitted:
             self._store.sync(self._kernel.now)
             self.trigger.report_arrivals()
+            if self._starts.retried and not self.trigger.due:
+                self._starts.end_retries()
 
     def _admit_next(self) -> None:
         """Admit the next job, after as many plans as that takes."""
@@ -161,6 +168,8 @@ class JobLevel:
         self.trigger.begin_plan()
         plan, jobs = self.make_plan(self._kernel.now)
         self._count_plan(len(jobs))
+        if self._starts.retried:
+            self._starts.follow_retries(plan)
         has_forgotten_start = self.planner.confirmed.follow(plan)
         if has_forgotten_start:  # the next plan makes it for the policy
             self.trigger.replan()
@@ -183,6 +192,7 @@ class JobLevel:
 
     def _carry_out_changes(self, plan: JobPlan, jobs: JobTable, reserves: bool) -> None:
         self._starts.is_provisional = plan.guesses.is_provisional
+        self._starts.has_dependent_starts = plan.guesses.has_dependent_changes
         if reserves:  # while the victims still have their nodes
             self.reports.report_preemptions(plan, jobs)
         if self._store.states.stalled and any(change.preemptor is not None for change in plan.changes.values()):
@@ -246,8 +256,9 @@ class JobLevel:
             self._millisecond = millisecond
             self._plan_count = 0
             self._most_jobs = 0
+            self._starts.repeated_stalls = 0
         self._most_jobs = max(self._most_jobs, jobs)
-        if self._plan_count > _MAX_PLANS + 4 * self._most_jobs:
+        if self._plan_count > _MAX_PLANS + 4 * self._most_jobs + self._starts.repeated_stalls:
             raise PluginError(
                 f"the run makes no progress at {self._kernel.now / SECOND:,.3f} s: "
                 f"{' and '.join(policy.name for policy in self.planner.policies)} made {self._plan_count:,} plans",

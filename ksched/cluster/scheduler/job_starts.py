@@ -20,7 +20,7 @@ from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import PATIENCE, Planner
-from ksched.framework.jobs.states import ADMITTED, STALLED, STARTING
+from ksched.framework.jobs.states import ADMITTED, STALLED, STARTING, WAITING
 from ksched.framework.jobs.store import Job, Start
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
@@ -45,6 +45,9 @@ class JobStarts:
     Attributes:
         admitted: The jobs last handed to the queue, with their starts and the uids of those pods.
         is_provisional: Whether the last plan may have skipped a job because of where it expected the others.
+        has_dependent_starts: Whether one of its starts might be another if an earlier one found no node.
+        retried: The stalled jobs that were taken back at this instant, to be tried in the order of the plans.
+        repeated_stalls: How often one of those has found no node again.
     """
 
     def __init__(
@@ -60,6 +63,9 @@ class JobStarts:
         self._activate = activate
         self.admitted: list[tuple[Job, Start, list[str]]] = []
         self.is_provisional = False
+        self.has_dependent_starts = False
+        self.retried: dict[Job, None] = {}
+        self.repeated_stalls = 0
         self._state = state
         self._kernel = state.kernel
         self._planner = planner
@@ -287,11 +293,12 @@ class JobStarts:
 
     def _admit(self, job: Job, pods: list[PodView], *, may_bypass: bool = False) -> None:
         self._states.move(job, ADMITTED)
-        self._reports.emit(job, "start", len(job.nodes) + len(pods), self._planner.policies[-1].name, "", pods)
+        if job not in self.retried:
+            self._reports.emit(job, "start", len(job.nodes) + len(pods), self._planner.policies[-1].name, "", pods)
         self._enqueue(job, pods, may_bypass)
 
     def offer(self, job: Job) -> None:
-        """Give a job that does not fit one attempt. The next plan takes it back, unless it was nominated."""
+        """Give a job an attempt without a start. The next plan takes it back, unless it fits or was nominated."""
         self._states.move(job, STALLED)
         self._trigger.require(PLAN)
         self._enqueue(job, job.held_back(), False)
@@ -299,6 +306,7 @@ class JobStarts:
     def _enqueue(self, job: Job, pods: list[PodView], may_bypass: bool) -> None:
         state = self._state
         attempts = self._reports.attempts
+        job.awaits_retry = False
         self._store.dirty[job] = None
         state.progress.version += 1
         for pod in pods:
@@ -341,11 +349,53 @@ class JobStarts:
         if self._planner.allocates:
             self._states.move(job, STALLED)
         self._trigger.replan()
-        self._cancel_unreserved()
+        self.repeated_stalls += job in self.retried
+        if not self._retries_go_on(job):
+            self._cancel_unreserved()
         if uids[0] in self._limits:  # no cluster event tells the queue that the limits are lifted
             self._kernel.call_later(SECOND, self._activate, uids)
+            self._kernel.call_later(SECOND, self._await_retry, job, priority=PLAN_JOBS - 1)
+        else:
+            self._await_retry(job)
         if start.limits is not None:
             self._warn_of_other_nodes(job)
+
+    # -- retries --------------------------------------------------------------------------------------------
+
+    def _await_retry(self, job: Job) -> None:
+        job.awaits_retry = job.state is STALLED
+
+    def retry(self, jobs: list[Job]) -> None:
+        """Let the next plans start stalled jobs again, which have left the scheduling queue."""
+        self.retried.update(dict.fromkeys(jobs))
+        self._cancel_unreserved()
+        self._trigger.replan()
+
+    def _retries_go_on(self, stalled: Job) -> bool:
+        """Return whether the plan's next start is a retry too, and need not wait for a new plan.
+
+        Both jobs were stalled before, so the policy lets one pass the other. A plan for each would take quadratic time.
+        """
+        following = next(iter(self._states.starting), None)
+        return stalled in self.retried and following in self.retried and not self.has_dependent_starts
+
+    def follow_retries(self, plan: JobPlan) -> None:
+        """Return to the queue the retried jobs that the last plan ignores: its policy takes them for started."""
+        if plan.changes:
+            self._trigger.require(PLAN)
+            return
+        is_ignored = plan.waiting
+        is_ignored[list(plan.refused)] = False
+        if plan.given_order is not None:
+            is_ignored[plan.given_order] = False
+        for job in map(plan.jobs.record, is_ignored.nonzero()[0].tolist()):
+            if job in self.retried and self._planner.fits_now(job.missing_shapes()):
+                self.offer(job)
+
+    def end_retries(self) -> None:
+        """Report the retried jobs that the plans have left waiting."""
+        self._reports.report_arrivals([job for job in self.retried if job.state is WAITING])
+        self.retried.clear()
 
     def _warn_of_other_nodes(self, job: Job) -> None:
         text = f"job {job.template.job} found no place on its planned nodes and may use others"

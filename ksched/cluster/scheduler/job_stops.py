@@ -12,12 +12,15 @@ from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework.jobs.owners import Owners
 from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import Planner
-from ksched.framework.jobs.states import STARTING
+from ksched.framework.jobs.states import STALLED, STARTING
 from ksched.framework.jobs.store import Job
+from ksched.framework.queue.entries import Place, QueuedPod
 from ksched.objects import Condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
+
+_WAITING = (Place.ACTIVE, Place.BACKOFF, Place.UNSCHEDULABLE)
 
 
 class JobStops:
@@ -117,6 +120,33 @@ class JobStops:
         for job in list(self._store.states.stalled):
             if not any(map(self._state.nominator.node_of, job.queued)):
                 self._take_back(job)
+
+    def recall_rejected(self) -> list[Job]:
+        """If the queue is about to retry a stalled job, take back all that could be retried now, and return them."""
+        head = self._state.queue.peek()
+        job = self._store.by_pod.get(head.pod.uid) if isinstance(head, QueuedPod) else None
+        if job is None or not self._may_retry(job):
+            return []
+        jobs = [stalled for stalled in self._store.states.stalled if self._may_retry(stalled)]
+        for stalled in jobs:
+            self._take_back(stalled)
+            stalled.row.reported = 0  # it is reported only if it is not tried again at once
+        return jobs
+
+    def _may_retry(self, job: Job) -> bool:
+        if job.state is not STALLED or not job.awaits_retry or job.workers:
+            return False
+        is_due = False
+        for uid in job.queued:
+            queued = self._state.queue.find(uid)
+            if queued is None or queued.place not in _WAITING or not queued.plugins:
+                return False
+            if self._state.nominator.node_of(uid) is not None:
+                return False
+            is_woken = queued.place is not Place.UNSCHEDULABLE
+            # A pod that names its own time keeps to it, and one that has just failed would fail again.
+            is_due |= is_woken or (queued.retry_at is None and queued.queued_at < self._kernel.now)
+        return is_due
 
     def _take_back(self, job: Job) -> None:
         """Remove a job's pods that have no node from the scheduling queue."""

@@ -22,6 +22,8 @@ class SchedulingLoop:
         self.decision_time = decision_time
         self.on_idle: Callable[[], None] | None = None
         """Called when the loop is woken and has nothing to do."""
+        self.before_pop: Callable[[], None] | None = None
+        """May take pods out of the queue before the next one is popped."""
         self.cycle_began = 0
         """When the current pod was popped (ns); set only if decisions have a latency."""
         self._state = state
@@ -84,6 +86,8 @@ class SchedulingLoop:
             self._kernel.call_at(self._state.search_ends, self._begin_cycle, priority=SCHEDULE)
             return
         self._queue.flush(now)
+        if self.before_pop is not None:
+            self.before_pop()
         self._state.retries.run()  # shortcut: fails at once the pods at the head that are known to fail
         queued = self._queue.pop()
         if queued is None:

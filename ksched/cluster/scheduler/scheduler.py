@@ -108,6 +108,7 @@ class Scheduler:
             return None
         jobs = JobLevel(self.state, self.loop, planning)
         self.loop.on_idle = jobs.trigger.resume
+        self.loop.before_pop = jobs.recall_retries
         failures.on_unreserve.append(jobs.events.unreserved)
         return jobs
 
@@ -126,6 +127,8 @@ class Scheduler:
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
         """Report repeated failures to ``sink`` instead of ``on_decision``, where they can be made in bulk."""
         if self.recorders or not Shortcut.BULK_RETRIES.is_on():
+            return None
+        if self.jobs is not None and self.jobs.planner.allocates:  # its plans order the retries
             return None
         retries = self.state.retries = BulkRetries(self.state, sink)
         return retries

@@ -21,8 +21,8 @@ Only ``JobStates.move`` (``states.py``) changes a job's state.
 - starting -> waiting: the capacity is gone, or the jobs stopped for it do not leave in time.
 - admitted -> running: its pods are bound.
 - admitted -> stalled: a pod finds no node.
-- stalled -> running: a retry binds its pods.
-- stalled -> waiting: it no longer has the capacity to start.
+- stalled -> running: the queue binds its pods, as after a nomination.
+- stalled -> waiting: it no longer has the capacity to start, or is due for a retry, which a plan then orders.
 - running -> starting: a plan grows or moves it.
 - running -> absent: a plan stops it, or its pods are evicted or lost.
 - running -> gone: its last pod ends.

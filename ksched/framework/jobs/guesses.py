@@ -38,9 +38,17 @@ class Guesses:
         self._changes = changes
         self._sound: dict[int, Change] | None = None
         """The changes that were made before anything relied on a guess."""
+        self._independent = 0
+        """The number of changes that were made before anything relied on one of them; 0 until then."""
+
+    @property
+    def has_dependent_changes(self) -> bool:
+        """Whether a change might be another if an earlier start found no node."""
+        return 0 < self._independent < len(self._changes)
 
     def rely(self) -> None:
         """Note that the next decisions depend on where the starts so far will land."""
+        self._independent = self._independent or len(self._changes)
         if self.open:
             if self._sound is None:
                 self._sound = dict(self._changes)

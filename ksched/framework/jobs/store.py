@@ -66,6 +66,8 @@ class Job:
     """Whether ``done_s`` accounts for its last interruption. It does at once if a job policy stops it by a rule."""
     has_stalled = False
     """Whether admitted pods of it have found no node, so that free capacity may not be all that it needs."""
+    awaits_retry = False
+    """Whether it is stalled, and its next attempt is up to a plan instead of the scheduling queue."""
     follows_plan = False
     """Whether unequal pods of it get exactly their planned nodes. Each stall toggles this: the scores may scatter the
     small pods over the room for the large ones, and a filter may reject a planned node."""

@@ -106,6 +106,13 @@ class SchedulingQueue:
         heap.keep(entry, slice(1, None))
         return self._begin(queued)
 
+    def peek(self) -> Entry | None:
+        """Return the entry that :meth:`pop` would take a pod from, unless sort keys have changed."""
+        if not self.has_active:
+            return None
+        entry: Entry = (self._active if self._active.size else self._backoff).first()[2]
+        return entry
+
     def take(self, uid: str) -> QueuedPod | None:
         """Pop a specific pod; return None if it is unknown, in flight or gated."""
         queued = self._pods.get(uid)

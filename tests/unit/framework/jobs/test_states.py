@@ -57,7 +57,7 @@ def test_a_stall_cancels_later_starts_and_ends_with_a_binding(history):
     assert history.pop("b") == ["STARTING", "WAITING"]
     script.cluster.apply(nodes(4, 4)[1:])
     script.wait(15)
-    assert history == {"a": ["RUNNING"]}
+    assert history == {"a": ["WAITING", "STALLED", "RUNNING"]}  # the policy ignores it, so the queue retries it
 
 
 def test_a_stalled_job_waits_again_once_its_capacity_is_gone(history):
