@@ -75,6 +75,8 @@ def simulate(
     (:mod:`ksched.sim.event_log`), or a folder for one named by the run's id.
     """
     log = events / spec.run_id if events is not None and events.is_dir() else events
+    if not is_isolating() and not _setup(spec).copy.is_empty:
+        return _simulate_once(spec, progress, profile_plugins)
     try:
         output = _simulate(spec, progress, profile_plugins, log)
         return replace(output, uncached=spec.uncached, keeps_starts=spec.keeps_starts)
@@ -89,11 +91,24 @@ def simulate(
     return replace(output, records=(warning, *output.records))
 
 
+def _simulate_once(spec: RunSpec, progress: Progress, profile_plugins: bool) -> RunOutput:
+    """Take no shortcut after which the run might start again: the caller's own objects cannot be reset."""
+    with _fresh_setup(spec) as setup:
+        assert setup.scheduler is not None
+        plugins = [plugin for profile in setup.scheduler.profiles for plugin in profile.read_declarations()]
+    uncached = {plugin.name for plugin in plugins if plugin.node_local and not plugin.is_shipped}
+    spec = replace(spec, uncached=tuple(sorted(uncached)))
+
+    reason = "the policy is not isolated"
+    with _fresh_setup(spec) as setup, rare_collections():
+        output = _complete(Simulation(spec, progress, setup=setup), profile_plugins, reason, can_repeat=False)
+    return replace(output, path_reason=reason, uncached=spec.uncached)
+
+
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
     """Take the fastest way that the run allows. If a plugin reads what that leaves out, start again with more."""
     not_direct = observer = "the kernel's events are logged" if log is not None else None
-    # The loop may give up at its end, and the caller's own objects cannot be reset.
-    not_looped = None if is_isolating() else "the policy is not isolated"
+    not_looped = None
     while True:
         with _fresh_setup(spec) as setup:
             not_direct = not_direct or next(full_model_reasons(setup), None)
@@ -168,7 +183,9 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
     )
 
 
-def _complete(simulation: Simulation, profile_plugins: bool, observer: str | None) -> RunOutput:
+def _complete(
+    simulation: Simulation, profile_plugins: bool, observer: str | None, *, can_repeat: bool = True
+) -> RunOutput:
     pa.default_memory_pool().release_unused()  # setup buffers are a third of a long trace's memory
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
     for meter in meters:
@@ -179,7 +196,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
         for framework in scheduler.frameworks.values():
             framework.verify_node_local()
         if scheduler.jobs is not None:
-            scheduler.jobs.planner.confirmed.can_repeat_run = True
+            scheduler.jobs.planner.confirmed.can_repeat_run = can_repeat
         if not simulation.recorder.keeps_decisions:
             scheduler.omit_explanations()
     with ignoring_division_by_zero, simulation.unknown_names, watching_plugins(simulation.plugins()) as watch:

@@ -249,3 +249,36 @@ def test_an_object_that_is_not_isolated_sees_each_placement_once():
     policy = Counting()
     ksched.evaluate({"mine": policy}, trace, replay={"decisions": "none"}, isolate=False, progress=False)
     assert policy.placed == 3
+
+
+class Learner:
+    """Counts the pods that it places, and does what would make another run start again."""
+
+    name = "Learner"
+
+    def __init__(self, cause):
+        self.cause = cause
+        self.node_local = cause == "a false declaration"
+        self.placed = 0
+
+    def score(self, cycle, pod, nodes):
+        if self.cause == "a pod's status" and self.placed == 2:
+            assert pod.pod.status.conditions is not None
+        if self.cause == "the queue" and self.placed == 2:
+            assert not len(cycle.queue)
+        return (np.arange(len(nodes)) + self.placed) % 2
+
+    def reserve(self, cycle, pod, node_name):
+        self.placed += 1
+
+
+@pytest.mark.parametrize("cause", ["a pod's status", "the queue", "a false declaration"])
+def test_without_isolation_no_run_starts_again(cause):
+    jobs = [{"submit": 10 * job, "run": 5, "cpu": 1} for job in range(4)]
+    nodes = [{"name": name, "cpu": 4} for name in "pq"]
+    learner = Learner(cause)
+    result = ksched.evaluate(learner, jobs, nodes=nodes, replay={"decisions": "none"}, isolate=False, progress=False)
+    assert learner.placed == 4
+    assert result.table("pods", policy="Learner")["node"].tolist() == ["q", "p", "q", "p"]
+    paths = {run.axes["policy"]: run.facts["path"] for run in result.results.finished}
+    assert paths == {"default": "direct", "Learner": "full"}

@@ -78,7 +78,8 @@ def evaluate(
         executor: "processes" or "dask://HOST:PORT". Dask workers must be able to reach ``output``.
         progress: Whether to show progress and warnings.
         isolate: Whether each run gets its own copy of the policy. With False, your own objects run in this process,
-            one run after another, for debugging and online learning. Such runs are never reused or simulated again.
+            one run after another, for debugging and online learning. Such runs are never reused or simulated again,
+            so they take the slower full model.
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay``, ``replicates`` and ``by_size``.
             ``seed`` may be a list or range.
             A job table also takes its import options, such as ``columns``; its table of ``usage``
