@@ -1,7 +1,8 @@
 """Framework: one profile's plugins run over a NodeTable, in upstream's order.
 
-``schedule`` finds a node; filtering and scoring are defined in :mod:`ksched.framework.decide.plain`. The binding
-cycle is inherited. Upstream: pkg/scheduler/schedule_one.go and framework/runtime/framework.go.
+``choose`` finds a node for every caller, and ``decision`` adds the reasons. Filtering and scoring are defined in
+:mod:`ksched.framework.decide.plain`, and the binding cycle is inherited. Upstream: pkg/scheduler/schedule_one.go and
+framework/runtime/framework.go.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
 from ksched.framework.decide.cached import Algorithm, CachedEvaluation
 from ksched.framework.decide.effects import EffectCounter
-from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Scored, ScoresOfRows, counts_of
+from ksched.framework.decide.evaluation import Choice, DecidingPlugins, Filtered, Scored, ScoresOfRows, counts_of
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
 from ksched.framework.decide.selection import NodeOrder, TieBreak
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.framework.decide.templates import Templates
+from ksched.framework.decide.templates import Templates, WithRoom
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
@@ -131,15 +132,15 @@ class Framework(BindingCycle):
             self.evaluation = partial(CachedEvaluation, self.signature_cache)
             self.templates = Templates(self.signature_cache)
 
-    def _evaluation_to_place(self, pod: PodView, cycle: Cycle) -> Evaluation:
+    def _evaluation_to_place(self, pod: PodView, cycle: Cycle, with_room: WithRoom | None) -> Evaluation:
         """Start an evaluation that is the pod's last if it finds a node."""
-        if self.templates is None or pod.info.template is None:
+        if self.templates is None:
             return self.evaluation(pod, cycle)
         if cycle.attempt > pod.earlier_attempts + 1:  # it may fail again, and bulk retries need its signature
             return self.evaluation(pod, cycle)
         if self.node_local_check is not None and self.node_local_check.is_due:  # it checks the signature's results
             return self.evaluation(pod, cycle)
-        return self.templates.evaluation(pod, cycle)
+        return self.templates.evaluation(pod, cycle, self.explains, with_room)
 
     def _deciding_plugins(self) -> DecidingPlugins:
         scores = [(self.records[enabled.plugin.name], enabled.weight) for enabled in self.profile.points["score"]]
@@ -204,37 +205,59 @@ class Framework(BindingCycle):
         Raises:
             PluginError: A plugin raised an exception or returned an invalid result.
         """
+        return self.decision(self.choose(pod, cycle or self.new_cycle(pod)), top)
+
+    def choose(
+        self, pod: PodView, cycle: Cycle, with_room: WithRoom | None = None, *, checks_gang: bool = True
+    ) -> Choice:
+        """Filter and score the nodes for a pod, and take the best (upstream: schedulePod); internal.
+
+        ``with_room`` replaces the comparison of the pod's requests with the free resources. Without ``checks_gang``,
+        the caller vouches that the pod is in no gang, or in one that may start.
+        """
         if not ignoring_division_by_zero.entered:
             with ignoring_division_by_zero:
-                return self.schedule(pod, cycle, top=top)
-        cycle = cycle or self.new_cycle(pod)
-        decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
+                return self.choose(pod, cycle, with_room, checks_gang=checks_gang)
         if not self.table.n:
-            return self._without_nodes(decision, cycle)
-
+            return self._without_nodes(pod, cycle)
         effects = self.effects if self.effects is not None and self.effects.samples(pod) else None
 
         # PreFilter may reject the pod before any node is looked at.
-        evaluation = self._evaluation_to_place(pod, cycle)
-        status = evaluation.pre_filter().status
+        evaluation = self._evaluation_to_place(pod, cycle, with_room)
+        status = evaluation.pre_filter(checks_gang=checks_gang).status
         if status is not None:
             if effects is not None:
                 effects.count_refusal(cycle, status)
-            cycle.failure = Failure(evaluation, None, None)
-            return self._rejected_everywhere(decision, status)
+            return Choice(evaluation, status=status)
 
-        # The totals do not tell the plugins apart.
-        if effects is not None or not self._decide_from_totals(decision, evaluation, top):
+        # The effects of single plugins show only in the separate steps.
+        choice = None if effects is not None else self._best_in_one_step(evaluation)
+        if choice is None:
             try:
-                self._filter_and_score(decision, evaluation, top, effects)
+                choice = self._filter_and_score(evaluation, effects)
             except ExtenderError as error:
-                return self._rejected_everywhere(decision, Status.error(str(error)))
-        return decision
+                return Choice(evaluation, status=Status.error(str(error)))
 
-    def _filter_and_score(
-        self, decision: Decision, evaluation: Evaluation, top: int, effects: EffectCounter | None
-    ) -> None:
-        """Find the feasible nodes, score them, and select the best (upstream: schedulePod)."""
+        if choice.scored is not None:
+            choice.row = self.break_tie(choice.scored.rows, cycle, choice.best)
+            if effects is not None:
+                effects.count_scores(evaluation, choice.scored, choice.row)
+        if self.node_local_check is not None and choice.status is None:
+            self.node_local_check.after_decision(evaluation, choice.filtered)
+        return choice
+
+    def _best_in_one_step(self, evaluation: Evaluation) -> Choice | None:
+        """Shortcut: do what :meth:`_filter_and_score` would from cached results; None if they do not suffice."""
+        pod = evaluation.pod
+        # They know neither nominated pods nor a search of only some nodes.
+        if not self.searches_all or pod.nominated_node or evaluation.outcome.narrowing or self.nominator.concerns(pod):
+            return None
+        if self.node_local_check is not None and self.node_local_check.is_due:
+            return None
+        return evaluation.best_nodes(explains=self.explains)
+
+    def _filter_and_score(self, evaluation: Evaluation, effects: EffectCounter | None) -> Choice:
+        """Find the feasible nodes, and score them."""
         # A pod that has preempted others takes the node that they left, without a look at the rest.
         nominated = self.filter_nominated_node(evaluation)
         if nominated is not None and nominated.count:
@@ -243,50 +266,56 @@ class Framework(BindingCycle):
             filtered = self.plan.search(evaluation)
         else:
             filtered = self.search(evaluation)
-
-        # An error on any node ends the attempt, even if other nodes are feasible.
-        error = self.verdicts.error(filtered.nodes_by_verdict)
-        if error is not None:
-            text = f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}'
-            self._rejected_everywhere(decision, Status.error(text).by(error.plugin))
-            return
+        choice = Choice(evaluation, filtered=filtered, nominated=nominated, status=self._filter_error(filtered))
+        if choice.status is not None:
+            return choice
 
         if effects is not None:
             effects.count_filters(evaluation, filtered)
         if filtered.count:
-            scored = self._score(evaluation, filtered)
-            self._choose(decision, scored, evaluation.cycle, top)
-            if effects is not None:
-                effects.count_scores(evaluation, scored, self.table.index[decision.node or ""])
-        self._record_search(decision, evaluation, filtered, nominated)
-        if self.node_local_check is not None:
-            self.node_local_check.after_decision(evaluation, filtered)
+            choice.scored = self._score(evaluation, filtered)
+            choice.best = best(choice.scored.totals)
+        return choice
 
-    def _decide_from_totals(self, decision: Decision, evaluation: Evaluation, top: int) -> bool:
-        """Shortcut: do what :meth:`_filter_and_score` would from cached totals, and return whether there were any."""
-        pod = evaluation.pod
-        # The totals know neither nominated pods nor a search of only some nodes.
-        if not self.searches_all or pod.nominated_node or evaluation.outcome.narrowing or self.nominator.concerns(pod):
-            return False
-        if self.node_local_check is not None and self.node_local_check.is_due:
-            return False
-        result = evaluation.search(needs_scores=self.explains)
-        if result is None:
-            return False
-        if self.node_local_check is not None:
-            self.node_local_check.count_unchecked()
-        first, scored, tied = result
+    def _filter_error(self, filtered: Filtered) -> Status | None:
+        """Return an error on any node. It ends the attempt, even if other nodes are feasible."""
+        error = self.verdicts.error(filtered.nodes_by_verdict)
+        if error is None:
+            return None
+        return Status.error(f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}').by(error.plugin)
+
+    def break_tie(self, rows: IntArray, cycle: Cycle, tied: Rows | None = None) -> int:
+        """Return one of the equally good ``rows[tied]`` (default: all ``rows``); internal."""
+        if tied is None:
+            tied = np.arange(len(rows))
+        if len(tied) == 1:
+            position = 0
+        elif self.tie_break is TieBreak.NAME:
+            position = int(self.table.name_ranks()[rows[tied]].argmin())
+        else:
+            position = cycle.tie_break() % len(tied)
+        return int(rows[tied[position]])
+
+    def decision(self, choice: Choice, top: int = 0) -> Decision:
+        """Return the record of a choice, with the ``top`` best nodes, and prepare PostFilter if it failed; internal."""
+        evaluation = choice.evaluation
+        cycle = evaluation.cycle
+        decision = Decision(evaluation.pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
+        if self.table.n and choice.row is None and choice.status is None and choice.filtered is None:
+            with ignoring_division_by_zero:
+                choice = self._filter_and_score(evaluation, None)
+        if choice.status is not None:
+            if evaluation.outcome.status is not None:
+                cycle.failure = Failure(evaluation, None, None)
+            return self._rejected_everywhere(decision, choice.status)
+
         decision.evaluated = decision.nodes
-        if scored is None:
-            self._record_search(decision, evaluation, Filtered.of(None, first), None)
-            return True
-        if self.explains:
-            counts = counts_of(first)
-            decision.feasible = counts[PASSES]
-            decision.tally = Tally(self.verdicts, counts)
-        # The totals include rejected nodes, which must not be listed among the best.
-        self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible), tied)
-        return True
+        if choice.filtered is not None:
+            self._record_search(decision, evaluation, choice.filtered, choice.nominated)
+        if choice.row is not None:
+            # The totals may include rejected nodes, which must not be listed among the best.
+            self._record_node(decision, choice, min(top, decision.feasible))
+        return decision
 
     def best_of(self, pod: PodView, cycle: Cycle, rows: IntArray) -> int | None:
         """Return the best of some ascending rows for a pod, without recording a decision; None if none is feasible."""
@@ -298,8 +327,7 @@ class Framework(BindingCycle):
             if not filtered.count:
                 return None
             scored = self._score(evaluation, filtered)
-        tied = best(scored.totals)
-        return int(scored.rows[tied[self._break_tie(scored.rows, cycle, tied)]])
+        return self.break_tie(scored.rows, cycle, best(scored.totals))
 
     def rejection(self, pod: PodView, cycle: Cycle, *, without: frozenset[str] = frozenset()) -> Decision | None:
         """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored.
@@ -322,14 +350,15 @@ class Framework(BindingCycle):
         self._record_search(decision, evaluation, filtered, None)
         return decision
 
-    def _without_nodes(self, decision: Decision, cycle: Cycle) -> Decision:
+    def _without_nodes(self, pod: PodView, cycle: Cycle) -> Choice:
         """Reject a pod in an empty cluster. Report missing quota first, or autoscalers would add a node."""
-        scheduled = decision.pod.pod.status.scheduled
+        evaluation = PlainEvaluation(self.deciding, pod, cycle)
+        scheduled = pod.pod.status.scheduled
         if scheduled is not None and scheduled.reason == "SchedulingGated":
-            status = self.evaluation(decision.pod, cycle).pre_filter().status
+            status = evaluation.pre_filter().status
             if status is not None and cycle.awaits_admission:
-                return self._rejected_everywhere(decision, status)
-        return decision
+                return Choice(evaluation, status=status)
+        return Choice(evaluation)
 
     # -- finding the nodes that fit -------------------------------------------------------------------------
 
@@ -423,17 +452,17 @@ class Framework(BindingCycle):
         totals = scored.totals + sum(one.weighted for one in given)
         return Scored(scored.rows, totals, [*scored.parts, *parts])
 
-    def _choose(self, decision: Decision, scored: Scored, cycle: Cycle, top: int, tied: Rows | None = None) -> None:
-        """Record the best node in ``decision``, and the ``top`` best with their scores."""
-        rows, totals = scored.rows, scored.totals
-        tied = best(totals) if tied is None else tied
-        place = int(tied[0 if len(tied) == 1 else self._break_tie(rows, cycle, tied)])
+    def _record_node(self, decision: Decision, choice: Choice, top: int) -> None:
+        """Record the chosen node in ``decision``, and the ``top`` best with their scores."""
+        scored = choice.scored
+        assert scored is not None and choice.best is not None and choice.row is not None
+        place = int(scored.rows.searchsorted(choice.row))
         decision.outcome = Outcome.SCHEDULED
-        decision.node = self.table.node_names[rows.item(place)]
-        decision.score = totals.item(place)
-        decision.tied = len(tied)
+        decision.node = self.table.node_names[choice.row]
+        decision.score = scored.totals.item(place)
+        decision.tied = len(choice.best)
         if top > 0:
-            places = selection.top(totals, np.asarray(tied[:top]), top).tolist()
+            places = selection.top(scored.totals, np.asarray(choice.best[:top]), top).tolist()
             # The chosen node leads its record even when more than ``top`` nodes were as good.
             places.remove(place if place in places else places[-1])
             decision.top = self._ranking(scored, [place, *places])
@@ -450,12 +479,6 @@ class Framework(BindingCycle):
                 scores += part.of_few(rows)
         nodes = [*map(self.table.node_names.__getitem__, rows)]
         return Ranking(nodes, [*map(scored.totals.item, places)], tuple(plugins), scores)
-
-    def _break_tie(self, rows: IntArray, cycle: Cycle, tied: Rows | None = None) -> int:
-        """Choose among ``rows[tied]`` (default: all ``rows``) and return an index into them."""
-        if self.tie_break is TieBreak.NAME:
-            return int(self.table.name_ranks()[rows if tied is None else rows[tied]].argmin())
-        return cycle.tie_break() % len(rows if tied is None else tied)
 
     # -- post filter ----------------------------------------------------------------------------------------
 
@@ -504,9 +527,7 @@ class Framework(BindingCycle):
         failure = cycle.failure
         if failure is None:
             raise RuntimeError("PostFilter is for a cycle in which schedule found no node")
-        return DryRuns(
-            failure, self.deciding, self.nominator, self.extenders, lambda rows: int(rows[self._break_tie(rows, cycle)])
-        )
+        return DryRuns(failure, self.deciding, self.nominator, self.extenders, partial(self.break_tie, cycle=cycle))
 
     # -- records --------------------------------------------------------------------------------------------
 

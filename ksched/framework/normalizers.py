@@ -77,6 +77,9 @@ class BestOnlyNormalizer:
     Raw scores are compared as they are, so the smallest difference decides. They may be infinite, but not NaN.
     """
 
+    integers_are_bounded = True
+    """Integers from :meth:`apply` are within 0..100, and need no check. A subclass does not inherit this; internal."""
+
     def inputs(self, raw: Raw) -> Hashable:
         """Return the maximum of the feasible nodes."""
         highest: float = raw.item(raw.argmax())  # NaN if any score is

@@ -86,7 +86,7 @@ class RetrySigner:
         if key is None or (not as_group and self._reaches_undeclared(cycle)):
             return None
         if key not in self._can_sign:
-            self._can_sign[key] = not self._framework.profile.extenders and self._avoids_blocking_plugins(pod)
+            self._can_sign[key] = not self._framework.profile.extenders and self.avoids_blocking_plugins(pod)
         if not self._can_sign[key]:
             return None
         fragments = [plugin.call("retry_signature", cycle, pod) for plugin in self._signing]
@@ -98,7 +98,8 @@ class RetrySigner:
             return False
         return bool(self._framework.verdicts.orders()[filtered.first].max() >= self._first_undeclared)
 
-    def _avoids_blocking_plugins(self, pod: PodView) -> bool:
+    def avoids_blocking_plugins(self, pod: PodView) -> bool:
+        """Return whether a pod is skipped by all plugins that have to see each of its attempts."""
         return all(
             point in ("preEnqueue", "preFilter") and plugin.always_skips(point, pod) for plugin, point in self._blocking
         )

@@ -290,7 +290,8 @@ class Extender:
 
         # kube-scheduler would break a tie at random, and the reservation would be on another node.
         tied = [name for name, priority in priorities.items() if priority == MAX_PRIORITY]
-        node = tied[cycle.tie_break() % len(tied)]
+        row = call.framework.break_tie(np.array([index[name] for name in tied]), cycle)
+        node = call.framework.table.node_names[row]
         priorities |= {name: MAX_PRIORITY - 1 for name in tied if name != node}
         refusal = call.choices.choose(pod, cycle, priorities, node)
         return rejected if refusal is None else dict.fromkeys(call.names, refusal)

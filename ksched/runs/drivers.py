@@ -172,6 +172,9 @@ class TimedDriver(Driver):
             self._step_ns *= 2  # a backlog can extend the run far beyond the trace
         self.kernel.call_later(self._step_ns, self._sample, priority=OBSERVE)
 
+    def warnings(self) -> list[WarningRecord]:
+        return of_kind("stopped-early", filter(None, [self._end.warning]), Rank.DECISIVE)
+
     def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
         return {"pods": pods, **self._ledger.log.tables(pods, self.end_ns // 1000)}
 
@@ -319,7 +322,7 @@ class Timestamp(TimedDriver):
         )
 
     def warnings(self) -> list[WarningRecord]:
-        warnings = of_kind("stopped-early", filter(None, [self._end.warning]), Rank.DECISIVE)
+        warnings = super().warnings()
         if self._start is not None:
             warnings += of_kind("unfit-recorded-pods", self._start.warnings())
         if self._source.autoscaler is not None:

@@ -25,8 +25,8 @@ class PodRowIndex:
         plain = replay.plain_jobs()
         if plain is None:
             return replay.changed(self._register)
-        self.workloads += plain.names
-        self.indexes += [0] * len(plain.names)
+        self.workloads += [plain.names[job] for job in plain.job.tolist()]
+        self.indexes += plain.indexes.tolist()
         self.rows += plain.rows.tolist()
         return replay
 

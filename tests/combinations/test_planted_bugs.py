@@ -45,6 +45,10 @@ def exit_early(original, rows, started):
         row.exit = rows._kernel.call_later(10**9, rows._exit, [row])
 
 
+def report_early_ends(original, jobs, start_ns, end_ns, *columns):
+    return original(jobs, start_ns, (start_ns + end_ns) // 2, *columns)
+
+
 def ignore_gangs(original, metadata, workloads, names):
     return [
         tuple({key: value for key, value in part.items() if "gang" not in key} for part in parts)
@@ -80,7 +84,10 @@ BUGS = {
     "pods run half their time": Bug(
         "work", "apiserver_latency", "ksched.cluster.kubelet.execution.progress.WorkProgress.start", run_half
     ),
-    "rows end after a second": Bug("work", "", "ksched.runs.direct.rows.Rows.start", exit_early),
+    "rows end after a second": Bug("work", "gangs", "ksched.runs.direct.rows.Rows.start", exit_early),
+    "the loop reports half the run times": Bug(
+        "work", "", "ksched.runs.direct.loop.table_jobs.TableJobs.results", report_early_ends
+    ),
     "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
     "a flavor's labels are ignored": Bug(

@@ -7,12 +7,13 @@ from unittest.mock import patch
 
 import pytest
 
+import ksched
 from ksched.cluster.scheduler.plan_promise import PlanPromise
 from ksched.cluster.scheduler.shortages import Shortages
 from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.framework import SchedulingQueue
+from ksched.framework import Framework, SchedulingQueue
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.shortcuts import Shortcut, disabled_shortcuts
 from ksched.runs import drivers, unobserved
@@ -90,3 +91,16 @@ def test_the_direct_path_loads_neither_the_full_model_nor_unused_features(tmp_pa
     loaded = done.stdout.split()
     assert "ksched.runs.direct.rows" in loaded
     assert [name for name in loaded if any(part in name for part in unused)] == []
+
+
+@pytest.mark.parametrize(("policy", "most_choices"), [({}, 400), ("first-fit", 200), ("fcfs", 400)])
+def test_gangs_that_fit_pass_no_queue(policy, most_choices):
+    jobs = [{"submit": 10 * job, "run": 5, "cpu": 1, "pods": 4, "gang_min": 4} for job in range(100)]
+    nodes = [{"name": name, "cpu": 3} for name in "ab"]
+    with (
+        patch.object(SchedulingQueue, "add", autospec=True, side_effect=SchedulingQueue.add) as add,
+        patch.object(Framework, "choose", autospec=True, side_effect=Framework.choose) as choose,
+    ):
+        result = ksched.evaluate({"it": policy}, jobs, nodes=nodes, replay={"decisions": "none"}, jobs=1)
+    assert result.table("pods")["node"].notna().sum() == 400
+    assert add.call_count == 0 and 0 < choose.call_count <= most_choices

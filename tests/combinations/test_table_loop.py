@@ -11,7 +11,7 @@ import yaml
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs import drivers
-from ksched.runs.direct.loop import table_jobs
+from ksched.runs.direct.loop import failures, table_jobs
 
 from .features import draw_scenario
 from .paths import differences, run
@@ -19,7 +19,7 @@ from .paths import differences, run
 LOOPED = "the table loop covers the run"
 PLUGINS = '''
 import numpy as np
-from ksched.framework import BestOnlyNormalizer, MinMaxNormalizer, Status
+from ksched.framework import BestOnlyNormalizer, MinMaxNormalizer, PreFilterResult, Status
 
 
 class FreeMemory:
@@ -120,17 +120,43 @@ class Refusing:
         return Status.unschedulable("not yet") if cycle.attempt == 1 else None
 
 
+class Tardy:
+    """Reads the clock, so the run waits a day for the job that it always rejects."""
+
+    name = "Tardy"
+
+    def filter(self, cycle, pod, nodes):
+        return np.full(len(nodes), pod.job != "job-3" or cycle.now < 0)
+
+
 class Preparing:
+    """Records each attempt, and hands its score a value."""
+
     name = "Preparing"
 
     def pre_filter(self, cycle, pod):
-        return None
+        cycle.record(attempt=cycle.attempt)
+        cycle.state[self.name] = cycle.random() % 3
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (np.arange(len(nodes)) == cycle.state[self.name])
+
+
+class Choosy:
+    """Its PreFilter rejects, narrows, skips or passes."""
+
+    name = "Choosy"
+
+    def pre_filter(self, cycle, pod):
+        answers = Status.unschedulable("not now"), PreFilterResult(frozenset({"n0", "n1"})), Status.skip(), None, None
+        return answers[cycle.random() % 5]
 
     def filter(self, cycle, pod, nodes):
-        return np.ones(len(nodes), bool)
+        return nodes.free("cpu") % 3000 > 0
 '''
 SCORES = [{}, "MostAllocated", "BestFit", "own.py:FreeMemory", "own.py:Weighted", "own.py:Fastest", "own.py:Witness"]
-FILTERS = ["own.py:TwoPerNode", "own.py:Moody", "own.py:CleanOnly"]
+SCORES += ["own.py:Preparing"]
+FILTERS = ["own.py:TwoPerNode", "own.py:Moody", "own.py:CleanOnly", "own.py:Never", "own.py:Choosy"]
 ORDERS = ["fcfs", "sjf", "edf", "backfill-oracle", "mct"]
 PREEMPTIVE = {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"preempt": True}}}
 
@@ -138,7 +164,7 @@ PREEMPTIVE = {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"pr
 def draw_tables(rng):
     """Draw sizes and times that are small multiples of a unit, so that fits are exact and events tie."""
     has_gpus, has_selectors, has_speeds = (rng.random() < 0.3 for _ in range(3))
-    is_distinct = rng.random() < 0.3
+    is_distinct, has_priorities, has_several_pods, has_misfits = (rng.random() < 0.35 for _ in range(4))
     tick = rng.choice([0.25, 1, 1, 30, 150])
     nodes = []
     for number in range(rng.randint(2, 5)):
@@ -165,21 +191,30 @@ def draw_tables(rng):
         if has_selectors:
             job["node_selector"] = rng.choice(["", "", "disk_type=ssd", "disk_type=hdd"])
             job["tolerations"] = rng.choice(["", "team=a:NoSchedule"])
+        if has_priorities:
+            job["priority"] = rng.randrange(3)
+        if has_several_pods:
+            job["pods"] = rng.choice([1, 1, 2, 5])
+        if has_misfits and rng.random() < 0.15:
+            job |= rng.choice(
+                [{"cpu_milli": 9000}, {"memory_mib": 8193}, {"gpus": 8}, {"node_selector": "disk_type=no"}]
+            )
         jobs.append(job)
     intensities = [rng.choice([100, 300]) if step % 3 else 90 for step in range(400)]
     signals = [{"time_s": step * 11 * tick, "carbon": value} for step, value in enumerate(intensities)]
+    signals.append({"time_s": 10**7, "carbon": 90})
     return {"jobs": jobs, "nodes": nodes, "signals": signals}
 
 
-def plan_run(folder, tables, policy, *, seed=1, replay=(), **keys):
+def plan_run(folder, tables, policy, *, seed=1, replay=(), preempt=False, **keys):
     folder.mkdir(exist_ok=True)
     (folder / "own.py").write_text(PLUGINS)
     for name, rows in tables.items():
         with (folder / f"{name}.csv").open("w", newline="") as file:
-            writer = csv.DictWriter(file, rows[0])
+            writer = csv.DictWriter(file, dict.fromkeys(column for row in rows for column in row))
             writer.writeheader()
             writer.writerows(rows)
-    trace = {"jobs": "jobs.csv", "nodes": "nodes.csv", "signals": ["signals.csv"]}
+    trace = {"jobs": "jobs.csv", "nodes": "nodes.csv", "signals": ["signals.csv"], "preempt": preempt}
     trace["replay"] = {"decisions": "none", "estimates": "run-time", **dict(replay)}
     experiment = {"name": "loop", "trace": trace, "axes": {"policy": {"p": policy}, "seed": [seed]}, **keys}
     (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment))
@@ -197,7 +232,9 @@ def draw_run(seed, folder):
     if kind:
         names.append(rng.choice(FILTERS if kind == 1 else ORDERS))
     policy = "+".join(filter(None, names)) or {}
-    return plan_run(folder, tables, policy, seed=seed, replay={"expand": rng.choice(["workloads", "pods"])})
+    replay = {"expand": rng.choice(["workloads", "pods"]), "decisions": rng.choice(["none", "none", "all", "counted"])}
+    keys = {"on_preemption": "resume", "job_overheads": {"suspend": "60s"}} if rng.random() < 0.5 else {}
+    return plan_run(folder, tables, policy, seed=seed, replay=replay, **keys)
 
 
 @pytest.fixture(autouse=True)
@@ -231,7 +268,7 @@ def plain_tables(**first_job):
     jobs = [{"job": f"job-{n}", "submit_s": n, "run_s": 10, "cpu_milli": 2000, "priority": 0} for n in range(8)]
     jobs[0] |= first_job
     nodes = [{"name": f"n{n}", "cpu_milli": 2000} for n in range(2)]
-    return {"jobs": jobs, "nodes": nodes, "signals": [{"time_s": 0, "carbon": 1}, {"time_s": 9000, "carbon": 2}]}
+    return {"jobs": jobs, "nodes": nodes, "signals": [{"time_s": 0, "carbon": 1}, {"time_s": 10**7, "carbon": 2}]}
 
 
 @pytest.mark.slow
@@ -240,21 +277,19 @@ def plain_tables(**first_job):
     [
         ("own.py:Impatient", {}, {}, "retry_after"),
         ("own.py:Nosy", {}, {}, "cycle.queue"),
-        ("own.py:Never", {}, {}, "never starts"),
         ("own.py:Refusing", {}, {}, "Reserve"),
-        ("own.py:Preparing", {}, {}, "Preparing has pre_filter"),
         (
             PREEMPTIVE,
             {"run_s": 99},
             {},
             "stops",
         ),
-        ({}, {"priority": 5}, {}, "priorities"),
-        ({}, {"cpu_milli": 2001}, {}, "fits on no node"),
-        ({}, {}, {"replay": {"decisions": "all"}}, "decisions"),
+        ({}, {"priority": 5}, {"preempt": True}, "may preempt"),
+        ({}, {"pods": 2, "gang_min": 2}, {}, "gang"),
+        ({}, {"pods": 501, "cpu_milli": 1}, {}, "more pods than its controller"),
         ({}, {}, {"replay": {"horizon": "15s"}}, "horizon"),
         ({}, {}, {"cluster": {"kubernetes": "1.30"}}, "queue"),
-        ({}, {}, {"job_overheads": {"start": "1s"}}, "job_overheads"),
+        ({}, {}, {"job_overheads": {"start": "1s"}}, "job_overheads.start"),
     ],
 )
 def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, keys, reason, tmp_path):
@@ -262,6 +297,43 @@ def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, key
     output = run(spec)
     assert output.path == "direct" and output.path_reason.startswith("not in the table loop")
     assert reason in output.path_reason
+    assert list(differences(spec, output)) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("decisions", ["none", "all"])
+@pytest.mark.parametrize(
+    ("policy", "first_job", "unstarted"),
+    [
+        ("own.py:Never", {}, 1),
+        ("own.py:Tardy", {}, 1),
+        ("own.py:Preparing", {}, 0),
+        ({}, {"priority": 5}, 0),
+        ({}, {"pods": 3}, 0),
+        ({}, {"cpu_milli": 2001}, 1),
+        ("sjf", {"cpu_milli": 2001, "pods": 2}, 2),
+        ({}, {"gpus": 1}, 1),
+    ],
+)
+def test_one_change_to_a_plain_table_keeps_it_in_the_loop(policy, first_job, unstarted, decisions, tmp_path):
+    spec = plan_run(tmp_path, plain_tables(**first_job), policy, replay={"decisions": decisions})
+    output = run(spec)
+    assert output.path_reason == LOOPED
+    assert output.tables["pods"]["node"].null_count == unstarted
+    assert list(differences(spec, output)) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("policy", "decisions"), [("own.py:TwoPerNode", "none"), ({}, "all")])
+def test_a_backlog_that_bulk_retries_serve_better_leaves_the_loop(policy, decisions, tmp_path, monkeypatch):
+    monkeypatch.setattr(failures, "_FREE_CYCLES", 0)
+    monkeypatch.setattr(failures, "_CYCLES_PER_POD", 0)
+    tables = plain_tables()
+    for job in tables["jobs"]:
+        job["cpu_milli"] = 500 if decisions == "none" else 2000
+    spec = plan_run(tmp_path, tables, policy, replay={"decisions": decisions})
+    output = run(spec)
+    assert "retried in bulk" in output.path_reason
     assert list(differences(spec, output)) == []
 
 

@@ -56,7 +56,7 @@ def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> 
     finally:
         sys.setprofile(None)
     assert not ahead
-    counts = [*pods.values(), calls["DirectChoice.row"], calls["StateTotals.refresh"]]
+    counts = [*pods.values(), calls["Framework.choose"], calls["StateTotals.refresh"]]
     assert min(counts) > 0.6 * len(output.tables["pods"]), (pods, calls)
 
 
@@ -67,7 +67,7 @@ def test_the_jobs_of_a_plain_table_take_the_route_that_the_page_describes() -> N
     called = set()
     sys.setprofile(lambda frame, event, argument: called.add(frame.f_code.co_qualname))
     try:
-        ksched.evaluate({"default": {}}, jobs, nodes=nodes, replay={"decisions": "none"}, jobs=1, progress=False)
+        ksched.evaluate({"default": {}}, jobs, nodes=nodes, jobs=1, progress=False)
     finally:
         sys.setprofile(None)
     assert route <= called

@@ -31,6 +31,10 @@ class Dispatcher:
     def cluster_changed(self, event: ClusterEvent) -> None:
         """Note an event that may help the waiting pods which the dispatcher keeps itself."""
 
+    def next_change(self) -> int | None:
+        """Return when one of those may next be placed without such an event (ns); None for never."""
+        return None
+
     def hold(self, queued: QueuedPod) -> bool:
         """Return whether the dispatcher keeps a popped pod, to :meth:`Scheduler.conclude` its cycle later."""
         return False

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.errors import PluginError
+from ksched.framework import Cycle, Framework
 from ksched.framework.queue.entries import Members, QueuedPod
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
 from ksched.tables import PodView
@@ -43,7 +44,8 @@ class RetryTracker:
         self.single_retries += queued.attempts > 1
         if queued.failed_in != self.version:
             queued.failed_in, queued.unchanged_since = self.version, queued.attempts
-        queued.transient = attempt.posted or cycle.retry_at is not None or _depends_on_time(attempt, plugins)
+        waits_for_time = cycle.retry_at is not None or depends_on_time(attempt.framework, cycle, plugins)
+        queued.transient = attempt.posted or waits_for_time
         timed_out = bool(cycle.waits) and now >= cycle.time_ns + int(min(cycle.waits.values()) * SECOND)
         queued.contended = contended or timed_out
 
@@ -134,10 +136,10 @@ class StallDetector:
         return PluginError(f"the run makes no progress at {self._kernel.now / SECOND:,.3f} s: {problem}", hint=hint)
 
 
-def _depends_on_time(attempt: Attempt, plugins: frozenset[str]) -> bool:
+def depends_on_time(framework: Framework, cycle: Cycle, plugins: frozenset[str]) -> bool:
     """Return whether one of ``plugins`` read the clock and declares no events that end its rejection."""
-    readers = attempt.cycle.clock_readers
+    readers = cycle.clock_readers
     if not readers:
         return False
-    registering = {plugin.name for plugin in attempt.framework.with_hook("events_to_register")}
+    registering = {plugin.name for plugin in framework.with_hook("events_to_register")}
     return not plugins.intersection(readers) <= registering

@@ -193,6 +193,7 @@ class Scheduler:
         """
         times = [*map(self._next_attempt_time, self.queue.pending()), *(peer.next_change() for peer in self.peers)]
         times.append(None if self.jobs is None else self.jobs.next_change())
+        times.append(self.state.dispatcher.next_change())
         return min((time for time in times if time is not None), default=None)
 
     def _next_attempt_time(self, queued: QueuedPod) -> int | None:

@@ -120,7 +120,8 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         return None
 
     def leaves_table_loop(self) -> str | None:
-        return f"{self.key} is set" if self.options is not None else None
+        """Allow the overheads of stopped jobs: the loop ends when a job policy stops one."""
+        return f"{self.key}.start is set" if self.options is not None and self.options.start else None
 
     def attach(self, cluster: Cluster) -> None:
         if not self.setup.is_timed:

@@ -31,6 +31,9 @@ class PreemptionFeature(Feature[Rule | None]):
     def needs_full_model(self) -> str | None:
         return None
 
+    def leaves_table_loop(self) -> str | None:
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         if self.setup.replay is None:
             where = self.setup.where((self.key,))

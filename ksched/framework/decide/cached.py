@@ -6,7 +6,7 @@ alone; other plugins always run on all nodes.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from enum import Enum
 from typing import Any
 
@@ -15,13 +15,15 @@ import numpy as np
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.columns import relevant_labels
 from ksched.framework.decide.evaluation import (
+    CachedResults,
+    Choice,
     Filtered,
-    Found,
+    PluginScores,
     PreFilterOutcome,
     Scored,
     merge,
 )
-from ksched.framework.decide.plain import PlainEvaluation, always_filters, scores_of, wants_score
+from ksched.framework.decide.plain import PlainEvaluation, always_filters, best, scores_of, wants_score
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.totals import StateTotals
@@ -30,7 +32,10 @@ from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import NODE, NodeView, PodView
-from ksched.tables.arrays import BoolArray, Int32Array, IntArray
+from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
+
+_ONLY_NODE = np.zeros(1, dtype=np.int64)
+"""The total and the position of a node that need not be scored."""
 
 
 class Algorithm(Enum):
@@ -43,14 +48,18 @@ class Algorithm(Enum):
 
 
 class CachedEvaluation(PlainEvaluation):
-    """An evaluation that brings the entry of the pod's signature up to date.
+    """An evaluation that brings the entry of the pod's signature or template up to date.
 
-    A search that is restricted to a few rows bypasses the cache.
+    With a template's entry, ``room`` marks the nodes that have the pod's resources. A search that is restricted to a
+    few rows bypasses the cache.
     """
 
-    __slots__ = ("_cache", "_entry", "_labels_read", "_uncached")
+    __slots__ = ("_answers", "_cache", "_entry", "_labels_read", "_room", "uncached")
 
-    def __init__(self, cache: SignatureCache, pod: PodView, cycle: Cycle) -> None:
+    def __init__(self, cache: SignatureCache, pod: PodView, cycle: Cycle, room: BoolArray | None = None) -> None:
+        self._room = room
+        self._answers: dict[int, Int32Array | None] = {}
+        """The verdicts of the filters that :meth:`best_nodes` has called, by order. None is called twice."""
         self.plugins = cache.plugins
         self.pod = pod
         self.cycle = cycle
@@ -60,15 +69,25 @@ class CachedEvaluation(PlainEvaluation):
         contents = cycle.objects.kinds_seen, entry.table.counts.any_terms
         if entry.uncached is None or entry.uncached.contents != contents:
             entry.uncached = UncachedCalls(self.plugins, pod, entry.pre_filter_answers, contents)
-        self._uncached = entry.uncached
+        self.uncached = entry.uncached
 
     def _find_entry(self) -> None:
         self._entry: SignatureEntry = self._cache.entry(self.pod)
-        self.kept = self._entry
-        self._node_local = self._entry.node_local
         self._labels_read = self._cache.labels_read.version
+        self._kept = None
+        self._node_local = self._entry.node_local.copy()
+
+    @property
+    def kept(self) -> CachedResults:
+        if not self._cache.by_template:
+            return self._entry
+        if self._kept is None:  # what preemption and nominated pods add depends on the amounts, so it is not shared
+            self._kept = CachedResults(self._entry.columns, self._entry.parts)
+        return self._kept
 
     def cache_key(self) -> Hashable | None:
+        if self._cache.by_template:
+            return None
         read = self._cache.labels_read
         return (
             self.pod.info,
@@ -83,17 +102,23 @@ class CachedEvaluation(PlainEvaluation):
 
     # -- pre filter -----------------------------------------------------------------------------------------
 
-    def pre_filter(self) -> PreFilterOutcome:
+    def pre_filter(self, *, checks_gang: bool = True) -> PreFilterOutcome:
         """Run the uncached PreFilters and merge all results.
 
         The merged result is cached as long as plugins only skip.
         """
-        calls = self._uncached
+        calls = self.uncached
+        if not calls.pre_filters:
+            self.outcome = calls.outcome
+            return self.outcome
         results: dict[str, Any] = {}
         skipping: tuple[str, ...] = ()
         if calls.outcome.status is None:
             for plugin in calls.pre_filters:
-                result = results[plugin.name] = plugin.call("pre_filter", *self.args(plugin))
+                result = None
+                if checks_gang or not plugin.only_gangs:
+                    result = plugin.call("pre_filter", *self.args(plugin))
+                results[plugin.name] = result
                 if isinstance(result, Status) and result.code is Code.SKIP:
                     skipping += (plugin.name,)
                 elif result is not None:
@@ -129,7 +154,7 @@ class CachedEvaluation(PlainEvaluation):
         entry = self._entry
         entry.filter()
         first = entry.first
-        uncached = self._uncached.filters(self.outcome.skipped)
+        uncached = self.uncached.filters(self.outcome.skipped)
         if uncached:
             first = self._join(first, uncached)
         if first is not entry.first:
@@ -139,13 +164,12 @@ class CachedEvaluation(PlainEvaluation):
     def _join(self, first: Int32Array, filters: list[tuple[int, PluginRecord]]) -> Int32Array:
         """Merge the verdicts of ``filters`` into ``first``; the earliest rejection in profile order wins."""
         latest = None  # position of the last filter that contributed to ``first``
-        nodes, verdicts = NodeView(self.plugins.table), self.plugins.verdicts
+        verdicts = self.plugins.verdicts
         for order, plugin in filters:
-            is_reached = PASSES in first or verdicts.orders()[first].max(initial=-1) > order
+            is_reached = not first.item(first.argmin()) or verdicts.orders()[first].max(initial=-1) > order
             if not (is_reached or always_filters(plugin)):
                 continue
-            result = plugin.call("filter", *self.args(plugin), nodes)
-            codes = verdicts.encode(plugin, order, result, len(nodes))
+            codes = self._answers.pop(order) if order in self._answers else self._verdicts_of(order, plugin)
             if codes is None:
                 continue
             if latest is None:
@@ -160,6 +184,11 @@ class CachedEvaluation(PlainEvaluation):
             latest = max(latest, order)
         return first
 
+    def _verdicts_of(self, order: int, plugin: PluginRecord) -> Int32Array | None:
+        table = self.plugins.table
+        result = plugin.call("filter", *self.args(plugin), NodeView(table))
+        return self.plugins.verdicts.encode(plugin, order, result, table.n)
+
     # -- score ----------------------------------------------------------------------------------------------
 
     def score(self, filtered: Filtered) -> Scored:
@@ -172,7 +201,13 @@ class CachedEvaluation(PlainEvaluation):
         if self._cache.labels_read.version != self._labels_read:
             self._reset_cache()
             return self.score(filtered)
-        return found
+        return self._in_recorded_order(found)
+
+    def _in_recorded_order(self, scored: Scored) -> Scored:
+        """List the plugins as under a signature, whichever entry had their results."""
+        if self._cache.by_template and len(scored.parts) > 1:
+            scored.parts = sorted(scored.parts, key=lambda part: self._cache.score_ranks[part.name])
+        return scored
 
     def _score(self, feasible: BoolArray) -> Scored:
         if not self._entry.count:
@@ -181,46 +216,103 @@ class CachedEvaluation(PlainEvaluation):
         scored = entry.score(feasible)
         # A signature that is seen once between two changes of the nodes would not repay the effort.
         version = entry.table.logs[NODE].position
-        needs_totals = entry.totals is None and entry.nodes_version == version
+        needs_totals = entry.totals is None and entry.nodes_version == version and not self._cache.by_template
         entry.nodes_version = version
         if needs_totals and feasible is entry.feasible and StateTotals.suit(entry):
             entry.totals = StateTotals(entry, scored, self.plugins.verdicts)
-        return self._with_uncached(scored) if self._uncached.scores else scored
+        return self._with_uncached(scored.rows, scored.totals, scored.parts) if self.uncached.scores else scored
 
-    def _with_uncached(self, scored: Scored) -> Scored:
-        """Add the scores of the plugins that are not node-local."""
-        rows = scored.rows
-        scored.parts = parts = [*scored.parts]
-        nodes = None
-        for plugin, weight, zeros in self._uncached.scores:
+    def _with_uncached(self, rows: IntArray, totals: Int64Array | None, cached: Sequence[PluginScores]) -> Scored:
+        """Add the scores of the other plugins to the cached ``totals`` of the feasible ``rows``, if there are any."""
+        table = self.plugins.table
+        nodes = NodeView(table, None if len(rows) == table.n else rows)  # a view of all nodes copies nothing
+        parts = [*cached]
+        for plugin, weight, zeros in self.uncached.scores:
             if zeros is not None:
                 parts.append(zeros)
                 continue
-            if nodes is None:  # a view of all nodes copies nothing
-                nodes = NodeView(self.plugins.table, None if len(rows) == self.plugins.table.n else rows)
             args = self.args(plugin)
             if wants_score(plugin, args, nodes):
                 part = scores_of(plugin, weight, args, nodes, rows)
-                scored.totals = scored.totals + (part.scores if weight == 1 else weight * part.scores)
                 parts.append(part)
-        return scored
+                weighted = part.scores if weight == 1 else weight * part.scores
+                totals = weighted if totals is None else totals + weighted
+        if totals is None:
+            totals = np.full(len(rows), self._entry.base)
+        return Scored(rows, totals, parts)
 
     # -- both at once ---------------------------------------------------------------------------------------
 
-    def search(self, *, needs_scores: bool) -> Found | None:
-        """Refresh the signature's array of totals, if it has one and no uncached filter takes part."""
-        state, calls = self._entry.totals, self._uncached
-        if state is None or calls.filters(self.outcome.skipped):
+    def best_nodes(self, *, explains: bool) -> Choice | None:
+        """Take the cached results of the template or signature, and call only the plugins that remain."""
+        filters = self.uncached.filters(self.outcome.skipped)
+        if self._room is None:
+            return None if filters else self._best_by_totals(explains)
+        if not filters or filters[0] != self.uncached.fit:
             return None
-        best, totals = self._cache.best_rows(self._entry, needs_scores=needs_scores), state.totals
-        if best is None:
+
+        entry = self._entry
+        verdicts = self.plugins.verdicts
+        is_indifferent = entry.is_indifferent()
+        if not is_indifferent:
+            entry.filter()
+        if entry.count < len(self._room) and entry.latest_filter(verdicts) > filters[0][0]:
+            return None  # which filters a node reaches then depends on their order
+
+        rows, rejecting = self._filter_with_room(filters, self._room)
+        if verdicts.has_errors:
+            return None
+        if not len(rows):
+            return Choice(self, rejecting=rejecting)
+        if len(rows) == 1 and self.uncached.scores_are_pure and not explains:
+            return Choice(self, Scored(rows, _ONLY_NODE, ()), _ONLY_NODE)
+
+        if entry.parts and (explains or not is_indifferent):
+            feasible = np.zeros(len(self._room), dtype=np.bool_)
+            feasible[rows] = True
+            cached = entry.score(feasible)
+            scored = self._with_uncached(rows, cached.totals, cached.parts)
+        else:
+            scored = self._with_uncached(rows, None, ())
+        if not explains:
+            return Choice(self, scored, best(scored.totals))
+        return Choice(self, self._in_recorded_order(scored), best(scored.totals), self._filter())
+
+    def _filter_with_room(
+        self, filters: list[tuple[int, PluginRecord]], room: BoolArray
+    ) -> tuple[IntArray, tuple[str, ...]]:
+        """Return the feasible rows and the rejecting ones of ``filters``. ``room`` stands for the first of these."""
+        rows = (self._entry.feasible & room).nonzero()[0]
+        rejecting: tuple[str, ...] = ()
+        if len(rows) < self._entry.count:
+            rejecting += (filters[0][1].name,)
+        for order, plugin in filters[1:]:
+            if not len(rows):
+                break
+            codes = self._answers[order] = self._verdicts_of(order, plugin)
+            left = rows if codes is None else rows[codes.take(rows) == PASSES]
+            if len(left) < len(rows):
+                rejecting += (plugin.name,)
+            rows = left
+        return rows, rejecting
+
+    def _best_by_totals(self, explains: bool) -> Choice | None:
+        """Refresh the signature's array of totals, if it has one."""
+        state = self._entry.totals
+        tied = self._cache.best_rows(self._entry, needs_scores=explains)
+        if state is None or tied is None:
             if self._cache.labels_read.version != self._labels_read:
                 self._reset_cache()
             return None
-        if not len(best):
-            return Found(state.first, None)
-        if calls.calls_scores:
-            rows = (totals >= 0).nonzero()[0]
-            return Found(state.first, self._with_uncached(Scored(rows, totals[rows], state.parts)))
-        scored = Scored(state.rows, totals, state.parts)
-        return Found(state.first, self._with_uncached(scored) if needs_scores and calls.scores else scored, best)
+        if not len(tied):
+            return Choice(self, filtered=Filtered.of(None, state.first))
+
+        if self.uncached.calls_scores:
+            rows = (state.totals >= 0).nonzero()[0]
+            scored = self._with_uncached(rows, state.totals[rows], state.parts)
+            tied = best(scored.totals)
+        elif explains:
+            scored = self._with_uncached(state.rows, state.totals, state.parts)
+        else:
+            scored = Scored(state.rows, state.totals, state.parts)
+        return Choice(self, scored, tied, Filtered.of(None, state.first) if explains else None)

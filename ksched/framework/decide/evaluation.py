@@ -23,6 +23,7 @@ from ksched.tables.changes import Rows
 
 if TYPE_CHECKING:
     from ksched.framework.decide.columns import FilterColumn
+    from ksched.framework.decide.plain import Evaluation
     from ksched.framework.decide.score_part import ScorePart
 
 Answer = Status | PreFilterResult | None
@@ -103,6 +104,12 @@ class DecidingPlugins:
         filters = [plugin for _, plugin in self.filters]
         scores = [plugin for plugin, _ in self.scores]
         return list(dict.fromkeys([*self.pre_filters, *filters, *scores]))
+
+    @property
+    def resource_filter(self) -> PluginRecord | None:
+        """The first filter that only compares a pod's requests with what is free."""
+        fits = (plugin for _, plugin in self.filters if plugin.filters_only_by_resources)
+        return next((plugin for plugin in fits if plugin.node_local and not plugin.ignores_amounts), None)
 
 
 @dataclass(slots=True)
@@ -203,16 +210,25 @@ class Scored:
     parts: Sequence[PluginScores]
 
 
-class Found(NamedTuple):
-    """The ``first`` verdict of every node, and the scores unless none is feasible.
+@dataclass(slots=True)
+class Choice:
+    """The result of :meth:`ksched.framework.Framework.choose`, which is valid until the table changes."""
 
-    ``scored`` may include nodes that are not feasible, with negative totals. ``best`` are the positions of its highest
-    totals, if they are known.
-    """
-
-    first: Int32Array
-    scored: Scored | None
+    evaluation: Evaluation
+    scored: Scored | None = None
+    """None if no node is feasible. It may include other nodes, with negative totals."""
     best: Rows | None = None
+    """The positions in ``scored`` of the highest total."""
+    filtered: Filtered | None = None
+    """None if nothing has needed the verdict of each node."""
+    nominated: Filtered | None = None
+    """The result for the pod's nominated node, which is evaluated first."""
+    status: Status | None = None
+    """A rejection by PreFilter or an error, which holds for all nodes."""
+    row: int | None = None
+    """The chosen node."""
+    rejecting: tuple[str, ...] | None = None
+    """Where a template's entry has left no node: the filters after its own that rejected any, if that is known."""
 
 
 class CachedResults:

@@ -14,7 +14,7 @@ cache, which is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable
 from typing import TypeAlias
 
 import numpy as np
@@ -24,9 +24,9 @@ from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.evaluation import (
     CachedResults,
     CallArgs,
+    Choice,
     DecidingPlugins,
     Filtered,
-    Found,
     PreFilterOutcome,
     Scored,
     ScoresOfRows,
@@ -34,7 +34,6 @@ from ksched.framework.decide.evaluation import (
 )
 from ksched.framework.decide.invoke import check_bounds, raw_scores
 from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.normalizers import BestOnlyNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView
@@ -47,25 +46,35 @@ NO_OPINION = 1
 class PlainEvaluation:
     """PreFilter, Filter and Score of one profile for one pod, called in this order.
 
-    ``outcome`` is the result of :meth:`pre_filter`. ``kept`` has the cached results, and is initially empty here.
+    ``outcome`` is the result of :meth:`pre_filter`.
     """
 
-    __slots__ = ("_node_local", "cycle", "kept", "outcome", "plugins", "pod")
+    __slots__ = ("_kept", "_node_local", "cycle", "outcome", "plugins", "pod")
 
     def __init__(self, plugins: DecidingPlugins, pod: PodView, cycle: Cycle) -> None:
         self.plugins = plugins
         self.pod = pod
         self.cycle = cycle
         self.outcome = PreFilterOutcome(frozenset())
-        self.kept = CachedResults()
-        self._node_local: Mapping[str, CallArgs] = {name: node_local_args(name, pod) for name in plugins.node_local}
+        self._kept: CachedResults | None = None
+        self._node_local: dict[str, CallArgs] = {}
+
+    @property
+    def kept(self) -> CachedResults:
+        """The cached results, which are initially empty here."""
+        if self._kept is None:
+            self._kept = CachedResults()
+        return self._kept
 
     def cache_key(self) -> Hashable | None:
         """Return all that node-local plugins have read of the pod; None if their results are not cached."""
         return None
 
-    def pre_filter(self) -> PreFilterOutcome:
-        """Run PreFilter. A plugin may reject the pod, name the nodes to search, or skip its own Filter."""
+    def pre_filter(self, *, checks_gang: bool = True) -> PreFilterOutcome:
+        """Run PreFilter. A plugin may reject the pod, name the nodes to search, or skip its own Filter.
+
+        Without ``checks_gang``, the plugins that declare ``only_gangs`` may be left out.
+        """
         results = ((p, p.call("pre_filter", *self.args(p))) for p in self.plugins.pre_filters)
         self.outcome = merge(results)
         return self.outcome
@@ -81,7 +90,7 @@ class PlainEvaluation:
         for order, plugin in self.plugins.filters:
             if plugin.name in self.outcome.skipped:
                 continue
-            if plugin.name not in self._node_local and PASSES not in first and not always_filters(plugin):
+            if not plugin.node_local and PASSES not in first and not always_filters(plugin):
                 continue
             result = plugin.call("filter", *self.args(plugin), nodes)
             verdicts = self.plugins.verdicts.encode(plugin, order, result, len(nodes))
@@ -104,29 +113,25 @@ class PlainEvaluation:
             parts.append(part)
         return Scored(rows, totals, parts)
 
-    def search(self, *, needs_scores: bool) -> Found | None:
+    def best_nodes(self, *, explains: bool) -> Choice | None:
         """Filter and score all nodes in one step, or return None if :meth:`filter` and :meth:`score` have to do it.
 
-        Without ``needs_scores``, node-local plugins are not asked to score the only feasible node.
+        Unless it ``explains``, the result may lack the verdicts and all scores that cannot change it.
         """
         return None
 
     def args(self, plugin: PluginRecord) -> CallArgs:
         """Return the cycle and the pod; a node-local plugin is shown only what its results may depend on."""
-        node_local = self._node_local.get(plugin.name)
-        if node_local is not None:
-            return node_local
-        self.cycle.plugin = plugin.name
-        return self.cycle, self.pod
+        if not plugin.node_local:
+            self.cycle.plugin = plugin.name
+            return self.cycle, self.pod
+        if plugin.name not in self._node_local:
+            self._node_local[plugin.name] = NodeLocalCycle(plugin.name), NodeLocalPod(self.pod, plugin.name)
+        return self._node_local[plugin.name]
 
 
 Evaluation: TypeAlias = PlainEvaluation
 """An evaluation by either algorithm: the cached one is a subclass."""
-
-
-def node_local_args(plugin: str, pod: PodView) -> CallArgs:
-    """Return the cycle and the pod for a call of a node-local plugin whose results are not cached."""
-    return NodeLocalCycle(plugin), NodeLocalPod(pod, plugin)
 
 
 def always_filters(plugin: PluginRecord) -> bool:
@@ -174,8 +179,8 @@ def _points(plugin: PluginRecord, nodes: NodeView, raw: AnyArray, scores: AnyArr
     normalizer = plugin.normalizer
     if normalizer is not None:
         scores = normalizer.apply(raw, normalizer.inputs(raw))
-    if type(normalizer) is BestOnlyNormalizer and scores.dtype.kind == "i":  # 0 or 100; NaN would have left floats
-        return scores
+        if scores.dtype.kind == "i" and type(normalizer).__dict__.get("integers_are_bounded"):
+            return scores
     check_bounds(plugin, scores, raw, nodes)
     return scores.astype(np.int64, copy=False)
 

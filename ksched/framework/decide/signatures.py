@@ -16,11 +16,10 @@ from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.plain import wants_score
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
-from ksched.framework.decide.totals import NoLongerValid, StateTotals
+from ksched.framework.decide.totals import NoLongerValid
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, Memo, NodeTable, NodeView, PodView, SpecInfo
-from ksched.tables.arrays import IntArray
 from ksched.tables.changes import Rows
 
 C = TypeVar("C", bound=CachedColumn)
@@ -38,8 +37,10 @@ class SignatureCache:
     """An LRU cache of entries by signature. ``by_template`` leaves the amounts out of it."""
 
     def __init__(self, plugins: DecidingPlugins, *, by_template: bool = False) -> None:
-        self._by_template = by_template
-        self._shares_templates = not any(plugin.may_skip_by_amounts for plugin in plugins.all)
+        self.by_template = by_template
+        self.shares_templates = not any(plugin.may_skip_by_amounts for plugin in plugins.all)
+        """Whether all pods of a template need the same plugins."""
+        self.score_ranks = {plugin.name: rank for rank, (plugin, _) in enumerate(plugins.scores)}
         self._uses: Memo[SpecInfo, int] = Memo()
         self.plugins = plugins
         self.labels_read = LabelsRead()
@@ -51,9 +52,7 @@ class SignatureCache:
 
     def is_rare(self, pod: PodView) -> bool:
         """Return whether a pod is better evaluated through its template (:mod:`.templates`)."""
-        if pod.info.template is None or not self._shares_templates:
-            return False
-        return self._uses.get(pod.info, 0) < _USES_BEFORE_ENTRY
+        return pod.info.template is not None and self._uses.get(pod.info, 0) < _USES_BEFORE_ENTRY
 
     def count_use(self, pod: PodView) -> None:
         """Count an evaluation that an entry of the pod's signature could have served."""
@@ -64,7 +63,8 @@ class SignatureCache:
         while True:
             version = self.labels_read.version
             labels = relevant_labels(pod, self.labels_read) if version else ()
-            key = (pod.info.template if self._by_template else pod.info, pod.namespace, labels)
+            info = (pod.info.template or pod.info) if self.by_template else pod.info
+            key = (info, pod.namespace, labels)
             entry = self.entries.get(key)
             if entry is None:
                 entry = self._new_entry(pod, key)
@@ -91,17 +91,6 @@ class SignatureCache:
         except BaseException:
             self.forget()  # a plugin failed: columns may be half refreshed
             raise
-        if self.labels_read.version != labels_read:
-            self.forget()
-            return None
-        return None if self.plugins.verdicts.has_errors else rows
-
-    def feasible_rows(self, state: StateTotals) -> IntArray | None:
-        """Return the rows that pass the filters behind an entry's ``totals``; None if these cannot be used."""
-        if not state.nodes_are_unchanged:
-            return None
-        labels_read = self.labels_read.version
-        rows = state.feasibility.rows()
         if self.labels_read.version != labels_read:
             self.forget()
             return None

@@ -1,22 +1,25 @@
-"""Evaluate a pod whose amounts are rare, so that a cache entry of its own would not be used again.
+"""Evaluate a pod through its template, where a cache entry for its own amounts would not pay.
 
-The plugins that ignore amounts have one entry for the pod's template. The others compare arrays over all nodes.
+The plugins that ignore amounts have one entry for the template. Resource fit is one comparison over all nodes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import Any
 
 import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.cached import CachedEvaluation
-from ksched.framework.decide.evaluation import CachedResults, Filtered, Found, Scored
-from ksched.framework.decide.plain import node_local_args
+from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.tables import NodeTable, PodView
-from ksched.tables.arrays import BoolArray
+from ksched.tables import USAGE, Memo, NodeView, PodView, SpecInfo
+from ksched.tables.arrays import BoolArray, Int64Array
+
+WithRoom = Callable[[Any], BoolArray]
+"""Marks the nodes that have the resources for a pod."""
 
 
 class Templates:
@@ -25,69 +28,60 @@ class Templates:
     def __init__(self, signatures: SignatureCache) -> None:
         self._signatures = signatures
         plugins = signatures.plugins
+        self._table = plugins.table
+        self._known_needs: Memo[SpecInfo, tuple[tuple[str, ...], Int64Array]] = Memo()
         shared = frozenset(plugin.name for plugin in plugins.all if plugin.node_local and plugin.ignores_amounts)
         self.cache = SignatureCache(replace(plugins, node_local=shared), by_template=True)
-        self.reading_amounts = [
-            plugin.name for plugin in plugins.all if plugin.node_local and plugin.name not in shared
-        ]
-        """The node-local plugins that are called for every pod."""
-        self.score_ranks = {plugin.name: rank for rank, (plugin, _) in enumerate(plugins.scores)}
+        self._fit = plugins.resource_filter
+        others = {plugin for _, plugin in plugins.filters if plugin is not self._fit}
+        others.update(plugins.pre_filters, [plugin for plugin, _ in plugins.scores])
+        self._only_fit_reads_amounts = all(plugin.name in shared for plugin in others if plugin.node_local)
 
-    def evaluation(self, pod: PodView, cycle: Cycle) -> CachedEvaluation:
-        """Start an evaluation through the pod's template, or through its signature if that is likely to recur."""
+    def evaluation(self, pod: PodView, cycle: Cycle, explains: bool, with_room: WithRoom | None) -> CachedEvaluation:
+        """Start an evaluation through the pod's template, or through its signature if that saves more."""
         signatures = self._signatures
-        # A pod that has to wait is tried again, and bulk retries need its signature.
-        if not signatures.is_rare(pod) or not self._may_fit(pod):
+        served = self._table.served
+        if not signatures.shares_templates or (served is not None and served.classes):  # amounts alone do not tell
             return CachedEvaluation(signatures, pod, cycle)
-        signatures.count_use(pod)
-        return TemplateEvaluation(self, pod, cycle)
+        if explains or not self._only_fit_reads_amounts:
+            if not signatures.is_rare(pod):
+                return CachedEvaluation(signatures, pod, cycle)
+            signatures.count_use(pod)
 
-    def _may_fit(self, pod: PodView) -> bool:
-        table = self.cache.plugins.table
-        fits = with_free_amounts(table, np.ones(table.n, dtype=np.bool_), pod.requests)
-        return bool(fits.item(fits.argmax()))
+        if with_room is not None:
+            return CachedEvaluation(self.cache, pod, cycle, with_room(pod))
+        resources, amounts = self._needs(pod)
+        room = np.logical_and.reduce(NodeView(self._table).free_of(resources) >= amounts)
+        if not room.item(room.argmax()):  # it has to wait, and bulk retries need its signature
+            return CachedEvaluation(signatures, pod, cycle)
+        return CachedEvaluation(self.cache, pod, cycle, room)
 
+    def capacity(self, pods: Sequence[PodView], cycle: Cycle) -> Int64Array | None:
+        """Return how many pods of one spec each node is certain to take; None unless their requests decide that."""
+        if not self._signatures.shares_templates:
+            return None
+        calls = CachedEvaluation(self.cache, pods[0], cycle).uncached
+        if calls.outcome != PreFilterOutcome(calls.outcome.skipped) or not calls.scores_are_pure:
+            return None
+        others = [plugin for plugin in calls.pre_filters if not plugin.only_gangs]
+        if not all(plugin.skips_unconcerned_pods and not any(map(plugin.instance.concerns, pods)) for plugin in others):
+            return None
+        if calls.filters(calls.outcome.skipped | {plugin.name for plugin in others}) != [calls.fit]:
+            return None
+        entry = self.cache.entry(pods[0])
+        entry.filter()
+        if self.cache.plugins.verdicts.has_errors or any(column.groups & USAGE for column in entry.columns):
+            return None
+        resources, amounts = self._needs(pods[0])
+        counts = np.minimum.reduce(NodeView(self._table).free_of(resources) // amounts)
+        return np.where(entry.feasible, np.maximum(counts, 0), 0)
 
-def with_free_amounts(table: NodeTable, nodes: BoolArray, amounts: Mapping[str, int]) -> BoolArray:
-    """Return those of the marked ``nodes`` that have these amounts free."""
-    for resource, amount in amounts.items():
-        if not amount:  # it fits even on an overcommitted node
-            continue
-        if resource not in table.resources:
-            return np.zeros_like(nodes)
-        part = table.resource_row(resource), slice(table.n)
-        nodes = nodes & (table.allocatable[part] - table.requested[part] >= amount)
-    return nodes
-
-
-class TemplateEvaluation(CachedEvaluation):
-    """An evaluation in which only the plugins that ignore amounts have cached results."""
-
-    __slots__ = ("_templates",)
-
-    def __init__(self, templates: Templates, pod: PodView, cycle: Cycle) -> None:
-        self._templates = templates
-        super().__init__(templates.cache, pod, cycle)
-
-    def _find_entry(self) -> None:
-        super()._find_entry()
-        # What preemption and nominated pods add to the results depends on the amounts, so it is not shared.
-        self.kept = CachedResults(self._entry.columns, self._entry.parts)
-        arguments = dict(self._node_local)
-        for name in self._templates.reading_amounts:
-            arguments[name] = node_local_args(name, self.pod)
-        self._node_local = arguments
-
-    def cache_key(self) -> Hashable | None:
-        return None
-
-    def score(self, filtered: Filtered) -> Scored:
-        """Score the feasible nodes, and list the plugins in the order in which a decision records them."""
-        scored = super().score(filtered)
-        if len(scored.parts) > 1:
-            ranks = self._templates.score_ranks
-            scored.parts = sorted(scored.parts, key=lambda part: ranks[part.name])
-        return scored
-
-    def search(self, *, needs_scores: bool) -> Found | None:
-        return None
+    def _needs(self, pod: PodView) -> tuple[tuple[str, ...], Int64Array]:
+        """Return the resources that a node must have free for a pod, and their amounts as a column."""
+        needs = self._known_needs.get(pod.info)
+        if needs is None:
+            required = {} if self._fit is None else self._fit.call("required_resources", pod)
+            resources = tuple(name for name, amount in required.items() if amount)  # zero fits on any node
+            amounts = np.array([required[name] for name in resources], dtype=np.int64)
+            needs = self._known_needs[pod.info] = resources, amounts[:, np.newaxis]
+        return needs

@@ -8,14 +8,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Hashable, Iterable, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ksched.framework.decide.columns import state_function
 from ksched.framework.decide.evaluation import PluginScores, Scored
-from ksched.framework.decide.feasibility import Feasibility
 from ksched.framework.decide.invoke import check_bounds
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.verdicts import PASSES, Verdicts
@@ -107,24 +105,14 @@ class StateTotals:
 
     # -- filtering ------------------------------------------------------------------------------------------
 
-    @cached_property
-    def feasibility(self) -> Feasibility:
-        """The test of all nodes, which needs no :meth:`refresh`."""
-        return Feasibility(self.table, self._filters, self._static == PASSES)
-
-    @property
-    def nodes_are_unchanged(self) -> bool:
-        """Whether the static results still hold."""
-        node, images = self._logs
-        return node.position + images.position == self._version
-
     def refresh(self) -> None:
         """Filter the nodes that changed, and give those that pass a known total or UNSCORED.
 
         Raises:
             NoLongerValid: The totals must be discarded.
         """
-        if not self.nodes_are_unchanged:
+        node, images = self._logs
+        if node.position + images.position != self._version:  # the static results no longer hold
             raise NoLongerValid
         usage = self._usage
         if usage.position == self._position:

@@ -34,13 +34,11 @@ class UncachedCalls:
         "answers",
         "calls_scores",
         "contents",
-        "filters_are_cached",
+        "fit",
         "outcome",
         "pre_filters",
-        "resource_filters",
         "scores",
         "scores_are_pure",
-        "selective",
     )
 
     def __init__(
@@ -71,22 +69,14 @@ class UncachedCalls:
                 self.scores.append((plugin, weight, None))
             elif "pre_score" not in plugin.hooks:
                 self.scores.append((plugin, weight, ZeroScores(plugin.name, weight)))
-        self.calls_scores = any(zeros is None for _, _, zeros in self.scores)
-        self.scores_are_pure = all(zeros is not None or plugin.score_is_pure for plugin, _, zeros in self.scores)
+        called = [plugin for plugin, _, zeros in self.scores if zeros is None]
+        self.calls_scores = bool(called)
+        self.scores_are_pure = all(plugin.score_is_pure or plugin.node_local for plugin in called)
         """Whether the Score plugins that are called keep no state, and read nothing about other pending pods."""
         self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {}
         self._filters: dict[frozenset[str], list[tuple[int, PluginRecord]]] = {}
-        self.selective = [plugin for plugin in self.pre_filters if plugin.skips_unconcerned_pods]
-        """Plugins that can tell without a cycle whether they would skip a pod."""
-        others = [plugin for _, plugin in self.filters(self.outcome.skipped | {one.name for one in self.selective})]
-        self.resource_filters = [plugin for plugin in others if plugin.node_local and plugin.filters_only_by_resources]
-        """The filters of a template's entry that only compare a pod's amounts with what is free."""
-        self.filters_are_cached = (
-            self.outcome == PreFilterOutcome(self.outcome.skipped)
-            and all(plugin.only_gangs or plugin in self.selective for plugin in self.pre_filters)
-            and others == self.resource_filters
-        )
-        """Whether cached results and those tell where a pod fits, unless a gang or ``selective`` plugin has a say."""
+        self.fit = next((one for one in self.filters(self.outcome.skipped) if one[1] is plugins.resource_filter), None)
+        """The order and the plugin of the resource filter, if it is one of the calls."""
 
     def outcome_without(self, skipping: tuple[str, ...]) -> PreFilterOutcome:
         """Return the outcome where the filters of these plugins are skipped too."""

@@ -48,11 +48,7 @@ class NodeLocalCheck:
         """Whether the next decision is to be checked, so that it must not take a shortcut."""
         return self._decisions + 1 >= self._next
 
-    def count_unchecked(self) -> None:
-        """Count a decision that was not due."""
-        self._decisions += 1
-
-    def after_decision(self, evaluation: Evaluation, filtered: Filtered) -> None:
+    def after_decision(self, evaluation: Evaluation, filtered: Filtered | None) -> None:
         """Count a decision, and check the cached results behind it if that is due.
 
         Raises:
@@ -63,7 +59,7 @@ class NodeLocalCheck:
             return
         gap = 1 if self._decisions < _FIRST_DECISIONS else min(self._decisions // 8, _LONGEST_GAP)
         self._next = self._decisions + gap
-        if filtered.rows is not None or evaluation.cache_key() is None:  # the cache took no part
+        if filtered is None or filtered.rows is not None or evaluation.cache_key() is None:  # the cache took no part
             return
         scored = filtered.feasible_rows() if filtered.count else None
         with evaluation.cycle.objects.plugin_values.paused():

@@ -48,6 +48,11 @@ def hand_over(reason: str, kind: type[NeedsFullModel] = NeedsFullModel) -> NoRet
     raise kind(reason)
 
 
+def leave_table_loop(reason: str) -> NoReturn:
+    """Start the run again outside the table loop."""
+    hand_over(reason, LeavesTableLoop)
+
+
 def field_title(model: type[KubeModel], name: str) -> str:
     """Name an omitted field for a message."""
     prefix, _ = _OMITTED[model]

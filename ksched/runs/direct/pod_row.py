@@ -89,12 +89,14 @@ class OnFirstUse:
 
 def _labels_of(row: PodRow) -> Mapping[str, str]:
     job = row.submission.job
-    assert job is not None
+    if job is None:
+        return row.submission.labels
     return _with_index(job.labels, row) if row.submission.indexed else job.labels
 
 
 def _annotations_of(row: PodRow) -> Mapping[str, str]:
-    return _with_index(row.submission.annotations, row)
+    annotations = row.submission.annotations
+    return _with_index(annotations, row) if row.submission.indexed else annotations
 
 
 def _with_index(shared: dict[str, str], row: PodRow) -> dict[str, str]:

@@ -109,8 +109,8 @@ class CountedPods:
         """Return :meth:`WorkProgress.head_start` of a pod; None if it is not one of these."""
         return None
 
-    def waiting_specs(self) -> list[SpecInfo]:
-        """List the specs of the pods that have no node, and that :meth:`store_all` leaves counted."""
+    def waiting_pods(self) -> list[PodView]:
+        """List the pods that have no node, and that :meth:`store_all` leaves counted, the oldest first."""
         return []
 
 

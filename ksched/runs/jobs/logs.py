@@ -16,7 +16,7 @@ from ksched.common.accounting.states import COMPLETED
 from ksched.common.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
 from ksched.objects import CPU
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, distinct_rows, extend, integers, numbers, times
-from ksched.runs.recording.pod_log import CompletedPods, requested
+from ksched.runs.recording.pod_log import FinalPods, requested
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView, SpecInfo
 from ksched.traces.replaying.replay import Arrival
@@ -78,16 +78,16 @@ class ReplicaLog:
         for position in positions:
             self._t_end[first + position], self._state.codes[first + position] = t_us, code
 
-    def add_completed(self, pods: CompletedPods) -> None:
+    def fill(self, pods: FinalPods) -> None:
         """Fill in the rows of all replicas at once."""
         self._rows = len(pods.keys)
         self._job.extend(pods.workloads)
         self._workload.extend(pods.workloads)
-        self._state.fill(COMPLETED, self._rows)
+        self._state.extend_by_position([None, COMPLETED], pods.ended_us != NEVER)
         self._reason.fill(None, self._rows)
         self._request_codes, codes = distinct_rows(pods.requested())
         extend([self._requests], codes)
-        extend([self._number], np.zeros(self._rows))
+        extend([self._number], pods.indexes)
         extend([self._t_submit], pods.created_us)
         extend([self._t_end], pods.ended_us)
         self._nominal_s.extend([run_ns / SECOND for run_ns in pods.run_ns.tolist()])

@@ -75,6 +75,11 @@ class RunEnd:
             self._last_change = now = self._kernel.now
             self._check_at(now if self._ledger.is_settled else now + SETTLE)
 
+    def replica_ended(self) -> None:
+        """Note the end of a replica of which the ledger tells no listener."""
+        self._idle_checks = 0
+        self.changed()
+
     def _replica_closed(self, arrival: Arrival) -> None:
         self._idle_checks = 0
 
@@ -116,7 +121,7 @@ class RunEnd:
         now, ledger = self._kernel.now, self._ledger
         yield self._last_change
         unfinished = [replica for replica in ledger.unsettled if replica.is_open]
-        counted = ledger.counted_pods.waiting_specs()
+        counted = [pod.info for pod in ledger.counted_pods.waiting_pods()]
         if not (unfinished or counted):
             return
         yield self._last_node_change
@@ -135,11 +140,13 @@ class RunEnd:
             row, count = restarts[0]
             workload = next(each.arrival.workload for each in self._ledger.open_replicas() if each.row == row)
             problem = f"{workload} was interrupted {count:,} times without progress"
-        elif self._idle_checks >= MAX_IDLE_CHECKS and not self._ledger.unsettled:
-            problem = "jobs were unfinished and none had made progress for more than a day"
         elif self._idle_checks >= MAX_IDLE_CHECKS:
-            first = min(self._ledger.unsettled, key=lambda replica: replica.row)
-            problem = f"{first.arrival.workload} was unfinished and no job had made progress for more than a day"
+            problem = f"{self._first_unfinished()} was unfinished and no job had made progress for more than a day"
         else:
             return None
         return f"the run was stopped early: {problem}; set replay.horizon to choose when it ends"
+
+    def _first_unfinished(self) -> str:
+        if self._ledger.unsettled:
+            return min(self._ledger.unsettled, key=lambda replica: replica.row).arrival.workload
+        return self._ledger.counted_pods.waiting_pods()[0].workload

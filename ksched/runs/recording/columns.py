@@ -119,7 +119,7 @@ class Labels:
         """Append values in bulk."""
         self.codes.extend(map(self._codes.__getitem__, texts))
 
-    def extend_by_position(self, texts: Sequence[str], positions: np.ndarray[Any, Any]) -> None:
+    def extend_by_position(self, texts: Sequence[str | None], positions: np.ndarray[Any, Any]) -> None:
         """Append ``texts[position]`` for each position."""
         self.extend(map(texts.__getitem__, positions.tolist()))
 

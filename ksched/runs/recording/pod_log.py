@@ -92,14 +92,15 @@ class FirstPods(NamedTuple):
     attempts: Ints
 
 
-class CompletedPods(NamedTuple):
-    """Columns of jobs of one pod each, which ran to their end. Times are in us or NEVER.
+class FinalPods(NamedTuple):
+    """Columns of pods that either ran to their end or never started. Times are in us or NEVER.
 
     ``labels``, ``template`` and ``node`` are positions in ``label_sets``, ``templates`` and ``node_names``.
     """
 
     keys: list[str]
     workloads: list[str]
+    indexes: Ints
     label_sets: Sequence[Mapping[str, str]]
     labels: Ints
     templates: Sequence[SpecInfo]
@@ -209,8 +210,8 @@ class PodLog:
         self.pending += row - first
         if len(self._unwritten) >= BLOCK:
             self._write()
-        while row > self._room:
-            self._grow()
+        if row > self._room:
+            self.reserve(row)
         return first
 
     def _write(self) -> None:
@@ -241,46 +242,54 @@ class PodLog:
                 text = _own_labels(labels)
             self._labels.append(text)
 
-    def count_created(self) -> None:
-        """Count a pod that gets its row from :meth:`add_completed`, as do those of the next two methods."""
+    def count_created(self, uid: str) -> None:
+        """Count a pod of a reserved row. Until :meth:`fill`, that has only the reason why the pod waits."""
+        self._row[uid] = self._count
         self._count += 1
         self.pending += 1
 
-    def count_unschedulable(self) -> None:
-        """Note that a pod has found no node."""
-        self._outcome.code("unschedulable")
-
-    def count_started(self) -> None:
-        """Count a pod that has been bound."""
+    def count_started(self, uid: str) -> None:
+        """Count the binding of such a pod."""
+        del self._row[uid]
         self._outcome.code("scheduled")
         self.pending -= 1
         self.running += 1
         self.scheduled += 1
 
-    def add_completed(self, pods: CompletedPods) -> None:
-        """Fill in the rows of all pods at once."""
-        count = len(pods.keys)
+    def fill(self, pods: FinalPods) -> None:
+        """Fill in the rows of all such pods at once."""
         self._names.extend(pods.keys)
         self._workload.extend(pods.workloads)
         self._job.extend(pods.workloads)
         self._labels.extend_by_position([_own_labels(labels) for labels in pods.label_sets], pods.labels)
-        self._node.extend_by_position(pods.node_names, pods.node)
-        self._outcome.fill("scheduled", count)
-        self._reason.fill(None, count)
-
         requests = np.array([self._requests_of(info) for info in pods.templates], dtype=np.int64)[pods.template]
         requests[:, :3] = pods.requested()
         requests[:, _Requests._fields.index("disk_b")] = pods.requests[EPHEMERAL_STORAGE]
         self._codes, codes = distinct_rows(requests)
         extend([self._requests], codes)
-
-        extend([self._index, self._replica, self._wasted_ns], np.zeros(count))
-        extend([self._attempts], pods.attempts)
-        extend([self._useful_ns], pods.run_ns)
+        extend([self._index], pods.indexes)
         extend([self._t_create], pods.created_us)
-        extend([self._t_scheduled, self._t_running], pods.started_us)
-        extend([self._t_finished, self._t_end, self._t_stopped], pods.ended_us)
-        extend([self._t_deleted], pods.deleted_us)
+
+        rows = slice(len(pods.keys))
+        numbers(self._replica)[rows] = pods.indexes
+        numbers(self._attempts)[rows] = pods.attempts
+        numbers(self._t_deleted)[rows] = pods.deleted_us
+        for column in (self._t_scheduled, self._t_running):
+            numbers(column)[rows] = pods.started_us
+        for column in (self._t_finished, self._t_end, self._t_stopped):
+            numbers(column)[rows] = pods.ended_us
+
+        ran = np.flatnonzero(pods.node != NEVER)
+        if len(ran):
+            numbers(self._node.codes)[ran] = np.array([*map(self._node.code, pods.node_names)])[pods.node[ran]]
+            numbers(self._outcome.codes)[ran] = self._outcome.code("scheduled")
+            numbers(self._reason.codes)[ran] = NEVER
+            numbers(self._useful_ns)[ran] = pods.run_ns[ran]
+
+    def reserve(self, count: int) -> None:
+        """Make room for so many rows in all."""
+        while count > self._room:
+            self._grow()
 
     def _grow(self) -> None:
         self._room += _GROWTH

@@ -161,11 +161,6 @@ class Recorder:
         self.decisions.attempts += count
         self.requests.sent(self._kernel.now, count)
 
-    def count_new_failure(self) -> None:
-        """Note that a pod has failed for a new cause, in such a replay."""
-        self.requests.sent(self._kernel.now)
-        self.pods.count_unschedulable()
-
     def finish(self) -> None:
         """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
         if self._last_sample != (self.now_us, self.decisions.attempts, self.pods.running):

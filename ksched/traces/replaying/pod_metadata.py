@@ -79,6 +79,11 @@ class PodMetadata:
         self._gang_min = least if mode != "inflate" and (least > 1).any() else None
         self._limits = node_limits(trace) * (mode != "inflate")
 
+    @property
+    def has_gangs(self) -> bool:
+        """Whether the pods of any workload start together."""
+        return self._gang_min is not None
+
     def of_many(self, workloads: Rows, names: Sequence[str]) -> list[tuple[dict[str, str], dict[str, str]]]:
         """Return the labels and annotations of the pods of the ``workloads`` with these ``names``.
 

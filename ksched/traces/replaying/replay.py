@@ -176,17 +176,21 @@ OrderFunction = Callable[[InflateProblem, int], Order]
 
 
 class PlainJobs(NamedTuple):
-    """The arrivals of a replay as columns, if each is a whole job: one pod with a run time, which waits for no other.
+    """The arrivals of a replay as columns, if each is a whole job with run times that is no gang and waits for none.
 
-    ``rows`` are those of the trace's pods, and ``labels`` the position of each pod's own in ``label_sets``.
+    ``names``, ``submit_ns``, ``sizes`` and ``labels`` (positions in ``label_sets``) are by job. The others are by pod:
+    its job, its index in that, its row in the trace's pods, and its run time.
     """
 
     names: list[str]
-    rows: Array
     submit_ns: Array
-    run_ns: Array
+    sizes: Array
     labels: Array
     label_sets: list[dict[str, str]]
+    job: Array
+    indexes: Array
+    rows: Array
+    run_ns: Array
     is_bare: bool
 
 
@@ -627,16 +631,28 @@ class _Submissions:
         return self._arrivals(chunk, self._templates(chunk, bare=bare), rows=rows)
 
     def plain_jobs(self, *, bare: bool) -> PlainJobs | None:
-        """Return the arrivals as columns; None unless each is a whole job of one pod, with a name of its own."""
+        """Return the arrivals as columns; None unless each is a whole job that is no gang, with names of its own."""
         work = self.work
-        if work.origins is not None or self._nodes or self.dependencies.after or work.siblings.max() > 1:
+        if work.origins is not None or self._nodes or self.dependencies.after or work.metadata.has_gangs:
             return None
         if self._censored.any() or not self._completes.all() or node_limits(work.trace).any():
             return None
         names = work.workload_names(self._workload)
-        if len(set(names)) < len(names):
+        sizes = self._stop - self._start
+        job = np.repeat(np.arange(len(self)), sizes)
+        indexes = Groups(job, len(self)).ranks()
+        members = self._start[job] + indexes
+        rows = work.rows[self._members[members]]
+        unique_names = list(names)
+        if bare:  # such pods keep their indexes, and are named by them
+            is_indexed = sizes[job] > 1
+            indexes = np.where(is_indexed, work.index[rows], 0)
+            named = zip(job[is_indexed].tolist(), indexes[is_indexed].tolist(), strict=True)
+            unique_names += [f"{names[number]}-{index}" for number, index in named]
+        if len(set(unique_names)) < len(unique_names):
             return None
-        return PlainJobs(names, self._row, self._time, self._lasts, *work.metadata.label_sets(self._workload), bare)
+        labels, label_sets = work.metadata.label_sets(self._workload)
+        return PlainJobs(names, self._time, sizes, labels, label_sets, job, indexes, rows, self._run[members], bare)
 
     def _arrivals(self, chunk: slice, contents: _Contents, *, rows: bool) -> list[Arrival]:
         arrivals, after = [], self.dependencies.after

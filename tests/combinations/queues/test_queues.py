@@ -59,7 +59,7 @@ def start_before_ranking(original, plan, order, **keys):
 
 
 BUGS = [
-    Bug("feasible", "fifo", "ksched.runs.direct.rows.Rows.start", exit_early),
+    Bug("feasible", "fifo gangs", "ksched.runs.direct.rows.Rows.start", exit_early),
     Bug("not_idle", "sjf", f"{PLAN}.fill", block_the_queue),
     Bug("not_overtaken", "own gangs", "ksched.framework.jobs.guesses.Guesses.rely", do_nothing),
     Bug("head_not_delayed", "easy shared_gpus", f"{BOOKINGS}.start_instead", ignore_the_reservation),

@@ -19,12 +19,12 @@ from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Considered
 from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.scheduler import Scheduler
-from ksched.framework import Cycle, Decision, Framework, Outcome, Status
+from ksched.framework import Cycle, Framework, Status
+from ksched.framework.decide.evaluation import Choice
 from ksched.framework.decide.uncached import is_dormant
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.shortcuts import Shortcut
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
-from ksched.runs.direct.bypass.choice import DirectChoice
 from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import RowOwner
 from ksched.runs.recording.recorder import Recorder
@@ -44,11 +44,8 @@ class Route(NamedTuple):
     """The framework of a spec's pods, whether it has Reserve plugins for them, and whether gangs of them qualify."""
 
     framework: Framework
-    choice: DirectChoice | None
     reserves: bool
     takes_gangs: bool
-    is_direct: bool
-    """Whether ``choice`` may replace a scheduling cycle."""
 
 
 class QueueBypass(Dispatcher):
@@ -169,39 +166,34 @@ class QueueBypass(Dispatcher):
 
     def _place_next(self, placed: _Placed, uncounted: list[PodRow]) -> bool:
         """Place the next pod, or the pods of the next gang. Return whether others may follow without the queue."""
-        table = self._table
         first = self._new[0]
         route = self._routes.get(first.info) or self._route(first)
         assert route is not None
-        choice = route.choice if route.is_direct else None
-        needs_decision = route.reserves or len(self._scheduler.on_decision) > 1
+        framework = route.framework
+        needs_decision = framework.explains or route.reserves or len(self._scheduler.on_decision) > 1
 
         pods = [first]
         if first.gang is not None:
             pods = self._leading_gang()
-            room = self._room_for_gang(route, pods)
-            if room is None:
+            capacity = self._capacity_for_gang(route, pods)
+            if capacity is None:
                 return False
-            # A policy that fills the nodes in order places the whole gang in one step.
-            if choice is not None and choice.fills_in_order and not (needs_decision or choice.counts_any(pods)):
-                rows = choice.rows_in_order(room, len(pods))
-                table.add_pods(pods, rows)
-                placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]
+            if not needs_decision and _fills_in_order(framework, pods):
+                self._fill_in_order(pods, capacity, placed)
                 uncounted += pods
                 return True
 
-        may_follow = True
         for _ in pods:
             pod = self._new.popleft()
-            row = None if choice is None else choice.row(pod, self._first_cycle)
-            if row is None or needs_decision:
-                may_follow = self._decide(pod, route, row, placed)
-            else:
-                node = table.node_names[row]
-                table.add_pod(pod, node)
+            choice = framework.choose(pod, self._first_cycle(framework, pod), checks_gang=False)
+            if choice.row is not None and not needs_decision:
+                node = self._table.node_names[choice.row]
+                self._table.add_pod(pod, node)
                 placed.append((pod, node, _NO_ANNOTATIONS))
                 uncounted.append(pod)
-        return may_follow or len(pods) > 1
+            elif not self._decide(pod, route, choice, placed):
+                return False
+        return len(pods) > 1 or (self._loop.is_idle and self._kernel.comes_next(SCHEDULE))
 
     def _leading_gang(self) -> list[PodRow]:
         first = self._new[0]
@@ -212,56 +204,47 @@ class QueueBypass(Dispatcher):
             pods.append(pod)
         return pods
 
-    def _room_for_gang(self, route: Route, pods: list[PodRow]) -> Int64Array | None:
+    def _capacity_for_gang(self, route: Route, pods: list[PodRow]) -> Int64Array | None:
         """Return how many of the pods fit on each node. None unless they are a whole gang that is certain to fit."""
         first = pods[0]
+        framework = route.framework
         gangs = self._scheduler.objects.gangs
         is_whole = len(gangs.pending(first)) == len(pods) >= first.gang_min and not gangs.bound(first)
-        if route.choice is None or not route.takes_gangs or not is_whole:
+        if not (is_whole and route.takes_gangs and self._table.n) or framework.nominator.concerns(first):
             return None
-        room = route.choice.room(pods)
-        if room is None or np.add.reduce(room) < len(pods):
+        assert framework.templates is not None
+        capacity = framework.templates.capacity(pods, self._first_cycle(framework, first))
+        if capacity is None or np.add.reduce(capacity) < len(pods):
             return None
-        return room
+        return capacity
 
-    def _decide(self, pod: PodRow, route: Route, row: int | None, placed: _Placed) -> bool:
-        """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known.
-
-        Return whether other pods may follow without the queue.
-        """
+    def _fill_in_order(self, pods: list[PodRow], capacity: Int64Array, placed: _Placed) -> None:
+        """Place a whole gang on the nodes in the order of their names."""
         table = self._table
+        rows = capacity.nonzero()[0]
+        rows = rows[table.name_ranks()[rows].argsort()[: len(pods)]]
+        chosen = rows.repeat(np.minimum(capacity[rows], len(pods)))[: len(pods)].tolist()
+        table.add_pods(pods, chosen)
+        placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in chosen]
+
+    def _decide(self, pod: PodRow, route: Route, choice: Choice, placed: _Placed) -> bool:
+        """Run the rest of a pod's first scheduling cycle, and return whether it has found a node."""
         framework = route.framework
-        cycle = None
-        if row is None or route.reserves:
-            cycle = self._first_cycle(framework, pod)
-
-        if row is not None:
-            attempt = pod.earlier_attempts + 1
-            chosen = table.node_names[row]
-            decision = Decision(pod, Outcome.SCHEDULED, self._kernel.now, attempt, table.n, table.n, 0, chosen)
-        else:
-            assert cycle is not None
-            if pod.gang is not None:
-                cycle.others = None  # so that the gang's plugin takes it for a query
-            decision = framework.schedule(pod, cycle, top=self._state.candidates)
-
+        cycle = choice.evaluation.cycle
+        decision = framework.decision(choice, self._state.candidates)
         node = decision.node
-        devices = None
-        if cycle is not None:
-            refusal = None
-            if node is not None and route.reserves:
-                refusal = framework.reserve(cycle, pod, node)
-            if node is None or refusal is not None:
-                self._fail(Considered(framework, cycle, decision), refusal)
-                return False
-            devices = cycle.devices
+        refusal = None
+        if node is not None and route.reserves:
+            refusal = framework.reserve(cycle, pod, node)
+        if node is None or refusal is not None:
+            self._fail(Considered(framework, cycle, decision), refusal)
+            return False
 
-        assert node is not None
-        table.add_pod(pod, node, devices)
-        annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else _NO_ANNOTATIONS
+        self._table.add_pod(pod, node, cycle.devices)
+        annotations = {GPU_INDEX_ANNOTATION: format_indices(cycle.devices)} if cycle.devices else _NO_ANNOTATIONS
         placed.append((pod, node, annotations))
         self._state.publish(decision)
-        return cycle is None or (self._loop.is_idle and self._kernel.comes_next(SCHEDULE))
+        return True
 
     def _first_cycle(self, framework: Framework, pod: PodView) -> Cycle:
         cycle = framework.new_cycle(pod, now=self._kernel.now, attempt=pod.earlier_attempts + 1)
@@ -298,10 +281,16 @@ def route_through(framework: Framework, pod: PodView) -> Route | None:
         return None
     reserving = acting("reserve")
     of_gangs = [plugin for plugin in framework.records.values() if plugin.only_gangs]
-    takes_gangs = not reserving and all(plugin.passes_whole_gangs for plugin in of_gangs)
-    # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
-    is_direct = not framework.explains and all(plugin.node_local for plugin in reserving)
-    choice = None
-    if framework.signature_cache is not None and framework.searches_all:
-        choice = DirectChoice(framework, framework.signature_cache)
-    return Route(framework, choice, bool(reserving), takes_gangs, is_direct)
+    can_count = framework.templates is not None and framework.searches_all
+    takes_gangs = can_count and not reserving and all(plugin.passes_whole_gangs for plugin in of_gangs)
+    return Route(framework, bool(reserving), takes_gangs)
+
+
+def _fills_in_order(framework: Framework, pods: list[PodRow]) -> bool:
+    """Return whether the only score fills the nodes by name, and nothing has to see the single decisions."""
+    scores = framework.deciding.scores
+    if len(scores) != 1 or framework.node_local_check is not None:
+        return False
+    plugin, weight = scores[0]
+    is_sampled = framework.effects is not None and any(map(framework.effects.samples, pods))
+    return plugin.prefers_first_name and weight > 0 and not is_sampled

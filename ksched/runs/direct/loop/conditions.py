@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ksched.cluster.controllers.config import MAX_PODS_PER_SYNC
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Framework
-from ksched.framework.decide.plain import PlainEvaluation
-from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.protocols import POINTS
 from ksched.framework.shortcuts import PLAIN_VARIABLE, Shortcut
 from ksched.objects import Node, PriorityClass
 from ksched.objects.core.tolerations import NO_EXECUTE
 from ksched.objects.job_identity import POD_GROUP_LABEL
-from ksched.runs.direct.bypass.dispatcher import route_through
 from ksched.runs.direct.cluster import DirectCluster
 from ksched.runs.direct.loop.table_jobs import TableJobs, resource_filter
 from ksched.runs.direct.omitted import LeavesTableLoop
@@ -31,7 +29,9 @@ def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> Ta
     _require(_policy_reasons(cluster.scheduler))
     plain = source.replay.plain_jobs()
     if plain is None or any(POD_GROUP_LABEL in labels for labels in plain.label_sets):
-        raise LeavesTableLoop("not every job is one pod with a run time and a name, and without dependency or image")
+        raise LeavesTableLoop("a job is a gang, or has no run time, no name of its own, a dependency or an image")
+    if plain.sizes.max() > MAX_PODS_PER_SYNC and not plain.is_bare:
+        raise LeavesTableLoop("a Job has more pods than its controller creates at once")
     jobs = TableJobs(cluster, source.replay, plain)
     _require(_job_reasons(cluster, jobs))
     return jobs
@@ -49,14 +49,12 @@ def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> 
         yield f"{PLAIN_VARIABLE} is set"
     if not setup.is_timed:
         yield f"the mode is {setup.replay['mode']}"
-    if recorder.keeps_decisions:
-        yield "the run stores its decisions"
     if setup.replay.get("horizon") is not None:
         yield "the replay has a horizon"
     if Estimates.model_validate(setup.replay.get("estimates", {})).source == "history":
         yield "estimates are learned from completed jobs"
     yield from filter(None, (feature.leaves_table_loop() for feature in cluster.features))
-    if source.node_changes or source.daemons or source.budget_changes:
+    if source.node_changes or source.daemons or source.budget_changes or not source.nodes():
         yield "nodes, DaemonSets or budgets come and go"
     has_other_objects = any(type(obj) not in (Node, PriorityClass) for obj in source.objects)
     if has_other_objects or observed_span(setup.trace()) is not None:
@@ -104,14 +102,13 @@ def _plugin_reasons(framework: Framework) -> Iterator[str]:
 
 def _job_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
     examples = [template.example for template in jobs.templates]
-    if len({pod.priority for pod in examples}) > 1:
-        yield "jobs have different priorities"
+    higher = [pod for pod in examples if pod.priority > jobs.priorities.min()]
+    if jobs.framework.at["postFilter"] and any(pod.spec.preemption_policy != "Never" for pod in higher):
+        yield "jobs of a higher priority may preempt others"
     for pod in examples:
         yield from _template_reasons(jobs.framework, pod)
     if cluster.processes.work is not None and not jobs.run_ns.all():
         yield "a job without work runs on nodes with speeds"
-    if not jobs.fit_empty_nodes():
-        yield "a job fits on no node"
 
 
 def _template_reasons(framework: Framework, pod: PodView) -> Iterator[str]:
@@ -121,14 +118,3 @@ def _template_reasons(framework: Framework, pod: PodView) -> Iterator[str]:
         yield "pods have host ports, volumes or rules about other pods"
     if pod.gpu is not None and pod.gpu.milli < WHOLE:
         yield "pods share GPUs"
-    if route_through(framework, pod) is None:
-        yield "a plugin takes part in queueing, permitting or binding pods"
-
-    # Where no node has the resources, the loop calls no plugin, so PreFilter must have no say.
-    contents = framework.objects.kinds_seen, False
-    for plugin in UncachedCalls(framework.deciding, pod, {}, contents).pre_filters:
-        if not (plugin.is_shipped and (plugin.node_local or plugin.only_gangs or plugin.skips_unconcerned_pods)):
-            yield f"{plugin.name} has {POINTS['preFilter']}"
-    outcome = PlainEvaluation(framework.deciding, pod, framework.new_cycle(pod)).pre_filter()
-    if outcome.status is not None or outcome.node_names is not None:
-        yield "pods name their nodes"

@@ -1,0 +1,135 @@
+"""Record the attempts of the table loop that find no node.
+
+Most of them are *shortages*: no node has the resources. Equal shortages share one decision, so only the first calls
+the filters. Without stored decisions, all shortages of a template count as equal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+import numpy as np
+
+from ksched.cluster.scheduler.progress import depends_on_time
+from ksched.cluster.scheduler.state import SchedulerState
+from ksched.framework import Decision, Outcome
+from ksched.framework.decide.evaluation import Choice
+from ksched.framework.signing import RetrySigner
+from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod, resource_filter
+from ksched.runs.direct.loop.waiting import Waiting
+from ksched.runs.direct.omitted import leave_table_loop
+from ksched.runs.recording.recorder import Recorder
+from ksched.tables import Memo
+from ksched.tables.arrays import IntArray
+
+_FREE_CYCLES = 2000
+_CYCLES_PER_POD = 8
+"""With more failed cycles than this, retrying equal pods in bulk outweighs what the loop saves."""
+_PAIRS_PER_CYCLE = 10_000
+"""Comparing this many pairs of a pod and a node costs about as much as a failed cycle."""
+_NEEDS_TIMERS = "a plugin returns an error, or calls cycle.retry_after"
+
+
+class Failures:
+    """Tells the ``recorder`` of failed attempts, and ``waiting`` of their causes."""
+
+    def __init__(self, jobs: TableJobs, waiting: Waiting, state: SchedulerState, recorder: Recorder) -> None:
+        self._jobs = jobs
+        self._framework = jobs.framework
+        self._waiting = waiting
+        self._state = state
+        self._recorder = recorder
+        self._log = recorder.failures
+        self._shortages: Memo[Hashable, tuple[Decision, int]] = Memo()
+        """An example of each, with its number in the log."""
+        self._number_in_log = np.zeros(jobs.pod_count, dtype=np.int64)
+        self._rejecting: list[tuple[str, ...] | None] = [None] * jobs.pod_count
+        """That of each pod's last recorded choice. While it stays the same, so does the cause."""
+        self._only_fit = (resource_filter(jobs.framework)[0].name,)
+        self._cycles = 0.0
+        signer = RetrySigner(jobs.framework)
+        examples = [template.example for template in jobs.templates]
+        self._can_retry_in_bulk = not signer.undeclared and all(map(signer.avoids_blocking_plugins, examples))
+
+    def record(self, pod: TablePod, choice: Choice) -> None:
+        """Record an attempt that has called plugins."""
+        cycle = choice.evaluation.cycle
+        if cycle.retry_at is not None:
+            leave_table_loop(_NEEDS_TIMERS)
+        is_repeat = choice.rejecting is not None and choice.rejecting == self._rejecting[pod.number]
+        if is_repeat and not (self._recorder.keeps_decisions or cycle.clock_readers):
+            self._recorder.decisions.attempts += 1
+            self._waiting.waits_for_time[pod.number] = False
+        else:
+            self._record_decision(pod, choice)
+        if cycle.attempt > 1 and not self._waiting.lacks_resources[pod.number]:
+            self._state.progress.single_retries += 1
+            self._spend(self._can_retry_in_bulk)
+
+    def _record_decision(self, pod: TablePod, choice: Choice) -> None:
+        passed_pre_filter = choice.status is None and not choice.evaluation.outcome.narrowing
+        is_shortage = choice.rejecting == self._only_fit or (passed_pre_filter and not self._jobs.fits_somewhere(pod))
+        # The table of pods shows the reason only for one that never starts.
+        if is_shortage and not self._jobs.is_too_large.item(pod.number):
+            decision = self._shortage(pod, choice)
+        else:
+            decision = self._explain(choice)
+        self._log.record(decision)
+        if decision.attempt == 1:
+            self._number_in_log[pod.number] = self._log.pod_number(pod)
+
+        cycle = choice.evaluation.cycle
+        self._rejecting[pod.number] = choice.rejecting
+        self._waiting.set_cause(pod.number, decision.plugins)
+        self._waiting.lacks_resources[pod.number] = is_shortage and not pod.template.needs_pre_filter
+        self._waiting.waits_for_time[pod.number] = depends_on_time(self._framework, cycle, decision.plugins)
+
+    def record_shortages(self, pods: IntArray) -> None:
+        """Record a further attempt of some pods that still lack resources, given their numbers."""
+        if not self._recorder.keeps_decisions:
+            self._recorder.decisions.attempts += len(pods)
+            return
+        attempts = self._waiting.attempts[pods] + 1
+        failures = []
+        for number, attempt, key in zip(pods.tolist(), attempts.tolist(), self._jobs.shortages(pods), strict=True):
+            known = self._shortages.get(key) or self._learn(key, self._try_again(number, attempt))
+            failures.append(known[1])
+        self._log.record_many(self._state.kernel.now, self._number_in_log[pods], attempts, np.array(failures))
+        self._spend(len(pods) * self._framework.table.n / _PAIRS_PER_CYCLE)
+
+    def _shortage(self, pod: TablePod, choice: Choice) -> Decision:
+        key: Hashable = pod.template.example
+        if self._recorder.keeps_decisions:
+            (key,) = self._jobs.shortages(np.array([pod.number]))
+        example, _ = self._shortages.get(key) or self._learn(key, choice)
+        cycle = choice.evaluation.cycle
+        decision = example.of(pod, cycle.attempt)
+        decision.time_ns = cycle.time_ns
+        return decision
+
+    def _try_again(self, number: int, attempt: int) -> Choice:
+        pod = self._waiting.pods[number]
+        pod.earlier_attempts = attempt - 1
+        cycle = self._framework.new_cycle(pod, now=self._state.kernel.now, attempt=attempt)
+        self._spend(1)
+        return self._framework.choose(pod, cycle, self._jobs.nodes_with_room, checks_gang=False)
+
+    def _learn(self, key: Hashable, choice: Choice) -> tuple[Decision, int]:
+        decision = self._explain(choice)
+        known = self._shortages[key] = decision, self._log.failure_number(decision)
+        return known
+
+    def _explain(self, choice: Choice) -> Decision:
+        decision = self._framework.decision(choice)
+        if decision.outcome is Outcome.ERROR:
+            leave_table_loop(_NEEDS_TIMERS)
+        if self._recorder.keeps_decisions:  # for its part of the message
+            self._framework.post_filter(choice.evaluation.cycle, decision.pod, decision)
+        choice.evaluation.cycle.failure = None  # or only the garbage collector could free the cycle
+        return decision
+
+    def _spend(self, cycles: float) -> None:
+        """Count work that bulk retries would save."""
+        self._cycles += cycles
+        if self._cycles > _FREE_CYCLES + _CYCLES_PER_POD * len(self._recorder.pods):
+            leave_table_loop("many pods wait, and can be retried in bulk")
