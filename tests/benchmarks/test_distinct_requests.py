@@ -1,4 +1,4 @@
-"""Cost of a replayed pod with few and with distinct requests, with a decision time, and with speeds.
+"""Cost of a replayed pod with few and with distinct requests, with a decision time, with speeds, and after one change.
 
 pytest tests/benchmarks/test_distinct_requests.py --benchmark-timer=time.process_time --benchmark-columns=mean
 """
@@ -61,6 +61,55 @@ def test_replay(benchmark, case, is_distinct):
     pods = 50 if benchmark.disabled else PODS
     result = benchmark.pedantic(replay, (pods,), rounds=1)
     assert (result.table("jobs")["state"] == "completed").sum() == pods
+
+
+class WithPreFilter(MostFreeMemory):
+    def pre_filter(self, cycle, pod):
+        cycle.state["cpu"] = pod.request("cpu")
+
+
+class LeavesHeadroom(MostFreeMemory):
+    def filter(self, cycle, pod, nodes):
+        return nodes.free("cpu") - pod.request("cpu") >= 1000
+
+
+class SoonestEmpty(MostFreeMemory):
+    def score(self, cycle, pod, nodes):
+        running = cycle.running
+        return np.bincount(running.rows, running.estimated_left_s, nodes.total_nodes)[nodes.rows]
+
+
+# The policy, the columns that change, and further keys.
+CHANGES = {
+    "plain": (MostFreeMemory, {}, UNSTORED),
+    "stored-decisions": (MostFreeMemory, {}, {}),
+    "job-too-large": (
+        MostFreeMemory,
+        {"cpu_milli": lambda jobs: jobs.cpu_milli.mask(jobs.job == 10, 99_000)},
+        UNSTORED,
+    ),
+    "job-of-two-pods": (MostFreeMemory, {"pods": lambda jobs: 1 + (jobs.job == 10)}, UNSTORED),
+    "priorities": (MostFreeMemory, {"priority": lambda jobs: jobs.job % 3}, UNSTORED | {"preempt": False}),
+    "pre-filter": (WithPreFilter, {}, UNSTORED),
+    "filter": (LeavesHeadroom, {}, UNSTORED),
+    "running-pods": (SoonestEmpty, {}, {"replay": {"decisions": "none", "estimates": "run-time"}}),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_one_change(benchmark, change):
+    """Some jobs wait: they would fill 38 of the 39 nodes."""
+    policy, columns, keys = CHANGES[change]
+    nodes = pd.DataFrame({"name": ["n"], "count": 39, "cpu": 32, "mem_gb": 128})
+
+    def replay(count):
+        jobs = jobs_of(count, True).assign(**columns)
+        return ksched.evaluate({"p": policy}, jobs, nodes=nodes, jobs=1, progress=False, **keys)
+
+    replay(20)  # imports
+    result = benchmark.pedantic(replay, (50 if benchmark.disabled else PODS,), rounds=1)
+    (run,) = result.results.finished
+    assert run.facts["path_reason"] == "the table loop covers the run"
 
 
 def cpu_per_job(benchmark, jobs, nodes, policy, **keys):
