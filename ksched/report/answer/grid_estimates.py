@@ -59,17 +59,21 @@ class GridEstimates:
         self._column = column
         self._metric = comparison.metrics[column.metric]
         self._averages: dict[Pair, _Average | None] = {}
+        rows = (comparison.row(*cell, column.metric, column.part) for cell in comparison.cells)
+        self._has_ratios = all(min(row["value"], row["baseline"]) > 0 for row in rows if row and row["diff"])
 
     def gain(self, policy: str) -> float:
         """Return how much better than the baseline a policy is, as a mean over its cells on one scale for all."""
         comparison = self._comparison
         key = (self._column.metric, self._column.part)
         changes = []
-        for workload in comparison.workloads:
-            if row := comparison.row(policy, workload, *key):
-                # Unlike a ratio, this share exists if one side is zero, so it can rank any two policies.
-                scale = 1.0 if self._metric.unit == "%" else abs(row["value"]) + abs(row["baseline"])
-                changes.append(row["diff"] / scale if row["diff"] else 0.0)
+        for row in filter(None, (comparison.row(policy, workload, *key) for workload in comparison.workloads)):
+            if self._metric.unit == "%" or not row["diff"]:
+                changes.append(row["diff"])
+            elif self._has_ratios:
+                changes.append(math.log(row["value"] / row["baseline"]))
+            else:  # unlike a ratio, this share exists if one side is zero
+                changes.append(row["diff"] / (abs(row["value"]) + abs(row["baseline"])))
         mean = fmean(changes) if changes else 0.0
         return -mean if self._metric.better == "lower" else mean
 

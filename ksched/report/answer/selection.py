@@ -1,4 +1,4 @@
-"""Choose the best of several policies or variants: by verdicts, then by values, and among those that tie by costs."""
+"""Choose the best of several policies or variants: by the primary metric, and among those that tie by costs."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.differences import between
+from ksched.report.answer.grid_estimates import GridEstimates
 from ksched.report.answer.guardrails import regressions, trade_off_metrics
 from ksched.report.answer.leaders import gains, gaps_beside, mostly_did_less
 from ksched.report.answer.record import Difference, MetricColumn
@@ -29,27 +30,30 @@ def swept_values(comparison: Comparison, policy: str, workload: str) -> dict[str
 
 
 def best_of(comparison: Comparison, policies: Sequence[str], column: MetricColumn, workloads: Sequence[str]) -> str:
-    """Choose the policy with the most wins and the best values, or a cheaper one that ties with it."""
+    """Choose the best policy, or a cheaper one that ties with it.
+
+    On one workload, a significant win comes before a better value. On several, the overall estimate decides.
+    """
     if len(policies) == 1:
         return policies[0]
-    wins = dict.fromkeys(policies, 0)
-    places = dict.fromkeys(policies, 0)
     barred = dict.fromkeys(policies, 0)
     for workload in workloads:
         gain = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
-        keys = {}
         for policy in policies:
-            is_barred = policy not in gain or bool(gaps_beside(comparison, policy, workload, column))
-            row = comparison.row(policy, workload, column.metric, column.part)
-            wins[policy] += row is not None and row["verdict"] == "better" and not is_barred
-            barred[policy] += is_barred
-            keys[policy] = (is_barred, policy not in gain, -gain.get(policy, 0.0))
-        order = sorted(keys.values())
-        for policy in policies:
-            places[policy] += order.index(keys[policy])
+            barred[policy] += policy not in gain or bool(gaps_beside(comparison, policy, workload, column))
 
-    standing = {policy: (mostly_did_less(comparison, policy), -wins[policy]) for policy in policies}
-    leader, *others = sorted(policies, key=lambda policy: (standing[policy], places[policy]))
+    winners = set()
+    if len(workloads) > 1:
+        order = GridEstimates(comparison, column).best_first(policies)
+    else:
+        order = sorted(policies, key=lambda policy: (barred[policy], policy not in gain, -gain.get(policy, 0.0)))
+        for policy in policies:
+            row = comparison.row(policy, workloads[0], column.metric, column.part)
+            if row is not None and row["verdict"] == "better" and not barred[policy]:
+                winners.add(policy)
+
+    standing = {policy: (mostly_did_less(comparison, policy), policy not in winners) for policy in policies}
+    leader, *others = sorted(order, key=standing.__getitem__)
     best = leader
     for policy in others:
         if standing[policy] != standing[leader] or barred[policy] > barred[leader]:

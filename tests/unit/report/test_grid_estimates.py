@@ -11,7 +11,7 @@ METRIC = "job_wait_mean"
 SEEDS = 8
 
 
-def grid(factors):
+def grid(factors, **options):
     """Compare a baseline with policies whose values are its own times ``factors[policy][cell, seed]``."""
     cells = len(next(iter(factors.values())))
     values = {}
@@ -20,7 +20,7 @@ def grid(factors):
         values[f"cell {cell}"] = {"base": {METRIC: base}} | {
             name: {METRIC: base * own[cell]} for name, own in factors.items()
         }
-    return invented(values)
+    return invented(values, **options)
 
 
 def overall(comparison, policy="mine"):
@@ -53,6 +53,20 @@ def test_the_leaders_are_those_that_no_paired_test_puts_behind_the_best():
     noise = np.exp(np.random.default_rng(1).normal(0, 0.02, (3, 4, SEEDS)))
     comparison = grid({"first": 0.6 * noise[0], "second": 0.6 * noise[1], "third": 0.9 * noise[2]})
     assert set(GridEstimates(comparison, comparison.answer.column).leading()) == {"first", "second"}
+
+
+@pytest.mark.parametrize("is_study", [True, False])
+@pytest.mark.parametrize(
+    "by_cell",
+    [
+        {"steady": [0.98, 0.98, 1.08], "best": [1.01, 1.01, 0.8]},  # it loses most cells
+        {"steady": [0.4, 0.4, 0.4], "best": [0.01, 1.2, 1.2]},  # only the ratios put it ahead
+    ],
+)
+def test_the_summary_is_about_the_policy_with_the_best_overall_estimate(by_cell, is_study):
+    by_cell = by_cell | {"slow": [1.2] * 3, "slower": [1.3] * 3}
+    factors = {name: np.outer(cells, np.linspace(0.999, 1.001, SEEDS)) for name, cells in by_cell.items()}
+    assert grid(factors, focus=list(factors) if is_study else ()).answer.policies == ["best"]
 
 
 @pytest.mark.slow
