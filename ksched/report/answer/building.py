@@ -60,19 +60,20 @@ def build_answer(comparison: Comparison) -> Answer:
         obstacle = None
 
     trade_offs = trade_off_metrics(comparison, column)
+    estimates = GridEstimates(comparison, column)
     findings: list[Finding] = []
     if obstacle is None:
         for policy, chosen_from in _subjects(comparison, column, studied).items():
+            own = []
             for workload in comparison.workloads:
                 if result := from_baseline(comparison, policy, workload, column):
                     costs = regressions(comparison, policy, comparison.baseline, workload, trade_offs)
                     finding = _finding(comparison, result, tuple(costs), is_study)
-                    gain = largest_gain(comparison, result, trade_offs) if is_study else None
-                    findings.append(replace(finding, chosen_from=chosen_from, gain=gain))
+                    own.append(replace(finding, chosen_from=chosen_from))
+            findings += _with_gains(comparison, estimates, own, trade_offs) if is_study else own
 
     subjects = [finding.result.policy for finding in findings]
     rows = tuple(summary_rows(comparison, column))
-    estimates = GridEstimates(comparison, column)
     is_grid = bool(findings) and len(comparison.workloads) > 1
     members = _panel_members(comparison, column)
     shown_members = estimates.best_first([policy for policy in comparison.policies if policy in members])
@@ -103,6 +104,21 @@ def build_answer(comparison: Comparison) -> Answer:
         panel_size=len(members),
         panel_cell=_panel_cell(comparison),
     )
+
+
+def _with_gains(
+    comparison: Comparison, estimates: GridEstimates, findings: list[Finding], rows: Sequence[MetricColumn]
+) -> list[Finding]:
+    """Add the largest gains to the findings of one policy, if its overall result is worse or unchanged."""
+    result = findings[0].result
+    if len(findings) > 1 and (overall := estimates.result((result.policy, result.other))):
+        result = overall.difference
+    if not (result.is_worse or result.is_noise):
+        return findings
+    # A metric that is a trade-off on one workload is no gain of the policy, whatever it does on the others.
+    costs = {(cost.metric.name, cost.part) for finding in findings for cost in finding.costs if cost.is_notable}
+    rows = [row for row in rows if (row.metric, row.part) not in costs]
+    return [replace(finding, gain=largest_gain(comparison, finding.result, rows)) for finding in findings]
 
 
 def _panel_cell(comparison: Comparison) -> str:

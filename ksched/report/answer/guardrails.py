@@ -194,9 +194,7 @@ def regressions(
 
 
 def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[MetricColumn]) -> Difference | None:
-    """Find the row in which a policy gains most, if its ``result`` is worse or unchanged."""
-    if not (result.is_worse or result.is_noise):
-        return None
+    """Find the row in which a policy gains most, on the workload of its ``result``."""
     if gaps_beside(comparison, result.policy, result.workload, result.column):  # less work improves most rows
         return None
     gains = []

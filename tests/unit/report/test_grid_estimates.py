@@ -1,5 +1,7 @@
 """One estimate over the cells of a grid, on invented values."""
 
+import re
+
 import numpy as np
 import pytest
 
@@ -67,6 +69,27 @@ def test_the_summary_is_about_the_policy_with_the_best_overall_estimate(by_cell,
     by_cell = by_cell | {"slow": [1.2] * 3, "slower": [1.3] * 3}
     factors = {name: np.outer(cells, np.linspace(0.999, 1.001, SEEDS)) for name, cells in by_cell.items()}
     assert grid(factors, focus=list(factors) if is_study else ()).answer.policies == ["best"]
+
+
+def summary_of(waits, makespans):
+    """State a grid in which a policy under study has some factors of the baseline's mean wait and makespan."""
+    base = np.linspace(1000, 2000, SEEDS)
+    values = {}
+    for cell, (wait, makespan) in enumerate(zip(waits, makespans, strict=True)):
+        own = {METRIC: base * wait, "makespan": base * makespan}
+        values[f"cell {cell}"] = {"base": dict.fromkeys(own, base), "mine": own}
+    return str(invented(values, primary=[METRIC], focus=["mine"]).answer)
+
+
+def test_a_trade_off_is_not_also_the_largest_gain():
+    summary = summary_of(waits=[1.2, 1.2], makespans=[0.8, 1.1])
+    assert "higher makespan on 1 of 2" in summary and "largest gain" not in summary
+
+
+def test_the_overall_result_decides_whether_a_gain_is_named():
+    assert "largest gain" not in summary_of(waits=[0.5, 1.1], makespans=[0.9, 0.9])
+    summary = summary_of(waits=[0.9, 1.5], makespans=[0.5, 0.9])
+    assert re.search(r"largest gain of mine is lower makespan \(.*\) on cell 0", summary)
 
 
 @pytest.mark.slow
