@@ -9,6 +9,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import pairwise
 from typing import NamedTuple
 
 from ksched.common.nouns import count, first_of
@@ -64,6 +65,7 @@ VERDICT_NAMES = {
 _MOST_NAMED = 3
 _MAX_NAMED_COLUMNS = 6
 _DISAGREE = "no winner without prices"
+_CAVEAT_OPENINGS = ("Not significant", "Too few replicates", "Too many ties", "No verdict, because")
 _OBSTACLES = {
     Obstacle.NO_VALUE: "No result: no run has a value of {details}.",
     Obstacle.ONE_POLICY: "Only {details} has finished runs, so there is nothing to compare it with.",
@@ -144,6 +146,7 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
         others.append(f"{answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
         others.append(f"{listed(answer.leading)} lead; none is significantly behind {answer.leading[0]}.")
+    others = _with_repeats_marked([*lead, *others])[len(lead) :]
     return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits(answer))))
 
 
@@ -174,7 +177,17 @@ def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
         else:
             lead += _on_one_workload(answer, findings[0], with_values)
         lead += _whole_bills(answer, findings)
-    return lead
+    return _with_repeats_marked(lead)
+
+
+def _with_repeats_marked(sentences: Sequence[Sentence]) -> list[Sentence]:
+    """Begin a result with "Also" if the sentence before it begins with the same caveat."""
+    marked = list(sentences)
+    for position, (previous, sentence) in enumerate(pairwise(map(str, sentences)), start=1):
+        opening = sentence.partition(":")[0]
+        if opening.startswith(_CAVEAT_OPENINGS) and previous.startswith(f"{opening}:"):
+            marked[position] = f"Also {sentence[0].lower()}{sentence[1:]}"
+    return marked
 
 
 def limits(answer: Answer) -> list[Sentence]:

@@ -92,6 +92,13 @@ def test_the_overall_result_decides_whether_a_gain_is_named():
     assert re.search(r"largest gain of mine is lower makespan \(.*\) on cell 0", summary)
 
 
+def test_two_sentences_in_a_row_do_not_begin_with_the_same_caveat():
+    base = np.linspace(10, 20, SEEDS)
+    factors = {"base": 1.0, "rival": np.tile([0.7, 1.2], SEEDS // 2), "mine": np.tile([1.2, 0.6], SEEDS // 2)}
+    summary = str(invented({name: {METRIC: base * own} for name, own in factors.items()}, focus=["mine"]).answer)
+    assert re.match(r"Not significant: mine [^:]* than rival [^:]* Also not significant: mine [^:]* than base", summary)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("grids", [40, pytest.param(1000, marks=pytest.mark.release)])
 def test_equal_policies_rarely_get_a_verdict(grids):
