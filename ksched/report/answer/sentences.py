@@ -319,8 +319,7 @@ def _opponent(answer: Answer, name: str, following: str = "") -> str:
     """Name the other side of a difference. ``following`` is the text in brackets after its name."""
     text = f"{name} ({following})" if following else name
     if name == answer.best_built_in and answer.panel_size > 1:
-        place = f" at {answer.panel_cell}" if answer.panel_cell else ""
-        return f"{text}, the best of {answer.panel_size} built-in policies{place}"
+        return f"{text}, the best of {answer.panel_size} built-in policies"
     return text
 
 
@@ -853,7 +852,9 @@ def _other_risks(answer: Answer) -> Iterator[Sentence]:
 
 
 def _selection(answer: Answer) -> Iterator[str]:
-    """Say that a variant was picked by its results, which flatters them."""
+    """Say where the rival was picked, and that a variant was picked by its results, which flatters them."""
+    if answer.panel_cell and answer.panel_size > 1 and answer.findings:
+        yield f"The built-in policies were ranked at {answer.panel_cell} only; another may be better elsewhere."
     sizes = {finding.result.policy: finding.chosen_from for finding in answer.findings if finding.chosen_from > 1}
     if not sizes:
         return

@@ -1,6 +1,7 @@
 """One estimate over the cells of a grid, on invented values."""
 
 import re
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -97,6 +98,13 @@ def test_two_sentences_in_a_row_do_not_begin_with_the_same_caveat():
     factors = {"base": 1.0, "rival": np.tile([0.7, 1.2], SEEDS // 2), "mine": np.tile([1.2, 0.6], SEEDS // 2)}
     summary = str(invented({name: {METRIC: base * own} for name, own in factors.items()}, focus=["mine"]).answer)
     assert re.match(r"Not significant: mine [^:]* than rival [^:]* Also not significant: mine [^:]* than base", summary)
+
+
+def test_the_summary_says_where_the_panel_was_ranked():
+    answer = grid({"mine": np.full((2, SEEDS), 0.5)}, focus=["mine"]).answer
+    summary = str(replace(answer, best_built_in="base", panel_size=7, panel_cell="load 1"))
+    assert "than base, the best of 7 built-in policies: 50% lower" in summary
+    assert "were ranked at load 1 only" in summary
 
 
 @pytest.mark.slow
