@@ -325,7 +325,11 @@ class Comparison:
     def paired_values(self, policy: str, workload: str, metric: str, part: str = "") -> pd.DataFrame:
         """Return the columns ``value`` and ``baseline`` of ``pairs`` by seed, selected as in :meth:`row`."""
         rows = self._pair_rows.get((policy, workload, metric, part), [])
-        return self.pairs.take(rows).set_index("seed")[["value", "baseline"]]
+        return self._values_by_seed.take(rows)
+
+    @cached_property
+    def _values_by_seed(self) -> pd.DataFrame:
+        return self.pairs.set_index("seed")[["value", "baseline"]]
 
     @cached_property
     def _pair_rows(self) -> dict[Any, Any]:

@@ -188,7 +188,8 @@ def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> flo
     if metric.bound is None or (comparison.baseline, workload) in comparison.refusals:
         return math.nan
     rows = comparison.per_replay
-    rows = rows[(rows["workload"] == workload) & (rows["metric"] == column.metric) & rows["value"].notna()]
+    rows = rows[rows["metric"] == column.metric]
+    rows = rows[(rows["workload"] == workload) & rows["value"].notna()]
     defined = set(rows["run_id"][rows["policy"] == comparison.baseline])
     is_shipped = bool(unaltered_names([metric]))
     values = []

@@ -6,7 +6,7 @@ result determines everything else here, which ``RunTables`` and the metrics of e
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -71,10 +71,11 @@ def arrivals_us(run: Run, replicas: pd.DataFrame) -> Floats:
     return submitted
 
 
-def job_arrivals_us(run: Run, jobs: pd.DataFrame, replicas: pd.DataFrame) -> Floats:
-    """Return when each of some jobs arrived in the trace, given their replicas."""
+def job_arrivals_us(run: Run, jobs: pd.DataFrame, read_replicas: Callable[[], pd.DataFrame]) -> Floats:
+    """Return when each of some jobs arrived in the trace. Their replicas are read only if it has workflows."""
     if "critical_path_us" not in run.facts:
         return jobs["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
+    replicas = read_replicas()
     first = pd.Series(arrivals_us(run, replicas)).groupby(replicas["job"].astype(str).to_numpy()).min()
     return np.asarray(first.reindex(pd.Index(jobs["job"].astype(str))), dtype=np.float64)
 
@@ -90,7 +91,7 @@ def counted_rows(tables: RunTables) -> tuple[Bools, Bools] | None:
     if run.trace.get("has_rollouts"):
         is_kept = is_measured(run, arrivals_us(run, tables.replicas))
         return None if is_kept.all() else (np.append(is_kept, False)[tables.replica_rows], is_kept)
-    is_kept = is_measured(run, job_arrivals_us(run, tables.job_records, tables.replicas))
+    is_kept = is_measured(run, job_arrivals_us(run, tables.job_records, lambda: tables.replicas))
     if is_kept.all():
         return None
     jobs = tables.job_records["job"][is_kept]
@@ -106,7 +107,7 @@ def row_times(run: Run, table: pa.Table) -> Floats:
         replicas = run.arrow("replicas", ["workload", "job", "t_submit_us"])
         has_job = "job" in table.column_names
         names = table["job"] if has_job else take(replicas["job"], positions(table["workload"], replicas["workload"]))
-        arrivals = job_arrivals_us(run, to_pandas(jobs), to_pandas(replicas))
+        arrivals = job_arrivals_us(run, to_pandas(jobs), lambda: to_pandas(replicas))
         times = take(pa.array(arrivals, from_pandas=True), positions(names, jobs["job"]))
     # What belongs to no submitted job, such as a pod of a DaemonSet, is there from the start.
     return np.asarray(times.fill_null(0).to_numpy(), dtype=np.float64)

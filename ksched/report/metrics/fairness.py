@@ -276,6 +276,7 @@ def _of_fairness(statistic: str) -> Metric:
 _OF_DEADLINES = (TIMED, owner_need("deadlines", "deadline"))
 
 
+@once_a_run
 def _has_deadlines(run: RunTables) -> bool:
     submitters = run.optional("submitters")
     if submitters is None or submitters["t_deadline_us"].isna().all():  # this saves building the table of jobs

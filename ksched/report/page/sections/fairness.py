@@ -61,14 +61,17 @@ _FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses", "ta
 
 def owners_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare waiting time, its fairness and cluster shares over time, by the first kind of owner that has several."""
-    by = next((by for by in ("tenant", "queue", "user") if len(_names(comparison, workload, by)) > 1), None)
-    if by is None:
+    for by in ("tenant", "queue", "user"):
+        names = _names(comparison, workload, by)
+        if len(names) > 1:
+            break
+    else:
         return None
     shares = _shares(comparison, workload, by)
     return Section(
         f"Fairness by {by}",
-        sentences=_longest(comparison, workload, by),
-        tables=[_waits(comparison, workload, by), *metric_table(comparison, workload, _FAIRNESS)],
+        sentences=_longest(comparison, workload, by, names),
+        tables=[_waits(comparison, workload, by, names), *metric_table(comparison, workload, _FAIRNESS)],
         figures=[shares_figure(shares, by)] if len(shares) else [],
         data={"shares": shares},
     )
@@ -77,13 +80,13 @@ def owners_section(comparison: Comparison, workload: str) -> Section | None:
 def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
     """List the owners, most jobs first, all others last."""
     rows = comparison.per_run
-    of_metric = (rows["metric"] == f"waiting_by_{by}_mean") & (rows["workload"] == workload)
-    names = rows.loc[of_metric & rows["value"].notna(), "part"].drop_duplicates()
+    rows = rows[rows["metric"] == f"waiting_by_{by}_mean"]
+    names = rows.loc[(rows["workload"] == workload) & rows["value"].notna(), "part"].drop_duplicates()
     return sorted(map(str, names), key=lambda name: name == OTHERS)
 
 
-def _waits(comparison: Comparison, workload: str, by: str) -> Matrix:
-    names, policies = _names(comparison, workload, by), comparison.policies
+def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> Matrix:
+    policies = comparison.policies
     means, tails = (
         {(n, p): comparison.mean(p, workload, f"waiting_by_{by}_{statistic}", n) for n in names for p in policies}
         for statistic in ("mean", "p99")
@@ -94,10 +97,9 @@ def _waits(comparison: Comparison, workload: str, by: str) -> Matrix:
     return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note)
 
 
-def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
+def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -> list[str]:
     """State whose jobs wait longest under each policy, and how long."""
     longest: dict[str, tuple[str, str]] = {}
-    names = _names(comparison, workload, by)
     for policy in comparison.policies:
         waits = {
             name: comparison.mean(policy, workload, f"waiting_by_{by}_mean", name) for name in names if name != OTHERS
