@@ -17,6 +17,7 @@ from ksched.experiments.study.draft import Draft, Setting
 from ksched.report.analysis.panel import Ranking, rank
 from ksched.report.data.results import POLICY_AXIS, Results
 from ksched.report.metrics.registry import Metric
+from ksched.traces.replicates import RECORDED_SEED
 
 MAX_PODS = 4000
 """Of a longer trace, the panel replays a part of about this size."""
@@ -61,24 +62,28 @@ def _is_measured(axes: Mapping[str, str], cell: Mapping[str, str], study: Study)
 
 def _plan_panel(study: Study, make_plan: MakePlan) -> Plan | None:
     """Plan the panel on the study's own replicates, or on a period or cell of a large trace; None if it has neither."""
-    pods = make_plan(study.experiment, ()).most_pods
-    if pods <= MAX_PODS:
-        return _plan_on(study, make_plan, None)
-    parts = math.ceil(pods / MAX_PODS)
+    own = make_plan(study.experiment, ())
+    if own.most_pods <= MAX_PODS:
+        # Draws and separate periods are costly to plan, and the panel replays only the trace itself.
+        is_recorded = own.experiment.axis_values[SEED][0] == str(RECORDED_SEED)
+        return _plan_on(study, make_plan, None, RECORDED_SEED if is_recorded else None)
+    parts = math.ceil(own.most_pods / MAX_PODS)
     for replicates in ({"windows": parts, "separate": True}, {"cells": parts}):
         if plan := _plan_on(study, make_plan, replicates, seed=parts // 2 + 1):
             return plan
     return None
 
 
-def _plan_on(study: Study, make_plan: MakePlan, replicates: dict[str, Any] | None, seed: int = 0) -> Plan | None:
+def _plan_on(study: Study, make_plan: MakePlan, replicates: dict[str, Any] | None, seed: int | None) -> Plan | None:
     """Plan the study with its panel. The user's policies stay, since other axes may refer to them."""
     draft = Draft(study.experiment)
     draft.policies = draft.policies | study.panel
     draft.keys.pop("placed_again", None)
     if replicates is not None:
+        draft.apply([Setting("trace.replicates", replicates, None)])
+    if seed is not None:
         draft.keys.pop(SEED, None)
-        draft.apply([Setting("trace.replicates", replicates, None), Setting("axes.seed", [seed], None)])
+        draft.apply([Setting("axes.seed", [seed], None)])
     # A member that cannot be planned is left out, since only the first is selected.
     only = (f"{POLICY_AXIS}={next(iter(study.panel))}",)
     try:
