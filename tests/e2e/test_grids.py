@@ -104,6 +104,7 @@ def test_the_details_of_a_cell_are_made_on_request(cli, files):
     done = cli(*arguments)
     assert re.search(r"jobs 3 .*\njobs 5 ", done.out) and "Makespan" not in done.out
     page = Path("out/report/index.html").read_text(encoding="utf-8")
+    assert "varies over 4 job tables, each replayed once. Each setting has at most 3." in page
     order = ['class="finding"', 'id="figure-0-sweep-jobs"', "<table", 'id="figure-0-guardrails"', "<details"]
     assert sorted(order, key=page.index) == order
     assert "--details jobs=3" in page and 'class="workload"' not in page

@@ -106,7 +106,13 @@ def scope(comparison: Comparison) -> str:
     if comparison.replicate_kinds:
         varied = " or ".join(dict.fromkeys(_varied(comparison, workload) for workload in comparison.replicate_kinds))
         opening = f"The workload varies over {count} {varied}."
-        if comparison.replicate_kinds.keys() == comparison.continuous:
+        if comparison.replicate_name == TABLE:
+            # With an axis of sizes, one seed selects a table of each size.
+            tables = {(run.axes.get("jobs"), run.replicate_label) for run in comparison.results.finished}
+            opening = f"The workload varies over {len(tables)} {varied}."
+            if len(tables) > count:
+                opening += f" Each setting has at most {count}."
+        elif comparison.replicate_kinds.keys() == comparison.continuous:
             is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
             extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
             opening = f"Values are those of {extent} {count} {comparison.replicate_name}s."
