@@ -148,8 +148,10 @@ def _curves(
     details = tooltip("line", x=x["title"], y="value", lo="95% CI, lower", hi="95% CI, upper", own="mean")
     marker = {"filled": True, "size": 55, "opacity": 1}
     interval: Spec = {"x": x, "y": y | {"field": "lo"}, "y2": {"field": "hi"}, "color": colour}
+    # Overlapping bands add up, and must stay lighter than the lines in greyscale.
+    band = {"opacity": min(0.14, 0.5 / len(lines))}
     layers = [
-        mark("area", {"opacity": 0.14}, where="datum.has_interval", **interval),
+        mark("area", band, where="datum.has_interval", **interval),
         mark("line", {"strokeWidth": 1.8}, x=x, y=y, color=colour, strokeDash=styles["strokeDash"]),
         mark("point", marker, where="datum.swept", x=x, y=y, color=colour, shape=styles["shape"], tooltip=details),
     ]
