@@ -135,7 +135,7 @@ def _footnotes(comparison: Comparison, table: Sequence[Text]) -> Iterator[str]:
     if len(_shown_policies(comparison)) < len(comparison.policies):
         yield f"The report has all {len(comparison.policies)} policies."
     if not _has_full_tables(comparison):
-        yield f"The report has all rows of the {len(comparison.workloads)} workloads."
+        yield f"The report has all rows of the {len(comparison.workloads)} {comparison.answer.workload_noun}s."
     yield from _lower_bound(comparison)
     yield from _objections(comparison)
     yield scope(comparison)
