@@ -181,11 +181,12 @@ def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
 
 
 def _with_repeats_marked(sentences: Sequence[Sentence]) -> list[Sentence]:
-    """Begin a result with "Also" if the sentence before it begins with the same caveat."""
+    """Begin a result with "Also" if the sentence before it begins or ends with the same caveat."""
     marked = list(sentences)
     for position, (previous, sentence) in enumerate(pairwise(map(str, sentences)), start=1):
         opening = sentence.partition(":")[0]
-        if opening.startswith(_CAVEAT_OPENINGS) and previous.startswith(f"{opening}:"):
+        is_repeated = previous.startswith(f"{opening}:") or previous.endswith(f": {opening.lower()}.")
+        if is_repeated and opening.startswith(_CAVEAT_OPENINGS):
             marked[position] = f"Also {sentence[0].lower()}{sentence[1:]}"
     return marked
 

@@ -107,6 +107,11 @@ def test_the_summary_says_where_the_panel_was_ranked():
     assert "were ranked at load 1 only" in summary
 
 
+def test_a_caveat_that_ends_the_cells_is_not_repeated_word_for_word():
+    factors = {"rival": np.tile([0.7, 1.2], (2, SEEDS // 2)), "mine": np.tile([1.2, 0.6], (2, SEEDS // 2))}
+    assert "not significant. Also not significant: overall" in str(grid(factors, focus=["mine"]).answer)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("grids", [40, pytest.param(1000, marks=pytest.mark.release)])
 def test_equal_policies_rarely_get_a_verdict(grids):
