@@ -138,6 +138,7 @@ class Workloads:
         self._folder = folder
         self._resolved: dict[str, RunWorkload] = {}
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
+        self._window = lru_cache(maxsize=1)(self._cut_window)
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
         self._has_rollouts = cache(lambda source: has_rollouts(self._build(source, "").workloads).any())
         self._parts = cache(lambda source, edits, unit: describe_parts(self._build(source, edits).tables(), unit))
@@ -185,10 +186,12 @@ class Workloads:
 
     def load(self, summary: TraceSummary) -> Trace:
         """Load the trace that a summary describes."""
-        trace, window = self._build(summary.source, summary.edits), summary.window
-        if window is None:
-            return trace
-        return replicates.cut_window(trace, window.begin_us, window.end_us, window.keeps_times)
+        if summary.window is None:
+            return self._build(summary.source, summary.edits)
+        return self._window(summary.source, summary.edits, summary.window)
+
+    def _cut_window(self, source: str, edits: str, window: TraceWindow) -> Trace:
+        return replicates.cut_window(self._build(source, edits), window.begin_us, window.end_us, window.keeps_times)
 
     def unedited(self, model: TraceFragment, where: str) -> Trace:
         """Load the trace that a fragment names."""
@@ -202,6 +205,7 @@ class Workloads:
     def release(self) -> None:
         """Free the trace that was loaded last."""
         self._build.cache_clear()
+        self._window.cache_clear()
 
     def _all_nodes(self, summary: TraceSummary) -> list[Node]:
         trace = self.load(summary)
