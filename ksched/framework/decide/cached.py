@@ -75,7 +75,7 @@ class CachedEvaluation(PlainEvaluation):
         self._entry: SignatureEntry = self._cache.entry(self.pod)
         self._labels_read = self._cache.labels_read.version
         self._kept = None
-        self._node_local = self._entry.node_local.copy()
+        self._node_local = {**self._entry.node_local}
 
     @property
     def kept(self) -> CachedResults:

@@ -48,7 +48,7 @@ class SignatureEntry(CachedResults):
         self,
         plugins: DecidingPlugins,
         pod: PodView,
-        node_local: dict[str, CallArgs],
+        node_local: Mapping[str, CallArgs],
         pre_filter_answers: Mapping[str, Any],
         columns: Sequence[FilterColumn],
         parts: Sequence[ScorePart],

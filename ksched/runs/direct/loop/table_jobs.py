@@ -61,7 +61,7 @@ class TableJobs:
     """The jobs of a replay and their pods, numbered in order. Raise LeavesTableLoop if a pod cannot be a row."""
 
     def __init__(self, cluster: DirectCluster, replay: Replay, plain: PlainJobs) -> None:
-        (self.framework,) = cluster.scheduler.frameworks.values()
+        self.framework: Framework = next(iter(cluster.scheduler.frameworks.values()))
         self.pod_count = len(plain.rows)
         self.submit_ns = plain.submit_ns
         """By job. The other columns are by pod."""
