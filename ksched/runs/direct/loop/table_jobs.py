@@ -99,7 +99,7 @@ class TableJobs:
         self._part = self._table.resource_rows(resources), slice(self._table.n)
         self._allocatable = self._table.allocatable[self._part].copy()
         self._usage = self._table.logs[USAGE]
-        self._known_free = -1, self._allocatable
+        self._known_free: tuple[int, Int64Array] = -1, self._allocatable
         """With the position of the table's log at which it was computed."""
         self.is_too_large = self._fit_no_node()
 
