@@ -74,7 +74,7 @@ class Objective:
             that patches a library affects later ones.
         data: The folder of public traces (default: $KSCHED_DATA).
         **keys: As for :func:`ksched.evaluate`. With ``defaults="auto"``, the metric, the baseline and a candidate's
-            value are those of ``ksched compare TRACE``.
+            difference from it are those of ``ksched compare TRACE``.
 
     Attributes:
         direction: "minimize" or "maximize".
