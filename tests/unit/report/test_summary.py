@@ -213,16 +213,30 @@ def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: flo
                 assert text.startswith("No policy does better than default"), case
 
 
+def workload_with_gain(gain: float, spread: float) -> dict:
+    other = [v - gain + spread * math.sin(9 * i) for i, v in enumerate(around(100))]
+    return {"default": {"pending_mean": around(100)}, "other": {"pending_mean": other}}
+
+
 @pytest.mark.slow
 def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
-    def workload(gain: float, spread: float) -> dict:
-        other = [v - gain + spread * math.sin(9 * i) for i, v in enumerate(around(100))]
-        return {"default": {"pending_mean": around(100)}, "other": {"pending_mean": other}}
-
-    comparison = invented({"a": workload(50, 1), "b": workload(30, 1), "c": workload(-40, 1), "d": workload(1, 60)})
-    assert finding(comparison) == Mentions(
-        "all 4 settings", "other is better than default", "wait", "ranges from", "significantly worse on c"
+    workloads = {
+        "a": workload_with_gain(50, 1),
+        "b": workload_with_gain(30, 1),
+        "c": workload_with_gain(-40, 1),
+        "d": workload_with_gain(1, 60),
+    }
+    text = finding(invented(workloads))
+    assert text == Mentions(
+        "all 4 settings", "other is better than default", "wait", "ranges from −49 to +40%", "significantly worse on c"
     )
+    assert text != Mentions("d")
+
+
+@pytest.mark.slow
+def test_each_of_a_few_workloads_gets_its_own_verdict() -> None:
+    workloads = {"a": workload_with_gain(50, 1), "c": workload_with_gain(-40, 1), "d": workload_with_gain(1, 60)}
+    assert finding(invented(workloads)) == Mentions("better on a", "worse on c", "no verdict on d", "not significant")
 
 
 @pytest.mark.slow
