@@ -50,7 +50,9 @@ class Session:
     def record(self):
         command = [sys.executable, "-m", "ksched", "record", "-o", self.path, "--kubeconfig", self.plane.kubeconfig]
         marks = self.count("MARK")
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, start_new_session=True)
+        process = subprocess.Popen(
+            command, stdout=subprocess.PIPE, text=True, start_new_session=True, preexec_fn=accept_ctrl_c
+        )
         self.stack.enter_context(process)
         self.stack.callback(kill, process)
         self.until(lambda pods: self.count("MARK") > marks)
@@ -95,6 +97,11 @@ class Session:
             ended = {"name": "main", "image": "main", "state": {"terminated": {"exitCode": 0, "finishedAt": now}}}
             status = {"phase": "Succeeded", "containerStatuses": [ended]}
             self.plane.request("PATCH", f"{path}/status", {"status": status}, STRATEGIC)
+
+
+def accept_ctrl_c():
+    """A script's background jobs ignore SIGINT, and the recorder would inherit that from pytest."""
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 def kill(process):
