@@ -210,10 +210,10 @@ class Framework(BindingCycle):
     def choose(
         self, pod: PodView, cycle: Cycle, with_room: WithRoom | None = None, *, checks_gang: bool = True
     ) -> Choice:
-        """Filter and score the nodes for a pod, and take the best (upstream: schedulePod); internal.
+        """Filter and score the nodes for a pod, and take the best (upstream: schedulePod).
 
         ``with_room`` replaces the comparison of the pod's requests with the free resources. Without ``checks_gang``,
-        the caller vouches that the pod is in no gang, or in one that may start.
+        the caller vouches that the pod is in no gang, or in one that may start; internal.
         """
         if not ignoring_division_by_zero.entered:
             with ignoring_division_by_zero:
