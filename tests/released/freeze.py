@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+import inspect
 import json
+import pkgutil
 import re
 import shutil
 import sys
@@ -25,11 +27,11 @@ def freeze_interface(folder: Path) -> None:
     text, names = manual(Path()), public_names(Path())
     for module, name in names:
         __import__(module, fromlist=[name])
-    # A member of a class is public if the manual or the shipped code mentions it.
+    # A member of a class is public if the manual or the shipped code mentions it, unless it says that it is not.
     code = "\n".join(shipped_code(Path()))
     mentioned = set(re.findall(r"[.`](\w+)", text + code))
     found = signatures(map(":".join, names))
-    offered = {name: value for name, value in found.items() if {*name.partition(":")[2].split(".")[1:]} <= mentioned}
+    offered = {name: value for name, value in found.items() if _is_offered(name, mentioned)}
     exported = signatures(f"ksched.experiments:{name}" for name in ksched.experiments.__all__)
     files = {
         "interface.json": json.dumps(interface(), indent=1, sort_keys=True),
@@ -42,6 +44,14 @@ def freeze_interface(folder: Path) -> None:
     }
     for file, content in files.items():
         (folder / file).write_text(content + "\n")
+
+
+def _is_offered(name: str, mentioned: set[str]) -> bool:
+    owner, _, member = name.rpartition(".")
+    if ":" not in owner:
+        return True
+    doc = inspect.getdoc(inspect.getattr_static(pkgutil.resolve_name(owner), member)) or ""
+    return member in mentioned and not doc.endswith("; internal.")
 
 
 def freeze_results(folder: Path) -> None:

@@ -32,6 +32,9 @@ COLUMNS = "0.14.0/columns"
 SPEEDS = "0.14.0/speeds"
 MATRIX = "0.14.0/matrix"
 SIGNALS = "0.14.0/signals"
+WORKFLOW = "0.15.0/workflow"
+GRID = "0.15.0/grid"
+TABLES = "0.15.0/tables"
 TRACE_HASHES = {
     "columns": "d7fd0e837de50fa64967ce2bd7f29d401cde4603ad657e9f0e4902a39fab5c22",
     "speeds": "a3e30168836dedf6e68eaef073ad55399e536d3cc35be8ddb2118c898823df6c",
@@ -224,7 +227,7 @@ def test_explain_life_and_diff_simulate_a_consolidation_again(folder):
     assert_simulated_again(run_of(folder, "eager", 1), run_of(folder, "current", 1))
 
 
-@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS)
+@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS, WORKFLOW, GRID, TABLES)
 def test_the_report_needs_only_the_stored_tables(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -287,3 +290,17 @@ def test_stored_signals_give_the_emissions_of_the_jobs(folder):
     values = per_run.query("policy == 'cleanest'").set_index("metric")["value"]
     assert values["job_energy"] == pytest.approx(3 * 0.12)
     assert values["job_carbon"] == pytest.approx(0.12 * (100 + 150 + 200) / 1000)
+
+
+@samples(WORKFLOW)
+def test_a_stored_workflow_keeps_its_edges_and_is_simulated_again(folder):
+    """The sizes of ``edges.csv`` take these times at 10 MB/s."""
+    last = ksched.load_trace(folder / "trace").workloads.to_pylist()[-1]
+    assert (last["deps"], last["transfer_us"]) == ([1, 2, 3], [4_000_000, 2_000_000, 12_000_000])
+    assert_simulated_again(run_of(folder, "heft", 1), run_of(folder, "default", 1))
+
+
+@pytest.mark.parametrize(("folder", "cell"), [(GRID, {"load": "2"}), (TABLES, {"jobs": "12"})], indirect=["folder"])
+def test_explain_life_and_diff_simulate_a_cell_of_a_grid_again(folder, cell):
+    runs = [find_run(folder / "results", axes={"policy": policy, **cell}) for policy in ("shortest-first", "default")]
+    assert_simulated_again(*runs)
