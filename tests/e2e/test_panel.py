@@ -8,6 +8,7 @@ import pytest
 
 import ksched
 from ksched.report.analysis.panel import stored_ranking
+from tests.benchmarks.test_small_study import write_inputs
 
 pytestmark = pytest.mark.slow
 
@@ -70,6 +71,19 @@ def test_a_specialist_that_beats_the_usual_rival_is_shown(compared):
     assert {"default", "edf", "mct"} <= set(ranking.policies)
     assert values[ranking.winners[0]] == min(one.value for one in ranking.standings) == 0 < values["edf"]
     assert f"the best of {len(ranking.policies)} built-in policies" in summary
+
+
+def test_the_panel_has_the_values_of_the_study_if_periods_give_way_to_draws(cli):
+    write_inputs(Path(), 600, 5)
+    done = cli(
+        "compare", "jobs.csv", "--nodes", "nodes.csv", "--policy", "mine.py", "-j", "1", "--no-figures", "-o", "out"
+    )
+    assert "for periods: under" in done.err
+    results = ksched.open_results("out")
+    panel = {one.policy: one.value for one in stored_ranking(results).standings}
+    itself = {run.axes["policy"]: run for run in results.finished if run.axes["seed"] == "0"}
+    for policy in itself.keys() - {"mine"}:
+        assert panel[policy] == pytest.approx(itself[policy].table("jobs")["wait_s"].mean())
 
 
 def test_a_named_rival_skips_the_panel(compared):

@@ -42,6 +42,10 @@ class Fact(Enum):
     PERIODS = "whether periods can give a verdict"
 
 
+PANELS = (Fact.PANEL, Fact.JOINED_PANEL)
+"""These are measured last, on the replicates that the other facts decide. The panel's values are then the study's."""
+
+
 class Waits(NamedTuple):
     """The share of the jobs that wait, and the offered load; 0 if the arrivals have no rate.
 
@@ -100,6 +104,11 @@ class Facts:
         if self._can_measure and fact not in (*self.measured, *self.open):
             self.open += (fact,)
         return cast(T, self.measured.get(fact, assumed))
+
+    @property
+    def open_before_panel(self) -> tuple[Fact, ...]:
+        """The assumed ones other than :data:`PANELS`."""
+        return tuple(fact for fact in self.open if fact not in PANELS)
 
     def waits(self) -> Waits:
         """Return the waits under the baseline, or else assume that all jobs wait."""

@@ -25,7 +25,7 @@ from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.plan import Plan, PlannedRun, check_size, make_plan, with_follow_ups
 from ksched.experiments.reuse import current_state, is_outdated
 from ksched.experiments.store import ResultStore
-from ksched.experiments.study.facts import Fact, Message, Purpose
+from ksched.experiments.study.facts import PANELS, Fact, Message, Purpose
 from ksched.experiments.study.fixed_defaults import fixed_defaults_warning
 from ksched.experiments.study.outlook import StudyOutlook
 from ksched.experiments.study.running import run_plan
@@ -125,10 +125,12 @@ class Planner:
 
             fact = self.study.open_facts[0]
             metrics = self._request.metrics.known
-            if fact in (Fact.PANEL, Fact.JOINED_PANEL):
+            if fact in PANELS:
                 # A built-in policy that cannot run on this workload only loses its place in the panel.
                 run_panel = self._counting(run, may_fail=True)
                 self._facts[fact], self._panel_runs = rank_panel(self.study, metrics, self._plan, run_panel)
+                if self._facts.get(Fact.PERIODS) == "":  # they must suit the new rival too
+                    del self._facts[Fact.PERIODS]
             else:
                 self._facts[fact] = FirstReplays(self.study, metrics, self._plan, self._counting(run)).measure(fact)
             self._resolve()

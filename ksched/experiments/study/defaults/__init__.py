@@ -40,7 +40,7 @@ class Study(NamedTuple):
         baseline: Completes each policy, and each candidate of a search.
         studied: The labels of the policies under study.
         movers: The labels of the rivals that move pods.
-        open_facts: The unknown facts that a choice depends on. The first can be measured on this experiment.
+        open_facts: The unknown facts to measure next. The first can be measured on this experiment.
         messages: The choices that a user would not expect, and the warnings.
         sizers: The labels of the policies under study that set requests.
         unused_rollout: How it would roll out requests, if a policy set any; None if it does so already, or cannot.
@@ -120,7 +120,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         baseline,
         tuple(request.studied),
         rivals.movers,
-        facts.open,
+        facts.open_before_panel or facts.open,
         messages,
         sizers=tuple(label for label, policy in request.studied.items() if policy.sizing),
         unused_rollout=None if request.rolls_out_requests else request.usual_rollout,

@@ -148,7 +148,7 @@ def _obstacle_to_periods(request: Request, facts: Facts, question: Question, rep
     """Say why periods cannot test the waits of a study; "" if they can, or need not."""
     if request.purpose is Purpose.PRECISION or not _tests_waits(request, question):
         return ""
-    if not _anyone_waits(facts) or facts.open:
+    if not _anyone_waits(facts) or facts.open_before_panel:
         return ""
     if "periods" in replicates:
         return facts.get(Fact.PERIODS, "")
