@@ -21,6 +21,8 @@ import pyarrow.parquet as pq
 BLOCK = 64
 """Records that are written into columns at once."""
 _PACKED = 1 << 12
+_FEW_ROWS = 1000
+"""Below this, setting up zstd for each column takes as long as writing or reading the table."""
 _ALL = slice(None)
 NEVER = -1
 """Timestamp of an event that has not occurred; written as null."""
@@ -184,10 +186,11 @@ def write_table(path: Path, table: pa.Table) -> None:
 
 def _options(table: pa.Table) -> dict[str, Any]:
     """Return Parquet options. Only dictionary columns are dictionary-encoded: other strings rarely repeat."""
+    is_small = table.num_rows < _FEW_ROWS
     return {
         "version": "2.6",
-        "compression": "zstd",
-        "compression_level": 3,
+        "compression": "snappy" if is_small else "zstd",
+        "compression_level": None if is_small else 3,
         "use_dictionary": [field.name for field in table.schema if pa.types.is_dictionary(field.type)],
         "data_page_version": "1.0",
         "write_statistics": True,
