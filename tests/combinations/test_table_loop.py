@@ -120,6 +120,13 @@ class Refusing:
         return Status.unschedulable("not yet") if cycle.attempt == 1 else None
 
 
+class Narrowing:
+    name = "Narrowing"
+
+    def pre_filter(self, cycle, pod):
+        return PreFilterResult(frozenset() if cycle.attempt < 3 else None)
+
+
 class Tardy:
     """Reads the clock, so the run waits a day for the job that it always rejects."""
 
@@ -276,6 +283,7 @@ def plain_tables(**first_job):
     ("policy", "first_job", "keys", "reason"),
     [
         ("own.py:Impatient", {}, {}, "retry_after"),
+        ("own.py:Narrowing", {}, {}, "an empty set of nodes"),
         ("own.py:Nosy", {}, {}, "cycle.queue"),
         ("own.py:Refusing", {}, {}, "Reserve"),
         (

@@ -27,7 +27,7 @@ _CYCLES_PER_POD = 8
 """With more failed cycles than this, retrying equal pods in bulk outweighs what the loop saves."""
 _PAIRS_PER_CYCLE = 10_000
 """Comparing this many pairs of a pod and a node costs about as much as a failed cycle."""
-_NEEDS_TIMERS = "a plugin returns an error, or calls cycle.retry_after"
+_NEEDS_TIMERS = "a plugin returns an error or an empty set of nodes, or calls cycle.retry_after"
 
 
 class Failures:
@@ -121,7 +121,7 @@ class Failures:
 
     def _explain(self, choice: Choice) -> Decision:
         decision = self._framework.decision(choice)
-        if decision.outcome is Outcome.ERROR:
+        if decision.outcome is Outcome.ERROR or not decision.plugins:  # both are retried after their back-off
             leave_table_loop(_NEEDS_TIMERS)
         if self._recorder.keeps_decisions:  # for its part of the message
             self._framework.post_filter(choice.evaluation.cycle, decision.pod, decision)
