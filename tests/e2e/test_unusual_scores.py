@@ -34,9 +34,10 @@ def test_a_pod_is_placed_if_all_scores_are_masked():
     assert chosen_node(lambda cores: np.ma.masked_greater(cores, 0), None) in ("n2", "n4", "n8")
 
 
-def test_a_masked_score_has_no_place_between_a_minimum_and_a_maximum():
+@pytest.mark.parametrize("normalizer", [MinMaxNormalizer(), DefaultNormalizer(reverse=True)])
+def test_a_masked_score_is_refused_where_the_lowest_depends_on_other_nodes(normalizer):
     with pytest.raises(InputError, match=r"(?s)score of node n8 is nan.*Fill a masked array"):
-        chosen_node(lambda cores: np.ma.masked_equal(cores, 8), MinMaxNormalizer())
+        chosen_node(lambda cores: np.ma.masked_equal(cores, 8), normalizer)
 
 
 def test_best_only_asks_for_a_number_in_no_range():

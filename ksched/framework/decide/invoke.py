@@ -12,7 +12,7 @@ import numpy.typing as npt
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
 from ksched.framework.diagnostics.plugin_watch import observe_scores
-from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer, MinMaxNormalizer
+from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer, DefaultNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 
@@ -69,11 +69,13 @@ def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:
     """Give the masked nodes the lowest score. Where that would depend on the other nodes, they get NaN."""
     if not np.ma.is_masked(scores):
         return np.asarray(scores)
-    lowest = 0.0
-    if isinstance(plugin.normalizer, BestOnlyNormalizer):
+    normalizer = plugin.normalizer
+    is_final = normalizer is None and (method != "score" or "normalize_score" not in plugin.hooks)
+    lowest = np.nan
+    if isinstance(normalizer, BestOnlyNormalizer):
         lowest = -np.inf
-    elif isinstance(plugin.normalizer, MinMaxNormalizer) or (method == "score" and "normalize_score" in plugin.hooks):
-        lowest = np.nan
+    elif is_final or (isinstance(normalizer, DefaultNormalizer) and not normalizer.reverse):
+        lowest = 0.0
     return np.asarray(scores.astype(np.float64).filled(lowest))
 
 
