@@ -44,3 +44,16 @@ def test_a_run_is_simulated_again_after_a_move(cli, records_root):
     ksched.traces.write_trace(ksched.traces.from_jobs([{"run": 5, "cpu": 1}]), trace, force=True)
     with pytest.raises(InputError, match="the trace changed"):
         ksched.open_run(moved, policy="mine")
+
+
+def test_a_plugin_that_evaluate_got_by_its_file_is_found_after_a_move(tmp_path, monkeypatch):
+    project = tmp_path / "project"
+    project.mkdir()
+    (project / "mine.py").write_text(PLUGIN)
+    monkeypatch.chdir(project)
+    nodes = [{"name": name, "cpu": 4} for name in "pq"]
+    jobs = [{"submit": 0, "run": 10, "cpu": 1}]
+    ksched.evaluate({"mine": "mine.py:Mine"}, jobs, nodes=nodes, jobs=1, progress=False, output="out")
+
+    monkeypatch.chdir(tmp_path)
+    assert ksched.open_run(project.rename("thesis") / "out", policy="mine").step().node == "q"

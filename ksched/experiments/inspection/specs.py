@@ -154,8 +154,14 @@ def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
     if given is not None:
         return [Path(given) / FILE if Path(given).is_dir() else Path(given)]
     original = Path(read_json(root / ORIGIN).get("experiment") or root / FILE)
-    moved = moved_file(original, root) if not original.is_relative_to(root) else None
-    return list(dict.fromkeys([*filter(None, [moved]), *possible_places(original, root)]))
+    places = possible_places(original, root)
+    if original.is_relative_to(root):
+        return places
+    if moved := moved_file(original, root):
+        places.insert(0, moved)
+    elif folder := moved_file(original.parent, root):  # ksched.evaluate has no file, only the caller's folder
+        places.append(folder / original.name)
+    return list(dict.fromkeys(places))
 
 
 def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
