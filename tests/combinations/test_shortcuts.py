@@ -17,7 +17,7 @@ from ksched.framework import Framework, SchedulingQueue
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.shortcuts import Shortcut, disabled_shortcuts
 from ksched.runs import drivers, unobserved
-from ksched.runs.direct.bypass.dispatcher import QueueBypass
+from ksched.runs.direct.bypass import QueueBypass
 from ksched.runs.direct.loop.table_loop import TableLoop
 from ksched.runs.direct.rows import Rows
 

@@ -10,7 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from ksched.framework.cycle import first_tie_breaks
-from ksched.runs.direct.bypass.dispatcher import QueueBypass
+from ksched.runs.direct.bypass import QueueBypass
 from ksched.runs.direct.jobs import Jobs
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel

@@ -23,7 +23,7 @@ from ksched.framework.plugin_record import PluginRecord
 from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, PodSpec
 from ksched.objects.spec_templates import with_amounts
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
-from ksched.runs.direct.bypass.dispatcher import route_through
+from ksched.runs.direct.bypass import route_through
 from ksched.runs.direct.jobs import TraceJob
 from ksched.runs.direct.omitted import LeavesTableLoop
 from ksched.runs.direct.pod_row import Admitted, OnFirstUse, PodRow, Submission
