@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
+import ksched
 from ksched.runs.direct.rows import Rows
 
 from .features import FEATURES, draw_features, draw_scenario, refused_pair
@@ -59,6 +60,28 @@ def test_suspended_rows_give_the_tables_of_the_full_model(seeds, seed_limit):
     for seed in (SUSPENDS_TWICE, SUSPENDS_JOBS, *seeds[:seed_limit]):
         assert check_seed(seed, seen) == {}, seed
     assert all(seen[kind] for kind in ("bare", "of_jobs", "gangs", "again", "overheads")), seen
+
+
+class OnePerNode:
+    name = "OnePerNode"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.replicas(pod) == 0
+
+
+@pytest.mark.slow
+def test_a_suspended_pod_is_no_longer_among_the_replicas_of_its_node():
+    jobs = [
+        {"job": job, "submit": submit, "run": run, "cpu": size, "pods": size, "gang_min": size}
+        for job, submit, run, size in [("j6", 0, 50, 2), ("j11", 10, 50, 3), ("j0", 20, 20, 2)]
+    ]
+    nodes = [{"name": f"n{cores}", "cpu": cores} for cores in (4, 6, 8)]
+    keys = {"nodes": nodes, "replay": {"estimates": "run-time"}, "on_preemption": "resume", "progress": False}
+    policy = {"p": [OnePerNode, "ShortestRemainingTime"]}
+    direct, full = (ksched.evaluate(policy, jobs, cluster={"full_model": on}, jobs=1, **keys) for on in (False, True))
+    assert direct.table("pods")["outcome"].nunique() > 1
+    assert set(direct.table("jobs")["state"]) == {"completed"}
+    assert direct.table("jobs")["jct_s"].equals(full.table("jobs")["jct_s"])
 
 
 if __name__ == "__main__":

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 from zlib import crc32
 
@@ -334,6 +335,13 @@ class EventHandlers:
             self._queue.delete(pods[0].uid)
             new = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
             self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
+
+    @contextmanager
+    def row_updated(self, pod: PodView) -> Iterator[None]:
+        """Count a bound pod anew after a change in place. Some of the table's counts leave out terminating pods."""
+        placed = self._cache.table.remove_pod(pod.uid)
+        yield
+        self._cache.table.add_pod(pod, pod.node_name, placed.devices)
 
     @property
     def reads_leaving_pods(self) -> bool:

@@ -209,7 +209,8 @@ class Rows(NewRows):
         self._kernel.post(self._terminate, row)
 
     def _terminate(self, row: PodRow) -> None:
-        row.terminating = row.is_leaving = True
+        with self._events.row_updated(row):
+            row.terminating = row.is_leaving = True
         if (job := row.submission.job) is not None:
             job.row_suspended(row.index, row.number)
         self._store.on_bound_pod(row, row.node_name)
