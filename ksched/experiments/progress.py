@@ -20,6 +20,7 @@ from ksched.experiments.plan import Plan
 from ksched.experiments.runner import Watcher
 from ksched.runs.run_spec import RunOutcome, RunSpec
 
+_BAR_PAUSE_S = 0.1
 _FIRST_LOG_S = 10.0
 _MAX_LOG_PAUSE_S = 600.0
 """The pause between the lines of a log doubles up to this."""
@@ -161,6 +162,7 @@ class ConsoleWatcher(Watcher):
             TimeElapsedColumn(),
             console=self.console,
             transient=True,
+            auto_refresh=False,  # its thread would draw over the prompt of a plugin's breakpoint
             disable=not self._is_terminal,
         )
         self._task = self._bar.add_task("", total=total, status="")
@@ -251,13 +253,13 @@ class ConsoleWatcher(Watcher):
         return f"{100 * done // max(total, 1)}% of the pods submitted"
 
     def _is_due(self, now: float) -> bool:
-        return self._is_terminal or now - self._last_log >= self._log_pause_s
+        return now - self._last_log >= (_BAR_PAUSE_S if self._is_terminal else self._log_pause_s)
 
     def _show(self, status: str) -> None:
+        self._last_log = time.monotonic()
         if self._is_terminal:
-            self._bar.update(self._task, completed=self._finished, status=status)
+            self._bar.update(self._task, completed=self._finished, status=status, refresh=True)
         else:
-            self._last_log = time.monotonic()
             self._log_pause_s = min(2 * self._log_pause_s, _MAX_LOG_PAUSE_S)
             self.console.print(f"{self._finished}/{self.total} runs {status}".rstrip(), markup=False, soft_wrap=True)
 
