@@ -94,6 +94,11 @@ class PreFilterResult:
 
     node_names: frozenset[str] | None = None
 
+    def __post_init__(self) -> None:
+        names: Any = self.node_names  # plugins also give a list, an array or one name
+        if names is not None:
+            object.__setattr__(self, "node_names", frozenset([names] if isinstance(names, str) else names))
+
 
 FilterResult: TypeAlias = BoolArray | Mapping[str, BoolArray] | Sequence[Reject] | Rejections | None
 """None: all rows pass. A bool array: the rows to KEEP. A mapping reason -> rejected rows. A list of :class:`Reject`.
