@@ -205,7 +205,7 @@ class CachedEvaluation(PlainEvaluation):
 
     def _in_recorded_order(self, scored: Scored) -> Scored:
         """List the plugins as under a signature, whichever entry had their results."""
-        if self._cache.by_template and len(scored.parts) > 1:
+        if self._cache.by_template:
             scored.parts = sorted(scored.parts, key=lambda part: self._cache.score_ranks[part.name])
         return scored
 
@@ -300,9 +300,10 @@ class CachedEvaluation(PlainEvaluation):
         """Refresh the signature's array of totals, if it has one."""
         state = self._entry.totals
         tied = self._cache.best_rows(self._entry, needs_scores=explains)
+        if self._cache.labels_read.version != self._labels_read:
+            self._reset_cache()
+            return None
         if state is None or tied is None:
-            if self._cache.labels_read.version != self._labels_read:
-                self._reset_cache()
             return None
         if not len(tied):
             return Choice(self, filtered=Filtered.of(None, state.first))

@@ -51,12 +51,9 @@ class SignatureCache:
         self._table = plugins.table
 
     def is_rare(self, pod: PodView) -> bool:
-        """Return whether a pod is better evaluated through its template (:mod:`.templates`)."""
-        return pod.info.template is not None and self._uses.get(pod.info, 0) < _USES_BEFORE_ENTRY
-
-    def count_use(self, pod: PodView) -> None:
-        """Count an evaluation that an entry of the pod's signature could have served."""
-        self._uses[pod.info] = self._uses.get(pod.info, 0) + 1
+        """Count a use of a pod's signature, and return whether its template (:mod:`.templates`) still serves better."""
+        uses = self._uses[pod.info] = self._uses.get(pod.info, 0) + 1
+        return pod.info.template is not None and uses <= _USES_BEFORE_ENTRY
 
     def entry(self, pod: PodView) -> SignatureEntry:
         """Return the entry of the pod's signature without refreshing it."""
@@ -79,7 +76,7 @@ class SignatureCache:
 
     def best_rows(self, entry: SignatureEntry, *, needs_scores: bool) -> Rows | None:
         """Refresh an entry's ``totals`` and return :meth:`StateTotals.best`; None if they cannot be used."""
-        state, labels_read = entry.totals, self.labels_read.version
+        state = entry.totals
         if state is None:
             return None
         try:
@@ -91,9 +88,6 @@ class SignatureCache:
         except BaseException:
             self.forget()  # a plugin failed: columns may be half refreshed
             raise
-        if self.labels_read.version != labels_read:
-            self.forget()
-            return None
         return None if self.plugins.verdicts.has_errors else rows
 
     def forget(self) -> None:

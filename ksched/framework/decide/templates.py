@@ -43,10 +43,8 @@ class Templates:
         served = self._table.served
         if not signatures.shares_templates or (served is not None and served.classes):  # amounts alone do not tell
             return CachedEvaluation(signatures, pod, cycle)
-        if explains or not self._only_fit_reads_amounts:
-            if not signatures.is_rare(pod):
-                return CachedEvaluation(signatures, pod, cycle)
-            signatures.count_use(pod)
+        if (explains or not self._only_fit_reads_amounts) and not signatures.is_rare(pod):
+            return CachedEvaluation(signatures, pod, cycle)
 
         if with_room is not None:
             return CachedEvaluation(self.cache, pod, cycle, with_room(pod))

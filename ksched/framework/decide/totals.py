@@ -279,15 +279,12 @@ class _StateScores:
     """:class:`~.evaluation.PluginScores` of a dynamic plugin, which are looked up only for a record."""
 
     __slots__ = ("_column", "_is_listed", "listed", "name", "weight")
+    constant = None
 
     def __init__(self, part: ScorePart, scored: IntArray, is_listed: bytearray) -> None:
         self.name, self.weight, self._column, self._is_listed = part.name, part.weight, part.column, is_listed
         self.listed = np.zeros(len(is_listed), dtype=np.int8)
         self.listed[scored] = part.of(scored)
-
-    @property
-    def constant(self) -> None:
-        return None
 
     def of(self, rows: IntArray) -> AnyArray:
         return np.fromiter(self.of_few(rows.tolist()), np.int64, len(rows))

@@ -263,7 +263,6 @@ class QueueBypass(Dispatcher):
 
 def route_through(framework: Framework, pod: PodView) -> Route | None:
     """Return None if a plugin takes part in queueing, permitting or binding pods of this spec that are in no gang."""
-
     # A dormant plugin waits for kinds of object that the direct path does not have, so it stays dormant.
     contents = framework.objects.kinds_seen, framework.table.counts.any_terms
 
