@@ -73,6 +73,13 @@ def test_a_task_may_wait_for_a_whole_job():
     assert graph(trace) == {"a/w": [], "a/x": ["a/w"], "b/y": ["a/w", "a/x"], "b/z": ["b/y"]}
 
 
+def test_a_number_names_a_task_even_if_only_some_jobs_have_the_numbers_of_tasks():
+    trace = imported(job=[1, 1, 2, 2, 3, 3], task=[1, 2] * 3, after=[None, "1"] * 3)
+    assert graph(trace) == {f"{job}/{task}": [f"{job}/1"] * (task - 1) for job in (1, 2, 3) for task in (1, 2)}
+    cut = imported(job=[1, 1, 3, 3], task=[1, 2, 1, 2], after=[None, "1", None, "1;3"])
+    assert warnings_of(cut, "unmatched-dependencies")
+
+
 def test_names_that_fit_jobs_and_tasks_alike_are_refused():
     with pytest.raises(InputError, match=r"row 4.*may name a job or a task"):
         imported(job=[1, 1, 2, 2], task=[1, 2, 1, 2], after=[None, None, None, "1"])

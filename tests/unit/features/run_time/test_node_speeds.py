@@ -157,6 +157,7 @@ def test_a_matrix_may_name_the_values_of_columns():
         ("job,fast,slow\na,10,1\nb,1,x\n", r"matrix.csv:3: column slow: 'x' is not a number"),
         ("job,fast,slow\na,10,inf\nb,1,1\n", r"matrix.csv:2: column slow: 'inf' .*\n.*leave the cell empty"),
         ("job,fast,slow\na,10,1\na,1,1\n", r"matrix.csv:3: column job: 'a' occurs twice"),
+        ("fast,program,slow\n10 s,a,40\n1 s,b,1\n", r"matrix.csv:2: column fast: '10 s' is not a number"),
         ("job,m1,m2\na,10,1\nb,1,1\n", r"no column of .*nodes.csv has names such as 'm1'"),
     ],
 )
