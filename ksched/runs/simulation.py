@@ -207,7 +207,6 @@ def _complete(
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
     was_outranked = any(level.planner.was_outranked for level in job_levels)
-    feature_facts = simulation.feature_facts()
     inputs = inputs_read(simulation.trace, simulation.unknown_names)
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
@@ -218,7 +217,6 @@ def _complete(
         "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "inputs_read": inputs,
         "was_outranked": was_outranked,
-        **feature_facts,
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),
     }
@@ -341,7 +339,7 @@ class Simulation:
         """The number of pods that the replay creates."""
         return self._driver.replay.pods
 
-    def feature_facts(self) -> dict[str, Any]:
+    def _feature_facts(self) -> dict[str, Any]:
         """Collect the inputs that the policy lacked, and what the features disclose about this run."""
         facts: dict[str, Any] = {"lacked_inputs": self.unknown_names.lacked_inputs(self._known_names)}
         for feature in feature_classes():
@@ -423,6 +421,7 @@ class Simulation:
 
         ``close`` releases the cluster first, so that its objects and the tables are never in memory together.
         """
+        facts = {key: value for key, value in self._feature_facts().items() if value}
         self._driver.finish()
         self.copy.flush()
         optional: dict[str, pa.Table] = {}
@@ -472,7 +471,7 @@ class Simulation:
             records=(*of_kind("pod-slots", warnings, Rank.DECISIVE), *self._limit_warnings(tables["replicas"])),
             timing=timing or {},
             attempts=self.recorder.decisions.attempts,
-            disclosures=disclosures,
+            disclosures={**disclosures, **facts},
         )
 
 
