@@ -42,6 +42,8 @@ def tables(seed):
 )
 def test_all_entry_points_agree_on_the_difference_between_two_policies(tmp_path, seed, metric, replicates):
     jobs, nodes = tables(seed)
+    if metric == "carbon":  # whose daily values follow the hour of the dates
+        jobs["submit"] = pd.Timestamp("2026-02-10 12:50") + pd.to_timedelta(jobs["submit"], unit="s")
     jobs.to_csv(tmp_path / "jobs.csv", index=False)
     nodes.to_csv(tmp_path / "nodes.csv", index=False)
     (tmp_path / "speed.py").write_text(BY_SPEED)
@@ -97,6 +99,17 @@ def test_a_node_that_no_job_fits_changes_no_jobs_times(seed):
         result = ksched.evaluate(["default", "BestFit", "mct"], jobs, nodes=cluster, **keys, **QUIET)
         times.append(result.table("jobs")[["policy", "job", "t_start_us", "t_end_us"]])
     pd.testing.assert_frame_equal(*times)
+
+
+def test_a_node_that_no_job_fits_changes_no_plan_of_a_delay():
+    jobs = pd.DataFrame({"submit": [0], "run": 3600, "cpu": 4})
+    nodes = pd.DataFrame({"name": ["large", "tiny"], "cpu": [4, 1], "zone": ["DE", "PL"]})
+    carbon = pd.DataFrame({"hour": range(12), "DE carbon": 300, "PL carbon": 900})
+    carbon.loc[2, "DE carbon"] = 100
+    carbon.loc[6, "PL carbon"] = 100
+    trace = ksched.traces.from_jobs(jobs, nodes, signals=carbon)
+    result = ksched.evaluate(["CarbonDelay"], trace, replay={"estimates": "run-time"}, **QUIET)
+    assert result.table("jobs")["wait_s"].tolist() == [7200]
 
 
 def test_a_job_counts_by_its_arrival_although_a_dependency_releases_it_later():

@@ -58,8 +58,8 @@ class _Turn(NamedTuple):
 class CarbonDelay:
     """Holds each job until the start that gives its estimated run the lowest carbon intensity, within its deadline.
 
-    It reads the forecast of the signal, or of `energy.carbon`, as the mean over the nodes. It combines with any queue
-    policy and any score.
+    It reads the forecast of the signal, or of `energy.carbon`, as the mean over the nodes that the job fits. It
+    combines with any queue policy and any score.
 
     Source: Wiesner et al., Let's Wait Awhile, Middleware 2021
     Claimed: lower emissions from jobs that can wait for some hours
@@ -125,7 +125,9 @@ class CarbonDelay:
             return _Turn(now_s)
 
         if signal:
-            forecast = nodes.forecast(signal, end_s - now_s)
+            fits = plan.room(row, empty=True) > 0
+            usable = nodes.subset(fits) if fits.any() else nodes  # an autoscaler may yet add a larger one
+            forecast = usable.forecast(signal, end_s - now_s)
             curve = _Curve(forecast.times_s, forecast.mean)
         else:
             curve = self._repeated_curve(now_s, end_s)
