@@ -277,10 +277,13 @@ class Clock:
             return self._microseconds(pd.to_datetime(cells.to_pandas()), second)
         if rows.is_text(column):
             text = pc.if_else(matches(cells, "(?i)^unknown$"), None, rows.text(column))
-            if self.time_format is None:
+            form = self.time_format
+            if form and form.startswith(("%d", "%m")) and matches(text.drop_null(), r"^\d{4}-\d\d-\d\d").all():
+                form = None  # it is meant for another table, such as that of a signal
+            if form is None:
                 text = pc.replace_substring_regex(text, _GO_ZONE, r"\1")
             if self.time_format is not None or matches(text, _DATE).any():
-                return self._dates(rows, column, text, self.time_format, second)
+                return self._dates(rows, column, text, form, second)
             rows = rows.with_columns({column: text})
         values = rows.numbers(column)
         present = ~np.isnan(values)

@@ -16,8 +16,8 @@ _TIME_UNITS |= {"second": "s", "seconds": "s", "sec": "s", "s": "s", "excel": "e
 _TIME_UNITS |= {"hr": "h", "hrs": "h", "mins": "min", "secs": "s", "milliseconds": "ms"}
 _BRACKETED_TIME_UNITS = _TIME_UNITS | {"days": "days", "d": "days", "us": "us", "μs": "us", "ns": "ns"}
 _TIME = re.compile(r"\b((date ?)?time ?(stamp)?|date|datum|zeit(stempel)?|mtu|utc|from|start|von|anfang)\b|^(t|ts)$")
-_START = re.compile(r"\b(from|start(ing)?|begin(ning)?|von|anfang|hb)\b")
-_END = re.compile(r"\b(to|until|end(s|ing|ed|time)?|ende|bis|he)\b")
+_START = re.compile(r"\b(from|start(ing)?|\w*starttime|begin(ning)?|von|anfang|d[eé]but|hb)\b")
+_END = re.compile(r"\b(to|until|end(s|ing|ed)?|\w*endtime|stop|ende|bis|fin|he)\b")
 _BOUND = re.compile(r"((interval|period|hour|valid|delivery|settlement) ?)*(to|until|end(ing)?|begin(ning)?|start)")
 _HOUR = re.compile(r"\b(hour|hr|he|hb|stunde|heure|hora|ora)\b")
 _PUBLICATION = re.compile(r"\b(updated|created|generated|published|modified)\b")
@@ -102,6 +102,11 @@ def is_publication(header: str) -> bool:
 def is_hour(header: str) -> bool:
     """Return whether a header may name the number of an hour of the day."""
     return bool(_HOUR.search(_words(header))) and quantity_of(header) is None
+
+
+def numbers_intervals(header: str) -> bool:
+    """Return whether a header may name the number of an interval within a day or an hour."""
+    return bool(re.search(r"\b(period|interval)$", _words(header)))
 
 
 def is_utc(header: str) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
+from functools import cache
+from importlib.resources import files
 
 from ksched.common.csv_files import column_key
 from ksched.common.signals import BY_NODE
@@ -14,7 +16,9 @@ NodeValues = Mapping[str, Collection[str]]
 
 _AREA_TYPE = re.compile(r"^(bzn|cta|mba|cty)\|")
 """ENTSO-E's prefixes, as in ``BZN|NL``."""
-_JOINT_ZONES = {"de_lu": "de", "de_at_lu": "de"}
+_JOINT_ZONES = {"de_lu": "de", "de_at_lu": "de", "germany/luxembourg": "de"}
+_OTHER_NAMES = {"united_kingdom": "gb", "great_britain": "gb", "czechia": "cz"}
+_OPERATOR = re.compile(r"caiso|ercot|isone|miso|nyiso|pjm")
 _GRID_CODE = re.compile(r"[A-Z]{2}(\d|(-[A-Z\d]+)*)")
 """A country or a part of its grid: PL, DK1, US-CAL-CISO."""
 _NOT_GRIDS = re.compile(r"CO2|CI|DA|RT|MW|MJ|GJ|EF|KG|LB|(AZ|DC)\d")
@@ -26,11 +30,20 @@ def normalized(place: str) -> str:
     return _AREA_TYPE.sub("", column_key(place)).removesuffix(".0")
 
 
+@cache
+def _countries() -> dict[str, str]:
+    """Return the ISO code of each country by its English name, both :func:`normalized`."""
+    lines = (files("tzdata") / "zoneinfo" / "iso3166.tab").read_text(encoding="utf-8").splitlines()
+    rows = [line.split("\t") for line in lines if not line.startswith("#")]
+    return {normalized(name.partition(" (")[0]): code.lower() for code, name in rows} | _OTHER_NAMES
+
+
 def spellings(values: Collection[str]) -> dict[str, str]:
     """Return the values of a column of the nodes, by each :func:`normalized` name that stands for them."""
     exact = {normalized(value): value for value in sorted(values) if value}
-    joint = {zone: exact[country] for zone, country in _JOINT_ZONES.items() if country in exact}
-    return joint | exact
+    by_code = {code: exact[name] for name, code in _countries().items() if name in exact} | exact
+    names = _countries() | _JOINT_ZONES
+    return {name: by_code[code] for name, code in names.items() if code in by_code} | by_code
 
 
 def zone_columns(nodes: NodeValues) -> NodeValues:
@@ -50,22 +63,32 @@ def zone_in_name(name: str, nodes: NodeValues) -> tuple[str, str] | None:
 
 
 def grid_in_name(name: str) -> str | None:
-    """Return the first word of a header or a file's name that looks like the code of a grid."""
-    return next(filter(_is_grid, re.findall(r"[^\W_]+(?:-[A-Z]+\d?)*", name)), None)
+    """Return the first word of a header or a file's name that looks like the code or the name of a grid."""
+    words = re.findall(r"[^\W_]+(?:-[A-Z]+\d?)*", name)
+    return next((word for word in words if _is_grid(word) or is_known_grid(word)), None)
+
+
+def is_known_grid(name: str) -> bool:
+    """Return whether a name is a country's, an operator's, or a code such as ``SE`` or ``se3``, unlike ``at``."""
+    key = normalized(name)
+    if key in _countries() or _OPERATOR.match(key):
+        return True
+    is_code = _is_grid(name.upper()) and key[:2] in _countries().values()
+    return is_code and (name.isupper() or key[-1].isdigit())
 
 
 def is_other_grid(place: str, zones: Collection[str]) -> bool:
     """Return whether a place and some zones are all codes of grids, and a zone is neither within it nor around it."""
     if not all(_is_grid(_as_code(name)) for name in (place, *zones)):
         return False
-    place = normalized(place)
-    codes = [normalized(zone) for zone in zones]
+    place = normalized(_as_code(place))
+    codes = [normalized(_as_code(zone)) for zone in zones]
     return not all(code.startswith(place) or place.startswith(code) or place.endswith(f"_{code}") for code in codes)
 
 
 def _as_code(name: str) -> str:
-    """Accept a short code in lower case, unlike the region of a cloud, such as ``eu-north-1``."""
-    name = name.rpartition("|")[2]
+    """Accept a country's name, and a short code in lower case, unlike the region of a cloud, such as ``eu-north-1``."""
+    name = _countries().get(normalized(name)) or name.rpartition("|")[2]
     return name if "-" in name else name.upper()
 
 

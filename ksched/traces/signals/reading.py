@@ -327,6 +327,9 @@ def _factor(table: Samples, header: str, quantity: Quantity, usual: float) -> fl
     if factor is None and quantity.name == PRICE and usual > _MAX_PRICE_PER_KWH:
         warn("read as a price per MWh; if that is wrong, add the unit to the header, as in 'price (ct/kWh)'")
         return 1e-3
+    if factor is None and quantity.unit.currencies and usual >= 1:
+        warn("read as a price per kWh; if that is wrong, add the unit to the header, as in 'price (EUR/MWh)'")
+        return 1.0
     if factor is None and quantity.name == CARBON and 0 < usual < _MIN_GRAMS_PER_KWH:
         warn("read as g/kWh; if that is wrong, add the unit to the header, as in 'carbon (kg/kWh)'")
         return 1.0
@@ -392,7 +395,8 @@ def _for_all_nodes(name: str, parts: list[_Part], nodes: NodeValues) -> list[_Pa
     if keys:
         rows.note(parts[0].header, f"the values for {keys[0]} apply to all nodes")
     if name in (CARBON, PRICE):
-        _check_zones(parts[0], nodes)
+        for part in parts:
+            _check_zones(part, nodes)
     return [replace(part, column="", key="") for part in parts]
 
 
@@ -479,7 +483,9 @@ def _conflict(parts: Sequence[_Part], first: int, second: int) -> InputError:
     time = part.samples.time.cells[int(part.samples.time.codes[row])]
     problem = f"the time {time} has another value at {earlier.samples.rows.place(earlier_row)}"
     hint = "name each row's place in a column such as zone; if daylight saving ends then, give --timezone"
-    if part.samples.ignored:
+    if numbered := [header for header in part.samples.values if headers.numbers_intervals(header)]:
+        hint = f"{numbered[0]} is not read as a time; write the start of each interval as a date with its time"
+    elif part.samples.ignored:
         hint += f"; if {first_of(part.samples.ignored, _MAX_NAMED)} tells the rows apart, keep one of its values"
     return part.samples.rows.fault(row, part.header, problem, hint)
 

@@ -18,6 +18,7 @@ from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.table_files import Table, row_pieces
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.signals import headers
+from ksched.traces.signals.places import is_known_grid
 from ksched.traces.signals.times import Times, find_time_columns, is_further_time, mostly, parse_times
 
 _NUMBERED_PLACES = ("zone", "zone_id", "zoneid", "node", "node_id", "region_id", "regionid")
@@ -111,7 +112,8 @@ def read_samples(table: Table, clock: Clock, decimal: str | None, node_headers: 
     units = {header: _Encoder() for header in others if column_key(header) in ("unit", "units", "currency")}
     units = {header: encoder for header, encoder in units.items() if not _has_numbers(first, header)}
     others = [header for header in others if header not in units]
-    places = {header: _Encoder() for header in others if _is_place(first, header, node_headers)}
+    named = [header for header in others if _is_place(first, header, node_headers)]
+    places = {header: _Encoder() for header in named or [header for header in others if _has_grids(first, header)]}
     numbers: dict[str, list[Array]] = {h: [] for h in others if h not in places and _has_numbers(first, h)}
     ignored = [header for header in others if header not in places and header not in numbers]
 
@@ -166,6 +168,12 @@ def _is_place(rows: Rows, header: str, node_headers: Collection[str]) -> bool:
         return is_shared or headers.names_place(header) or column_key(header) in ("name", "id")
     # Numbered zones, unlike a PUE that changes or a column called "zone 1".
     return headers.names_place(header) and (is_shared or column_key(header) in _NUMBERED_PLACES)
+
+
+def _has_grids(rows: Rows, header: str) -> bool:
+    """Return whether the cells of a column name places, whatever its header."""
+    cells = rows.text(header).drop_null().unique().to_pylist() if rows.is_text(header) else []
+    return bool(cells) and all(map(is_known_grid, cells))
 
 
 def _is_empty_zone(rows: Rows, header: str) -> bool:

@@ -30,6 +30,8 @@ _INTERVAL = r"(:\d\d( \(\w+\))?) - .*"
 _LABEL = re.compile(r"(.*\d) (?:\((.+)\)|(?![AP]M|UTC)([A-Z]{3,4}))")
 """A time, and the name of its zone."""
 _ZONE_COLUMNS = ("time_zone", "timezone", "tz")
+_ZONE_CELL = r"^(UTC|GMT|BST|[CEW]ES?T|MES?Z|[ECMP][SD]T|[+-]\d\d:\d\d)$"
+_OFFSET = r":\d\d(\.\d+)? ?(Z|UTC|[+-]\d\d(:?\d\d)?)$"
 _ZONE_HINT = "write the zone as in 'time (Europe/Berlin)' or 'time (UTC+01:00)'"
 _AEMO_END = "settlementdate"
 """In Australia's market, this is the end of an interval. In Britain's, it is a date without a time."""
@@ -92,7 +94,7 @@ def find_time_columns(rows: Rows) -> TimeColumns:
     if not dated and not named:
         hint = "name it time, and give the start of each interval as a date or in seconds"
         raise InputError(f"no column holds times; there are {', '.join(names):.200}", where=rows.where, hint=hint)
-    zone = next((header for header in names if column_key(header) in _ZONE_COLUMNS), None)
+    zone = min((header for header in names if _has_zones(rows, header)), key=headers.is_end, default=None)
     if not dated:
         main = min(named, key=headers.is_end)
         return TimeColumns(main, is_end=headers.is_end(main))
@@ -100,12 +102,20 @@ def find_time_columns(rows: Rows) -> TimeColumns:
     def rank(time: TimeColumns) -> tuple[bool, ...]:
         has_clock = time.clock is not None or _has_clock(rows, time.main)
         is_named = time.main in named or time.is_end
-        return has_clock and is_named, headers.is_utc(time.main), not time.is_end, is_named, has_clock
+        return has_clock and is_named, _has_own_zone(rows, time.main), not time.is_end, is_named, has_clock
 
     best = max((_with_clock(rows, header, names) for header in dated), key=rank)
     # A column of zones says where the place is, if the time has its own zone.
-    has_offsets = matches(rows.text(best.main), r":\d\d(\.\d+)? ?(Z|UTC|[+-]\d\d(:?\d\d)?)$").any()
-    return best if headers.is_utc(best.main) or has_offsets else best._replace(zone=zone)
+    return best if _has_own_zone(rows, best.main) else best._replace(zone=zone)
+
+
+def _has_own_zone(rows: Rows, header: str) -> bool:
+    return headers.is_utc(header) or bool(matches(rows.text(header), _OFFSET).any())
+
+
+def _has_zones(rows: Rows, header: str) -> bool:
+    """Return whether a column names each row's time zone."""
+    return column_key(header) in _ZONE_COLUMNS or mostly(rows, header, _ZONE_CELL)
 
 
 def _with_clock(rows: Rows, date: str, names: list[str]) -> TimeColumns:
@@ -137,7 +147,7 @@ def has_dates(rows: Rows, header: str) -> bool:
 
 def is_further_time(rows: Rows, header: str) -> bool:
     """Return whether a column holds times, and so neither values nor places."""
-    if column_key(header) in _ZONE_COLUMNS or (headers.is_time(header) and headers.quantity_of(header) is None):
+    if _has_zones(rows, header) or (headers.is_time(header) and headers.quantity_of(header) is None):
         return True
     return has_dates(rows, header) or mostly(rows, header, _TIME_OF_DAY)
 

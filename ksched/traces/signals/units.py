@@ -27,6 +27,7 @@ _CODES = (
     "myr nok nzd php pkr pln ron rsd rub sar sek sgd thb try twd uah usd vnd zar"
 )
 _DOLLARS = "usd aud cad nzd sgd hkd twd mxn ars clp cop brl"
+_DOLLAR_SIGNS = {"us": "usd", "au": "aud", "a": "aud", "ca": "cad", "c": "cad", "nz": "nzd", "r": "brl", "s": "sgd"}
 _CURRENCIES = {
     **{code: code for code in _CODES.split()},
     **dict.fromkeys(["€", "euro", "euros"], "eur"),
@@ -72,7 +73,7 @@ _REWRITES = (
     (r"(?<![a-z])(short|us)[ _-]tons?", "shortton"),
     (r"(?<![a-z])(long|imperial)[ _-]tons?", "longton"),
     (r"(?<![a-z])metric[ _-]tons?", "t"),
-    (r"(?<![a-z])(us|au|ca|nz|[acrs])\$", "$"),
+    (r"(?<![a-z])(us|au|ca|nz|[acrs])\$", lambda match: f" {_DOLLAR_SIGNS[match[1]]} "),
 )
 _TOKEN = re.compile(r"\d[\d.,]*|[^\W\d_]+\d*|[/()\[\]€$£¥₹¢*×^]")
 _BRACKETS = frozenset("()[]")
@@ -155,8 +156,9 @@ def _rate(tokens: Sequence[str], at: int, known: frozenset[str], is_mass: bool) 
     if following == "/" or (neighbour in _PER and not words):  # a second divisor, or one such as "per 5 kWh"
         is_understood = False
     if words:
-        # Of "ct EUR/kWh", both words count. Of "CT $/MWh", the first is a place.
-        words = words[: 2 if kwh == 1 and not is_mass else 1]
+        # Of "ct EUR/kWh" and "cent EUR/MWh", both words count. Of "CT $/MWh", the first is a place.
+        may_be_place = kwh != 1 and not _ALSO_PLACES.isdisjoint(words[1:2])
+        words = words[: 1 if is_mass or may_be_place else 2]
     else:
         words = _loose_words(tokens, known)
         has_numerator = neighbour not in _BRACKETS and not _SUBJECT.fullmatch(neighbour)

@@ -9,6 +9,7 @@ import pytest
 
 from ksched.common.signals import BY_NODE
 from ksched.errors import InputError
+from ksched.traces import from_jobs
 from ksched.traces.jobs.cells import Clock
 from ksched.traces.signals.reading import import_signals
 
@@ -69,6 +70,7 @@ def warnings(result):
         ("price per kWh (cents)", "price", 0.01),
         ("price (EUR cent/kWh)", "price", 0.01),
         ("Price (EUR) per MWh", "price", 0.001),
+        ("price (cent EUR/MWh)", "price", 0.00001),
         ("price (pounds/MWh)", "price", 0.001),
         ("CT price C$/MWh", "price", 0.001),
         ("price_eur_mwh", "price", 0.001),
@@ -90,6 +92,17 @@ def test_a_unit_is_converted_whole(read, header, name, factor):
 def test_an_ambiguous_unit_gets_a_warning(read, header, factor):
     result = read(f"time,{header}\n@12:00,80\n")
     assert (values(result), warnings(result)) == ({"": 80 * factor}, ["unit"])
+
+
+@pytest.mark.parametrize(("price", "kinds"), [(0.3, []), (3, ["unit"])])
+def test_a_currency_alone_gets_a_warning_if_the_price_may_be_a_low_one_per_mwh(read, price, kinds):
+    result = read(f"time,Price (EUR)\n@12:00,{price}\n")
+    assert (values(result), warnings(result)) == ({"": price}, kinds)
+
+
+def test_the_dollars_of_two_countries_are_two_currencies(read):
+    with pytest.raises(InputError, match="has prices in USD, but others are in AUD"):
+        read("time,NSW price (A$/MWh),TX price (US$/MWh)\n@12:00,80,30\n", zone={"NSW", "TX"})
 
 
 @pytest.mark.parametrize(
@@ -235,6 +248,11 @@ def test_the_repeated_hour_of_autumn_is_two_hours(read, text):
         "Delivery Date,Hour Ending,price\n2026-02-10,23:00,1\n2026-02-10,24:00,2\n",
         "Date,Hours,price\n2026-02-10,22:00 - 23:00,1\n2026-02-10,23:00 - 00:00,2\n",
         "Date,End,price\n2026-02-10,23:00,1\n2026-02-10,24:00,2\n",
+        "INTERVALENDTIME_GMT,price\n@23:00,1\n@24:00,2\n",
+        "Date de fin,price\n@23:00,1\n@24:00,2\n",
+        "Date,Time,Timestamp,price\n2026-02-10,21:00,@21:00-01:00,1\n2026-02-10,22:00,@22:00-01:00,2\n",
+        "time,utc_offset,price\n@21:00,-01:00,1\n@22:00,-01:00,2\n",
+        "time,zone_start,price\n@17:00,EST,1\n@18:00,EST,2\n",
         "time (from - to),price\n@22:00 - @23:00,1\n@23:00 - @24:00,2\n",
     ],
 )
@@ -261,6 +279,7 @@ def test_hours_count_from_zero_unless_the_table_shows_otherwise(read, hour, kind
         ("Date,Hour,price\n2026-10-25,24,1\n2026-10-25,25,1\n", "first.csv:3: column Date: '2026-10-25 25' is not"),
         ("time,price\n@01:00 (CET),1\n@02:00 (XYZT),1\n", "first.csv:3: column time: the time zone XYZT is unknown"),
         ("time,price\n46174.25,1\n", "name the column 'time (excel)' or 'time (s)'"),
+        ("Date,Settlement Period,price\n2026-02-10,1,1\n2026-02-10,2,2\n", "Settlement Period is not read as a time"),
         ("time (excel or s),price\n46174.25,1\n", "states several units"),
     ],
 )
@@ -278,6 +297,8 @@ def test_times_that_cannot_be_understood_are_refused(read, text, message):
         ],
         [f"{ENTSO_E}@12:00,BZN|{zone},Without Sequence,{price}\n" for zone, price in (("DE-LU", 8), ("NL", 9))],
         ["time,BZN|DE-LU (EUR/MWh),BZN|NL (EUR/MWh)\n@12:00,8,9\n"],
+        ["time,Germany/Luxembourg [€/MWh],Netherlands [€/MWh],Belgium [€/MWh]\n@12:00,8,9,10\n"],
+        ["time,market,price\n@12:00,Germany,8\n@12:00,Netherlands,9\n"],
         ["HourUTC;PriceArea;SpotPriceEUR\n@12:00;DE;8\n@12:00;NL;9\n"],
         ["from,regionid,dnoregion,shortname,price\n@12:00,1,East Grid,DE,8\n@12:00,2,West Grid,NL,9\n"],
         ["time,price\n@12:00,8\n", "time,price\n@12:00,9\n"],
@@ -299,6 +320,18 @@ def test_the_values_of_one_grid_are_refused_for_another(read, zones):
     assert values(read(text, zone=zones, grid={"SE"})) == {"SE": 80}
 
 
+@pytest.mark.parametrize("place", ["SE3", "Sweden"])
+@pytest.mark.parametrize("zones", [{"PL", "DE"}, {"Poland"}])
+def test_a_place_is_known_by_its_cells(read, place, zones):
+    with pytest.raises(InputError, match=f"carbon is given for {place}, but the nodes are in zone"):
+        read(f"Périmètre,time,carbon\n{place},@12:00,80\n", zone=zones)
+
+
+def test_each_file_of_a_series_is_checked_for_its_zone(read):
+    result = read("time,carbon\n@12:00,80\n", "time,carbon\n@13:00,90\n", names=["DE_jan", "FR_feb"], zone={"DE"})
+    assert warnings(result) == ["signal-zone"]
+
+
 @pytest.mark.parametrize(
     ("name", "text", "columns", "is_doubtful"),
     [
@@ -309,9 +342,21 @@ def test_the_values_of_one_grid_are_refused_for_another(read, zones):
         ("grid", "time,CO2 (g/kWh)\n@12:00,80\n", {"zone": {"PL", "DE"}}, False),
         ("SE_2026", "time,carbon\n@12:00,80\n", {"zone": {"PL", "DE"}}, True),
         ("de_2026", "time,carbon\n@12:00,80\n", {"zone": {"PL", "DE"}}, True),
+        ("sweden", "time,carbon\n@12:00,80\n", {"zone": {"Poland", "Germany"}}, True),
+        ("sweden", "time,carbon\n@12:00,80\n", {"zone": {"SE"}}, False),
+        ("grid", "time,carbon_se3\n@12:00,80\n", {"zone": {"PL", "DE"}}, True),
+        ("carbon", "time,CAISO_NORTH\n@12:00,80\n", {"zone": {"PL", "DE"}}, True),
+        ("co2_at_noon", "time,carbon\n@12:00,80\n", {"zone": {"PL", "DE"}}, False),
         ("DE_2026", "time,carbon\n@12:00,80\n", {"zone": {"DE"}}, False),
     ],
 )
 def test_values_that_may_be_another_zones_get_a_warning(read, name, text, columns, is_doubtful):
     result = read(text, names=[name], **columns)
     assert (values(result), warnings(result)) == ({"": 80}, ["signal-zone"] * is_doubtful)
+
+
+def test_the_time_format_of_a_signal_leaves_the_iso_dates_of_the_jobs_alone():
+    jobs = pd.DataFrame({"submit": ["2026-02-01 00:00"], "run": 60, "cpu": 1})
+    prices = pd.DataFrame({"time": ["01/02/2026 00:00", "01/02/2026 01:00"], "price": [0.1, 0.3]})
+    trace = from_jobs(jobs, signals=prices, time_format="%d/%m/%Y %H:%M")
+    assert trace.manifest.epoch_unix_us == pd.Timestamp("2026-02-01").value // 1000
