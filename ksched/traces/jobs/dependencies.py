@@ -33,8 +33,10 @@ _FULL_NAME = "(workflow/task)"
 """Added columns of a table in which each task is a job."""
 _CERTAIN = re.compile(
     r"(parents|parent_task|pred|predecessor|prerequisite|dependency|upstream_task)s?(_?(ids?|tasks?|jobs?|list|\d))?"
+    r"|parent_ids"
 )
 """Headers that are read if a cell names another row. A job's ``parent`` may also be the one that it belongs to."""
+_EXECUTIONS = ("run_id", "execution_date", "logical_date")
 _TRANSFER = re.compile(r"transfer_(s|time)|comm(unication)?_(cost|time)")
 _EARLIER = re.compile(r"parent|pre[dcv]|prereq|dep(?!l|t|art)|after|requires|upstream|wait.*for|blocked")
 _LATER = re.compile(r"child|succ(?!ess(?!or))|next|downstream|dependents")
@@ -57,7 +59,8 @@ class _Link(NamedTuple):
 
     @property
     def joins_jobs(self) -> bool:
-        return bool(self.sources and self.targets) and self.sources != self.targets
+        """Whether both ends are known, and neither is the other or its whole workflow."""
+        return bool(self.sources and self.targets) and {*self.sources}.isdisjoint(self.targets)
 
 
 def _links(edges: Edges, jobs: Array, names: JobNames) -> Iterator[_Link]:
@@ -147,18 +150,29 @@ def _joined(rows: Rows, columns: Sequence[str]) -> pa.Array:
 def _workflow_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
     """List the unread columns that name a row's workflow, and one of its executions."""
     unread = [key for key in ignored_columns(table, taken) if key not in table.rows.conflicting]
-    workflows = [key for key in unread if key in WORKFLOW_HEADERS][:1]
-    return workflows and workflows + [key for key in unread if key == "run_id"]
+    workflows = [key for key in unread if key in WORKFLOW_HEADERS]
+    if not workflows:
+        return []
+    finest = max(workflows, key=lambda key: len(table.rows.text(key).unique()))  # a name may be that of its kind
+    return [finest, *[key for key in _EXECUTIONS if key in unread][:1]]
+
+
+def _is_unique(rows: Rows, columns: Sequence[str]) -> bool:
+    """Tell whether no two rows agree in some columns."""
+    return len(_joined(rows, columns).unique()) == len(rows)
 
 
 def _readings(table: InputTable, taken: Mapping[str, Taken]) -> list[_Reading]:
     """List the ways in which references could name the rows: by their jobs, or by their tasks."""
     rows = table.rows
     naming = [taken[name].column for name in ("job", "task") if name in taken]
+    scopes = _workflow_columns(table, taken)
     if len(naming) == 2:
-        return [_by_job(rows, taken), _by_task(rows, taken, naming[:1], naming[1])]
-    if naming and len(rows.text(naming[0]).unique()) < len(rows):
-        scopes = _workflow_columns(table, taken)
+        job, task = naming
+        if not (scopes and _is_unique(rows, [*scopes, task])):
+            scopes = [job] if _is_unique(rows, naming) else [*scopes, job]
+        return [_by_job(rows, taken), _by_task(rows, taken, scopes, task)]
+    if naming and not _is_unique(rows, naming):
         if "job" not in taken and "app" in taken:
             scopes = scopes or [taken["app"].column]
         if scopes:
@@ -181,7 +195,7 @@ def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: Edge
         taken["after"] = Taken(MEANINGS["after"], certain[0])
     readings = _readings(table, taken)
     if not any(one.pairs(one.sources(taken, listed)) for one in readings):
-        readings = _with_other_names(table, taken, listed) or readings
+        readings = _with_other_names(table, taken, listed) or _with_other_scope(table, taken, listed) or readings
     if certain and taken["after"].column == certain[0]:
         if any(one.pairs(one.sources({"after": taken["after"]}, None)) for one in readings):
             table.rows.note(certain[0], "names the jobs that must end first; --column after= ignores it")
@@ -211,13 +225,13 @@ def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
             continue
         if _EARLIER.search(key) or _LATER.search(key):
             candidates.append(rows.names[key])
-        elif rows.is_text(key):
+        elif rows.is_text(key) or pa.types.is_nested(rows.columns[key].type):
             cells = rows.text(key).drop_null()[:_SAMPLE]
             words = cells.filter(matches(cells, r"\pL"))
             has_names = any(pc.any(pc.is_in(words, value_set=column)).as_py() for column in names)
-            # Any column of small numbers would name rows, but hardly one in which the first row lists none.
-            starts_empty = not matches(rows.text(key)[:1], r"\w").any()
-            if has_names or (starts_empty and matches(cells, r"[|;\[]|, ").any()):
+            # Any list of small numbers would name rows, but only in a graph does some row always list none.
+            has_root = not matches(rows.text(key), r"\w").all()
+            if has_names or (has_root and matches(cells, r"[|;\[]|, ").any()):
                 candidates.append(rows.names[key])
     return candidates
 
@@ -225,7 +239,8 @@ def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
 def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> list[_Reading]:
     """Name the jobs after another column, such as ``id`` beside ``name``, if that is what the references use."""
     rows = table.rows
-    if "job" in table.columns or ("job" in taken and len(rows.text(taken["job"].column).unique()) < len(rows)):
+    has_several_pods = "job" in taken and not _is_unique(rows, [*_workflow_columns(table, taken), taken["job"].column])
+    if "job" in table.columns or has_several_pods:
         return []
     keys = [key for key in ignored_columns(table, taken) if key not in rows.conflicting]
     if "node" in taken and "node" not in table.columns:  # of the graph
@@ -246,11 +261,35 @@ def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: Edges 
     return []
 
 
+def _with_other_scope(table: InputTable, taken: Mapping[str, Taken], listed: Edges | None) -> list[_Reading]:
+    """Tell repeated names apart by a further column, as tasks by ``project_id`` or a job's stages by ``stage_id``."""
+    rows = table.rows
+    naming = taken.get("task") or taken.get("job")
+    if naming is None or _is_unique(rows, [naming.column]):
+        return []
+    keys = [key for key in ignored_columns(table, taken) if key not in rows.conflicting and ID_HEADER.search(key)]
+    for key in keys:
+        if not _is_unique(rows, [key, naming.column]):
+            continue
+        for scope, name in ((key, naming.column), (naming.column, key)):
+            reading = _by_task(rows, taken, [scope], name)
+            of_tasks = reading._replace(names=JobNames(reading.jobs, [reading.rows.text(_FULL_NAME)]))
+            if any(_names_other_rows(of_tasks, edges) for edges in reading.sources(taken, listed)):
+                return [reading]
+    return []
+
+
 def _names_other_rows(reading: _Reading, edges: Edges) -> bool:
     """Tell whether most references lead to other jobs, and these form no cycle."""
     links = list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
     joining = [link for link in links if link.joins_jobs]
     return 2 * len(joining) > len(links) and _cycle(_predecessors(joining)) is None
+
+
+def _names_some_row(reading: _Reading, edges: Edges) -> bool:
+    """Tell whether a reference leads to another job by a word, which unlike a number is hardly chance."""
+    links = islice(_links(edges, reading.jobs, reading.names), _SAMPLE)
+    return any(link.joins_jobs and any(map(str.isalpha, link.name)) for link in links)
 
 
 def _offer(
@@ -261,11 +300,12 @@ def _offer(
     meaning = "successors" if is_later else "after"
     rows = readings[0].rows
     text = ""
-    if is_certain and matches(rows.text(column), r"\pL|[1-9]").any():
+    if is_certain and matches(rows.text(column), r"\pL|[1-9]|\[0").any():
         text = "names no other job; choose the column of names with --column job=COLUMN"
     for reading in readings:
         (edges,) = reading.sources({meaning: Taken(MEANINGS[meaning], column)}, None)
-        if not _names_other_rows(reading, edges):
+        is_suggested = bool(_EARLIER.search(column_key(column))) and _names_some_row(reading, edges)
+        if not (is_suggested or _names_other_rows(reading, edges)):
             continue
         if {*reading.pairs([edges])} <= {*reading.pairs(reading.sources(taken, listed))}:
             return
@@ -289,6 +329,8 @@ def _names_tasks(by_job: _Reading, by_task: _Reading, taken: Mapping[str, Taken]
         only_tasks.append(by_task.rows.text(_TASK))
     of_jobs = len(by_job.pairs(job_edges))
     of_tasks = len(by_task._replace(names=JobNames(by_task.jobs, only_tasks)).pairs(task_edges))
+    if of_tasks and listed is not None and listed.scope:  # each edge names its job
+        return True
     if of_tasks and of_tasks == of_jobs and by_task.jobs.max() > by_job.jobs.max():
         link = next(link for one in job_edges for link in _links(one, by_job.jobs, by_job.names) if link.joins_jobs)
         hint = "write a task as JOB/TASK, or give --column task= if the dependencies are between jobs"
@@ -351,7 +393,8 @@ def dependency_columns(jobs: JobRows, listed: Edges | None) -> dict[str, Any]:
     if jobs.clock.strict and (cycle := _cycle(predecessors)):
         link = next(link for link in links if cycle[0] in link.sources and cycle[1] in link.targets)
         members = [str(jobs.names[jobs.first[job]].as_py() or rows.place(jobs.first[job])) for job in cycle[1:]]
-        raise link.fault(f"closes a cycle of dependencies ({first_of(members, 5)})", "remove one of its dependencies")
+        hint = f"remove one of its dependencies{_way_to_ignore(link, rows)}"
+        raise link.fault(f"closes a cycle of dependencies ({first_of(members, 5)})", hint)
 
     inputs = [predecessors.get(job) for job in range(len(jobs.first))]
     columns = {"deps": pa.array([sources and list(sources) for sources in inputs], pa.list_(pa.int64()))}
@@ -377,12 +420,18 @@ def _report_unknown(jobs: JobRows, unknown: Sequence[_Link], total: int) -> None
         hint += "choose the column of names with --column job=COLUMN"
         if _TASK in jobs.rows:
             hint = "write tasks as WORKFLOW/TASK, or give an edge list a column workflow"
-        if first.edges.rows is jobs.rows:
-            hint += f"; --column {'after' if first.edges.source else 'successors'}= ignores the dependencies"
+        hint += _way_to_ignore(first, jobs.rows)
         raise first.fault(f"is not the name of one job in {jobs.rows.where}, and no other dependency matches", hint)
     text = f"{len(unknown):,} of {total:,} dependencies name no job, and are left out"
     text += f"; first: {first.name!r} at {first.edges.rows.place(first.row)}"
     first.edges.rows.warn(first.column, "unmatched-dependencies", text, Rank.DECISIVE)
+
+
+def _way_to_ignore(link: _Link, job_rows: Rows) -> str:
+    """Return the end of a hint, if a reference is in a column of the job table."""
+    if link.edges.rows is not job_rows:
+        return ""
+    return f"; --column {'after' if link.edges.source else 'successors'}= ignores the dependencies"
 
 
 def _predecessors(links: Sequence[_Link]) -> dict[int, dict[int, int]]:

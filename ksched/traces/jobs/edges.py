@@ -7,12 +7,13 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
-from ksched.traces.jobs.vocabulary import MEANINGS, WORKFLOW_HEADERS, Kind, Meaning
+from ksched.traces.jobs.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS, Kind, Meaning
 from ksched.traces.rows import Array, Rows, matches
 
 _BANDWIDTH = re.compile(r"(\d+\.?\d*(?:e[-+]?\d+)?) ?(?:([kmgt])(i?))?(bits?|bytes?|b)(?:/s|ps)", re.IGNORECASE)
@@ -86,8 +87,8 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
             _warn_of_empty(rows, column, np.isnan(seconds), "and read as 0")
     for header in rows.names.values():
         is_amount = matches(rows.text(header), r"^\d").any() and not header.startswith("Unnamed")
-        is_known = any(header == one.column for one in taken.values())
-        if header and is_amount and (is_known or not parts) and header not in (source, target, scope, *parts):
+        is_name = bool(parts) and bool(ID_HEADER.search(column_key(header)))
+        if header and is_amount and not is_name and header not in (source, target, scope, *parts):
             rows.warn(
                 header, "missing-column", "is not read; the data of an edge is transfer_s, or bytes with --bandwidth"
             )

@@ -113,6 +113,54 @@ def test_numbers_that_happen_to_be_ids_are_not_offered(cells):
     assert not warnings_of(imported(job=[1, 2, 3], **cells), "unread-dependencies")
 
 
+@pytest.mark.parametrize(
+    "column",
+    [
+        {"needs": ["['b', 'c']", "[]", "['b']"]},
+        {"needs": [["b", "c"], [], ["b"]]},
+        {"parent": ["x", "a", "y"]},
+        {"parent": ["b", "a", "b"]},
+    ],
+    ids=str,
+)
+def test_a_column_is_offered_wherever_its_root_is_and_also_if_it_is_faulty(column):
+    assert warnings_of(imported(job=list("abc"), **column), "unread-dependencies")
+
+
+@pytest.mark.parametrize(
+    "naming",
+    [
+        {"workflow_id": [1, 1, 2, 2], "task_id": [1, 2, 3, 4], "name": ["load", "fit"] * 2},
+        {"workflow_id": [1, 1, 2, 2], "id": [1, 2, 3, 4], "name": ["load", "fit"] * 2},
+        {"workflow_name": "montage", "workflow_id": [1, 1, 2, 2], "job": [1, 2, 3, 4]},
+        {"workflow_name": "montage", "workflow_id": [1, 1, 2, 2], "task_id": [1, 2, 1, 2]},
+        {"workflow_id": list("vvww"), "job_id": "j", "task_id": [1, 2, 1, 2]},
+        {"dag_id": "d", "execution_date": ["2026-01-01"] * 2 + ["2026-01-02"] * 2, "task_id": [1, 2, 1, 2]},
+        {"project_id": list("ppqq"), "task_id": [1, 2, 1, 2]},
+        {"instance_id": [1, 1, 2, 2], "task_id": [1, 2, 1, 2]},
+        {"job_id": list("aabb"), "stage_id": [1, 2, 1, 2]},
+        {"task_id": [1, 1, 2, 2], "subtask_id": [1, 2, 1, 2]},
+    ],
+    ids=lambda naming: " ".join(naming),
+)
+def test_two_executions_of_a_workflow_stay_apart(naming):
+    third = 3 if [1, 2, 3, 4] in naming.values() else 1
+    trace = imported(**naming, parents=["[]", "[1]", "[]", f"[{third}]"])
+    assert dependencies(trace).after == {1: (0,), 3: (2,)}
+    assert trace.workloads["parent_id"].to_pylist() == [None, 0, None, 2]
+
+
+def test_edges_that_name_their_job_are_between_its_tasks():
+    edges = {"job_id": [1, 2], "source": [1, 2], "target": [2, 1]}
+    trace = imported(job_id=[1, 1, 2, 2], task_id=[1, 2, 1, 2], edges=edges)
+    assert graph(trace) == {"1/1": [], "1/2": ["1/1"], "2/1": ["2/2"], "2/2": []}
+
+
+def test_a_count_that_is_taken_for_a_cycle_can_be_ignored():
+    with pytest.raises(InputError, match=r"(?s)cycle.*--column after="):
+        imported(job=[1, 2, 3], parents=[0, 2, 1])
+
+
 def test_a_cut_from_a_log_gets_a_warning():
     trace = imported(job=[11, 12, 13], after=["9", "11", "12"])
     (text,) = warnings_of(trace, "unmatched-dependencies")
@@ -189,9 +237,11 @@ def test_edges_may_name_their_workflow():
     assert graph(trace) == {"x/1": [], "x/2": ["x/1"], "y/1": ["y/2"], "y/2": []}
 
 
-def test_an_unknown_column_of_edges_gets_a_warning():
-    trace = imported(job=["a", "b"], edges={"source": ["a"], "target": ["b"], "payload": [5]})
-    assert any("payload" in text for text in warnings_of(trace, "missing-column"))
+@pytest.mark.parametrize("known", [{}, {"transfer_s": [1], "edge_id": [1]}])
+def test_an_unknown_column_of_edges_gets_a_warning(known):
+    trace = imported(job=["a", "b"], edges={"source": ["a"], "target": ["b"], "payload": [5], **known})
+    (text,) = warnings_of(trace, "missing-column")
+    assert "payload" in text
 
 
 @pytest.mark.parametrize(
