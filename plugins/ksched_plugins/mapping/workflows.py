@@ -52,14 +52,17 @@ class CPOP(ListScheduler):
     name = "CPOP"
 
     def prioritize(self, workflow: Workflow) -> tuple[FloatArray, FloatArray]:
-        ranks = upward_ranks(workflow) + downward_ranks(workflow)
+        upward = upward_ranks(workflow)
+        ranks = upward + downward_ranks(workflow)
         entries = sorted((job for job in workflow.order if not workflow.parents[job]), key=lambda job: -ranks[job])
         _, firsts = np.unique(workflow.arrivals_s[entries], return_index=True)
         penalties = np.zeros_like(workflow.times)
         for first in firsts.tolist():
             path = [entries[first]]
             while children := workflow.children[path[-1]]:
-                path.append(max(children, key=ranks.item))
+                # All critical jobs tie in rank, so that would not tell the path from a shortcut between them.
+                remaining_s = {child: transfer_s + upward[child] for child, transfer_s in children.items()}
+                path.append(max(remaining_s, key=remaining_s.__getitem__))
             totals = workflow.times[path].sum(0)
             # Among equally fast nodes, each path would otherwise take the first.
             if len(path) > 1 and np.isfinite(totals).any():

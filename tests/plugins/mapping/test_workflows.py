@@ -73,6 +73,15 @@ def test_cpop_keeps_the_critical_path_on_one_node_and_peft_looks_ahead():
     assert [ends_s(result, policy)["b"] for policy in POLICIES] == pytest.approx([64, 15, 15], abs=1e-3)
 
 
+@pytest.mark.parametrize("order", ["abc", "acb"])
+def test_cpop_takes_no_shortcut_past_a_critical_job(order):
+    jobs = pd.DataFrame({"job": list(order), "cpu": 1})
+    times = pd.DataFrame({"job": list("abc"), "p": [1, 100, 1], "q": [2, 10, 2]})
+    edges = pd.DataFrame({"source": list("aba"), "target": list("bcc"), "transfer_s": [5, 5, 1]})
+    trace = ksched.traces.from_jobs(jobs, pd.DataFrame({"name": ["p", "q"], "cpu": 1}), run_times=times, edges=edges)
+    assert ends_s(ksched.evaluate(["cpop"], trace, jobs=1, progress=False), "cpop")["c"] == pytest.approx(14, abs=1e-3)
+
+
 def test_a_later_workflow_fills_only_the_gaps_of_an_earlier_one():
     # b is booked on q from 50 to 60.
     jobs = {
