@@ -64,6 +64,12 @@ def _waits_before_prices(ran: _Ran) -> str:
     return "asks about times although it has prices" if ran.is_about_times else ""
 
 
+def _waits_in_workflows(ran: _Ran) -> str:
+    if not ran.plan.traits.workflow_metric or ran.has_chosen_metric:
+        return ""
+    return "judges workflows by the waits of their jobs" if ran.is_about_times else ""
+
+
 def _free_suspensions(ran: _Ran) -> str:
     if "job_policy" not in ran.plan.features:
         return ""
@@ -126,6 +132,7 @@ _DEFAULTS = (
     _empty_start,
     _newest_kubernetes,
     _waits_before_prices,
+    _waits_in_workflows,
     _free_suspensions,
     _ignored_usage,
     _ignored_image_sizes,
