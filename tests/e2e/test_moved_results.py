@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
-from ksched.common.result_directory.named_code import VARIABLE, may_run, place_of, simulation_code
+from ksched.common.result_directory.named_code import VARIABLE, may_run, moved_file, place_of, simulation_code
 from ksched.traces import from_jobs, write_trace
 
 ANNOUNCE = "import sys\nprint('LOADED', file=sys.stderr)\n"
@@ -125,3 +125,8 @@ def test_every_spelling_of_a_policy_is_listed(tmp_path):
     names = ["a.pkl:A", "Fifo+b.py", "map.yaml", "python:json:loads", "nginx:latest", "ksched_plugins.x:Y"]
     (tmp_path / "experiment.yaml").write_text(json.dumps({"axes": {"policy": names}}))
     assert list(simulation_code(tmp_path, [tmp_path])) == [*(str(tmp_path / name) for name in files), "the module json"]
+
+
+@pytest.mark.slow
+def test_a_file_that_is_nowhere_has_not_moved(moved, original):
+    assert moved_file(original.parent / "deleted.py", moved) is None
