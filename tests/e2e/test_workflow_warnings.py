@@ -15,7 +15,7 @@ EXPERIMENT = (
 
 def test_the_summary_repeats_that_a_dependency_was_left_out(cli):
     Path("jobs.csv").write_text(JOBS)
-    done = cli("compare", *"jobs.csv --policy heft --rival none --draws 0".split(), *QUICK)
+    done = cli("compare", "jobs.csv", "--policy", "heft", "--rival", "none", "--draws", "0", *QUICK)
     assert "1 of 2 dependencies name no job" in " ".join(done.out.split())
 
 
