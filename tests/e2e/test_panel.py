@@ -8,7 +8,6 @@ import pytest
 
 import ksched
 from ksched.report.analysis.panel import stored_ranking
-from tests.benchmarks.test_small_study import write_inputs
 
 pytestmark = pytest.mark.slow
 
@@ -74,7 +73,11 @@ def test_a_specialist_that_beats_the_usual_rival_is_shown(compared):
 
 
 def test_the_panel_has_the_values_of_the_study_if_periods_give_way_to_draws(cli):
-    write_inputs(Path(), 600, 5)
+    draw = np.random.default_rng(1)
+    jobs = {"submit": np.arange(240) * 5, "run": draw.integers(100, 900, 240), "cpu": draw.integers(1, 5, 240)}
+    pd.DataFrame(jobs).to_csv("jobs.csv", index=False)
+    NODES.to_csv("nodes.csv", index=False)
+    Path("mine.py").write_text(PLACEBO)
     done = cli(
         "compare", "jobs.csv", "--nodes", "nodes.csv", "--policy", "mine.py", "-j", "1", "--no-figures", "-o", "out"
     )
