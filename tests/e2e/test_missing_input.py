@@ -36,11 +36,11 @@ def folder(tmp_path, monkeypatch):
     Path("cap.py").write_text(CAP)
 
 
-def manifests(annotations):
+def manifests(annotations, cpu=1):
     """Four nodes with a small pod on each."""
     items = []
     for number in range(4):
-        pod = make_pod(f"p{number}", cpu=1, memory="1Gi").to_dict()
+        pod = make_pod(f"p{number}", cpu=cpu, memory="1Gi").to_dict()
         pod["spec"]["nodeName"] = f"n{number}"
         pod["status"] = {"phase": "Running"}
         owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "web", "controller": True}
@@ -132,7 +132,7 @@ def test_a_column_that_only_the_last_job_has_gives_no_warning(policy):
 
 @pytest.mark.parametrize("command", ["capacity dump.json --policy", "explain -f dump.json --pod p0 --profile"])
 def test_a_shipped_plugin_warns_of_a_dump_without_usage(cli, command):
-    write_dump(manifests({}))
+    write_dump(manifests({}, cpu=3))  # they need two nodes, so that the score has a choice
     assert output_of(cli, *command.split(), "TargetLoadPacking").count('usage of "cpu" reads as NaN') == 1
 
 

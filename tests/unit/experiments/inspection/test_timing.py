@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -23,9 +24,11 @@ def run(folder: Path, name: str, **options: bool) -> Path:
 @pytest.mark.slow
 def test_measuring_changes_no_result(tmp_path: Path) -> None:
     plain, timed = run(tmp_path, "plain"), run(tmp_path, "timed", profile_plugins=True)
-    files = [path.relative_to(plain) for path in sorted((plain / "runs").rglob("*")) if path.is_file()]
+    files = [path.relative_to(plain) for path in sorted((plain / "runs").rglob("*.parquet"))]
     assert files
     assert all((plain / file).read_bytes() == (timed / file).read_bytes() for file in files)
+    facts, timed_facts = (json.loads(next(folder.glob("runs/*/run.json")).read_text()) for folder in (plain, timed))
+    assert facts == timed_facts | {"path_reason": "the table loop covers the run"}
 
 
 @pytest.mark.slow
