@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import cached_property
-
 import numpy as np
 import numpy.typing as npt
 from pydantic import Field
@@ -40,22 +38,18 @@ class PowerAware:
     def __init__(self, args: PowerAwareArgs) -> None:
         self._energy = args.energy
 
-    @cached_property
-    def _power(self) -> NodePower:
-        """The experiment's model is shown only once the run has begun."""
-        return NodePower(self._energy or shown_signals().energy)
-
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> npt.NDArray[np.float64]:
         """Return the negated added power in watts, float64[n]."""
+        power = NodePower(self._energy or shown_signals().energy)  # the experiment's is shown only during the run
         devices, names = nodes.devices, nodes.names
         threads, used = nodes.allocatable(CPU) / 1000, nodes.requested(CPU) / 1000
         count = devices.count.astype(np.float64)
         busy = (devices.capacity - devices.milli_free) / WHOLE
         more_cpu, more_gpu = pod.request(CPU) / 1000, pod.gpu.total_milli / WHOLE if pod.gpu else 0.0
         rated = RatedPower(nodes.idle_watts, nodes.max_watts, nodes.pue)
-        added = self._power.watts(names, used + more_cpu, threads, devices.model, busy + more_gpu, count, rated)
-        before = self._power.watts(names, used, threads, devices.model, busy, count, rated)
-        if self._power.options.switch_off_empty:
+        added = power.watts(names, used + more_cpu, threads, devices.model, busy + more_gpu, count, rated)
+        before = power.watts(names, used, threads, devices.model, busy, count, rated)
+        if power.options.switch_off_empty:
             before = np.where(nodes.requested(PODS) > 0, before, 0.0)
         # Rounding errors must not order the nodes that add the same power.
-        return np.round((before - added) * self._power.overhead(rated), 9)
+        return np.round((before - added) * power.overhead(rated), 9)
