@@ -307,11 +307,11 @@ def update_dataset(store: ResultStore) -> None:
     runs = plan.get("runs", [])
     states = {run["run_id"]: store.state(run["run_id"]) for run in runs}
     finished = {run_id for run_id, state in states.items() if state == "done"}
-    with writing(store.root):
+    temporary = store.partial_path("runs.parquet")
+    with writing(store.root, temporary):
         for name in TABLES:
             _update_parts(store, name, finished)
         store.tables.mkdir(exist_ok=True)  # it does not exist before the first run has finished
-        temporary = store.partial_path("runs.parquet")
         taken = result_columns(store.run_folder(min(finished))) if finished else set()
         write_table(temporary, _runs_table(axis_columns(plan.get("axes", ()), taken), runs, states))
         os.replace(temporary, store.tables / "runs.parquet")
