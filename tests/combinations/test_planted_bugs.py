@@ -88,7 +88,9 @@ BUGS = {
     "the loop reports half the run times": Bug(
         "work", "", "ksched.runs.direct.loop.table_jobs.TableJobs.results", report_early_ends
     ),
-    "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),
+    "the direct path never syncs Jobs": Bug(
+        "paths", "direct gangs", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing
+    ),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
     "a flavor's labels are ignored": Bug(
         "placement", "kueue_flavors", "ksched.framework.jobs.plan.JobPlan.require_labels", do_nothing
