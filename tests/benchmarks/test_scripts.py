@@ -157,6 +157,7 @@ def test_panel_rates():
     assert "against the rival" in run_script("panel_rates", 0, 1)
 
 
+@pytest.mark.data
 def test_period_rates():
     assert "after 10:" in run_script("period_rates", 9, 10)
 

@@ -33,8 +33,8 @@ rivals: []
 primary: [job_wait_mean]
 axes:
   policy: {default: {}, mine: mine.py}
-  load: [1, 2]
-  nodes: [4, 8]
+  load: [0.3, 0.6]
+  nodes: [8, 16]
 trace:
   generate: {nodes: "${nodes}", pods: 100, load: {cpu: "${load}"}}
   replicates: {draws: DRAWS}
