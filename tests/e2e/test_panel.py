@@ -95,6 +95,12 @@ def test_a_named_rival_skips_the_panel(compared):
     assert {"default", "WorstFit"} <= set(comparison.policies)
 
 
+@pytest.mark.parametrize("rivals", [["best-fit"], ["best-fit", "FirstFit"]])
+def test_a_metric_without_a_direction_names_only_a_single_rival(compared, rivals):
+    _, summary = compared("--metric", "nodes_used", *(word for rival in rivals for word in ("--rival", rival)))
+    assert ("Against " in summary) == (len(rivals) == 1)
+
+
 def test_heft_is_a_rival_on_a_workflow(compared):
     columns = {"job": range(40), "submit": 0, "after": [None, *(job // 3 for job in range(39))]}
     comparison, _ = compared(job_columns=columns, node_columns={"speed": [0.5, 2, 1, 1]})

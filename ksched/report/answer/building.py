@@ -281,6 +281,8 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
 
 def _is_stronger(comparison: Comparison, rival: str, result: Difference) -> bool:
     """Return whether a rival may win, and beats the baseline, on which the policy under study gains."""
+    if result.metric.better == "none":
+        return False
     if result.is_worse or result.is_zero or not result.is_comparable:
         return False
     if gaps_beside(comparison, rival, result.workload, result.column):
@@ -320,12 +322,11 @@ def _opposite(comparison: Comparison, result: Difference) -> Difference | None:
 
 def _against_rival(comparison: Comparison, result: Difference, is_study: bool) -> Difference | None:
     """Compare a policy with the best of those that are neither under study nor the baseline."""
-    if result.metric.better == "none":  # no rival is the best
-        return None
     studied = focused_policies(comparison) if is_study else [result.policy]
     rivals = [name for name in standings(comparison, result.workload, result.column) if name not in studied]
     rivals = [name for name in rivals if not lacks_input(comparison, name, result.workload)]
-    if not rivals:
+    can_choose = result.metric.better != "none" or (is_study and len(rivals) == 1)
+    if not (rivals and can_choose):
         return None
     passing = overtakers(comparison, result.workload, result.column, result.policy, rivals)
     rival = from_baseline(comparison, (passing or rivals)[0], result.workload, result.column)
