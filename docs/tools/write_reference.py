@@ -36,9 +36,9 @@ from ksched.sim import delays
 from ksched.traces import schema
 from ksched.traces.edit import TraceEdits
 from ksched.traces.generator_config import GeneratorConfig
-from ksched.traces.jobs.header_words import SPELLINGS
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS, USAGE_COLUMNS, Meaning
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.table_reader.header_words import SPELLINGS
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NODE_COLUMNS, USAGE_COLUMNS, Meaning
 from ksched.traces.table_source import ImportKeys
 
 FOLDER = Path(__file__).resolve().parents[1] / "reference"

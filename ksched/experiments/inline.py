@@ -118,7 +118,7 @@ class Inputs(PolicyInputs):
         return self._store_table(nodes, "nodes")
 
     def _store_table(self, table: Any, name: str) -> str:
-        from ksched.traces.jobs.table_files import as_parquet
+        from ksched.traces.table_reader.table_files import as_parquet
 
         content = as_parquet(table, called=name)
         return str(self._store(f"{name}-{sha256(content)[:DIGEST_LENGTH]}.parquet", content))

@@ -22,12 +22,12 @@ from ksched.live.diagnostics import describe
 from ksched.objects import Node, Pod
 from ksched.tables import NODE
 from ksched.tables.signals import showing_signals
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.signals.attaching import node_values
 from ksched.traces.signals.coverage import missing_series, series_key
 from ksched.traces.signals.places import NodeValues
 from ksched.traces.signals.reading import match_signals
 from ksched.traces.signals.samples import Samples, read_samples
+from ksched.traces.table_reader.cells import Clock
 
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.informer import Informer

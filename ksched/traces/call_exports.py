@@ -11,8 +11,8 @@ from typing import Any
 
 from ksched.common.files import opened
 from ksched.errors import InputError
-from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.rows import Rows
+from ksched.traces.table_reader.table_files import rows_of
 
 _JSON = re.compile(r'[\s\[]*\{\s*"')
 _HINT = "expected a list of calls, Jaeger's /api/dependencies, or the response to a Prometheus query"

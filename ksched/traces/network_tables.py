@@ -19,12 +19,12 @@ from ksched.errors import InputError
 from ksched.traces import call_graph, call_samples
 from ksched.traces.call_exports import read_json_rows
 from ksched.traces.call_samples import Sample
-from ksched.traces.jobs.cells import amounts
-from ksched.traces.jobs.header_words import words_of
-from ksched.traces.jobs.table_files import rows_of
-from ksched.traces.jobs.usual_columns import Taken, match_header, usual_names
-from ksched.traces.jobs.vocabulary import UNITS, Kind, Meaning
 from ksched.traces.rows import Rows, matches
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.table_files import rows_of
+from ksched.traces.table_reader.usual_columns import Taken, match_header, usual_names
+from ksched.traces.table_reader.vocabulary import UNITS, Kind, Meaning
 from ksched.traces.trace import Array
 from ksched.units import SECOND
 

@@ -13,7 +13,7 @@ import pytest
 
 import ksched
 from ksched.traces import from_jobs
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NODE_COLUMNS
 
 JOBS = {"submit": [0, 10], "run": 100, "cpu": 4}
 NODES = {"name": ["m", "n"], "cpu": 4}

@@ -31,8 +31,8 @@ from ksched.serve.discovery import built_in
 from ksched.traces import schema
 from ksched.traces.edit import TraceEdits
 from ksched.traces.generator_config import GeneratorConfig
-from ksched.traces.jobs.usual_columns import usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS
+from ksched.traces.table_reader.usual_columns import usual_names
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NODE_COLUMNS
 
 FILES = {
     "experiment": ExperimentKeys,

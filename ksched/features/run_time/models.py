@@ -54,7 +54,7 @@ class Factors:
                 raise InputError("expected a map of GPU models or a list of rows", where=str(path), hint="{V100: 1}")
             import pandas as pd  # only for such a file
 
-            from ksched.traces.jobs.table_files import rows_of
+            from ksched.traces.table_reader.table_files import rows_of
 
             rows = rows_of(pd.DataFrame(data).astype(object), (SPEED,), called=str(path))
         else:

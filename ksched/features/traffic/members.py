@@ -23,8 +23,6 @@ from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables.network import JobKey
 from ksched.traces import Trace
-from ksched.traces.jobs.usual_columns import is_alias
-from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.kubernetes.recorded import daemons, is_cluster, origins_of, recorded_services
 from ksched.traces.own_columns import own_columns
 from ksched.traces.recorded.recorded_sizing import recorded_owners
@@ -32,6 +30,8 @@ from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.replaying.pod_templates import with_pods
 from ksched.traces.replaying.replay import Arrival, Replay
 from ksched.traces.replaying.specs import object_name
+from ksched.traces.table_reader.usual_columns import is_alias
+from ksched.traces.table_reader.vocabulary import MEANINGS
 from ksched.traces.times import first_submission, recorded_stays, services
 from ksched.traces.trace import column, workload_rows
 

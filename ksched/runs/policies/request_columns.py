@@ -11,9 +11,9 @@ from pathlib import Path
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError, PluginWarning
 from ksched.objects.resources import CPU, MEMORY
-from ksched.traces.jobs.header_words import words_of
-from ksched.traces.jobs.usual_columns import Taken, match_header, usual_names
-from ksched.traces.jobs.vocabulary import MEANINGS, Meaning
+from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.usual_columns import Taken, match_header, usual_names
+from ksched.traces.table_reader.vocabulary import MEANINGS, Meaning
 
 _SERVICE = MEANINGS["service"]
 _NAMES = (

@@ -55,7 +55,7 @@ def read_request_table(path: Path) -> dict[str, Any] | None:
 def _csv_rows(path: Path) -> Iterator[tuple[str, _Cells]]:
     # The importer takes long to load, and most policies are no tables.
     from ksched.runs.policies.request_columns import USUAL_HEADERS, request_columns
-    from ksched.traces.jobs.vocabulary import UNITS
+    from ksched.traces.table_reader.vocabulary import UNITS
 
     table = csv_files.read_text(path, (), usual=USUAL_HEADERS)
     columns = {}

@@ -145,9 +145,9 @@ def _listed(name: str, reference_mips: float | None, data: Path | None) -> tuple
             raise InputError("the speeds of its nodes are on another scale", where=name, hint="give a node table")
         return other.nodes, ()
 
-    from ksched.traces.jobs.cells import Clock
     from ksched.traces.jobs.node_list import listed_nodes, read_nodes
     from ksched.traces.jobs.node_speeds import other_speeds
+    from ksched.traces.table_reader.cells import Clock
 
     table, taken = read_nodes(name, {}, {})
     nodes, notes = listed_nodes(table, taken, Clock(), 0, other_speeds(table, taken, reference_mips))

@@ -16,11 +16,11 @@ from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.node_list import proposed_nodes
-from ksched.traces.jobs.table_files import rows_of
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.replaying.nodes import VM_SLOTS
 from ksched.traces.rows import Rows
 from ksched.traces.schema import Quality, SourceFile
+from ksched.traces.table_reader.table_files import rows_of
+from ksched.traces.table_reader.vocabulary import UNITS
 from ksched.traces.trace import Array, Trace, column, with_column
 
 Variants = Callable[[Path], Mapping[str, Path]]

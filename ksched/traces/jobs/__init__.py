@@ -1,15 +1,16 @@
 """Import job and node tables as traces.
 
 ``from_jobs.py`` lists the steps. They are in ``read_steps.py``, ``build_steps.py`` and ``import_notes.py``.
+Files, headers and cells are read by ``ksched/traces/table_reader``.
 
 Where to change what:
 
-- To read another batch system's log: its meanings in ``batch_systems.yaml``; a parser in ``batch_logs.py``, and its
-  pattern in ``ksched/traces/known_files.py``.
-- To recognize another word in headers: ``header_words.py``. Another phrase, state or event: ``vocabulary.py``.
-  ``lifetimes.py`` tests columns of times against each other, and ``row_kinds.py`` serves tables without any.
+- To read another batch system's log: its meanings in ``batch_systems.yaml``; a parser in the table reader's
+  ``batch_logs.py``, and its pattern in ``ksched/traces/known_files.py``.
+- To find a table's times: ``lifetimes.py`` tests columns against each other, and ``row_kinds.py`` serves tables
+  without any.
   ``optional_columns.py`` leaves out a column that was found by its words and cannot be read.
-- To recognize another header of usage or limits: ``usage_headers.py``, and ``usage_amounts.py`` for its unit.
+- To read usage or limits in another unit: ``usage_amounts.py``.
   ``usage_files.py`` matches a separate table to the pods, and ``usage_windows.py`` builds the trace's table.
   ``wide_usage.py`` reads a column for each series, and ``pod_lists.py`` gives pods the times of their samples.
 - To keep more of a service: ``services.py`` finds its column, and ``identities.py`` its kind and containers.

@@ -15,13 +15,14 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import Clock, amounts
 from ksched.traces.jobs.consistency import without_placeholders
-from ksched.traces.jobs.header_words import words_of
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
-from ksched.traces.jobs.priorities import is_priority
-from ksched.traces.jobs.usual_columns import Taken, assign, column_option, match_words, states_unit
-from ksched.traces.jobs.vocabulary import (
+from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import Clock, amounts
+from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.priorities import is_priority
+from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words, states_unit
+from ksched.traces.table_reader.vocabulary import (
     ALLOCATED,
     CAPACITY,
     INEXACT_RUN,
@@ -33,7 +34,6 @@ from ksched.traces.jobs.vocabulary import (
     USED,
     suggests,
 )
-from ksched.traces.rows import Array, Rows, matches
 
 _SIZES = ("memory", "disk")
 _TIMES = ("submit", "start", "end")

@@ -12,13 +12,13 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import NO_VALUE, amounts, duration_readings, has_units
 from ksched.traces.jobs.consistency import differs_from_recorded
-from ksched.traces.jobs.header_words import split_header
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Rows
+from ksched.traces.table_reader.cells import NO_VALUE, amounts, duration_readings, has_units
+from ksched.traces.table_reader.header_words import split_header
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import UNITS
 
 _COUNTING_WORDS = {"cpus", "vcpu", "vcpus", "core", "cores", "processors", "procs", "num", "count"}
 _SIZE_UNITS = ("bytes", "kib", "mib", "gib", "tib")

@@ -22,8 +22,8 @@ import yaml
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.slurm import InputTable, gpu_count
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Array, matches, translated
+from ksched.traces.table_reader.vocabulary import UNITS
 
 _SIZE = re.compile(r"(\d+(?:\.\d*)?)\s*([kmgt]?)(w?)", re.IGNORECASE)
 _NUMBER = r"\d+(?:\.\d*)?"

@@ -13,7 +13,6 @@ import pyarrow as pa
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.jobs.assumed_units import assumed_node_units, with_shared_unit
-from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.gpu_memory import request_gpu_memory
@@ -30,8 +29,9 @@ from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usage_files import read_usage
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
-from ksched.traces.jobs.vocabulary import USED
 from ksched.traces.schema import Manifest, SourceFile
+from ksched.traces.table_reader.cells import Clock, resource_columns, with_unit_of_nodes
+from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.trace import Trace
 
 

@@ -10,9 +10,9 @@ import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
-from ksched.traces.jobs.priorities import ranked_priorities
-from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.rows import Rows, matches
+from ksched.traces.table_reader.priorities import ranked_priorities
+from ksched.traces.table_reader.usual_columns import Taken
 
 
 def decoded(rows: Rows, taken: Mapping[str, Taken]) -> Rows:

@@ -11,9 +11,9 @@ from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.lifetimes import is_duration
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, column_option, match_header, rival_columns
 from ksched.traces.rows import Rows
 from ksched.traces.schema import DROP_HINT
+from ksched.traces.table_reader.usual_columns import Taken, column_option, match_header, rival_columns
 
 _DECISIVE_MEANINGS = (*REQUESTS, "submit", "run", "deadline", "priority")
 

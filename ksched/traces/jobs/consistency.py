@@ -18,11 +18,11 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import amounts, duration_readings
-from ksched.traces.jobs.slurm import is_tres
-from ksched.traces.jobs.usual_columns import Taken, counts_nodes
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import amounts, duration_readings
+from ksched.traces.table_reader.sacct_syntax import is_tres
+from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
+from ksched.traces.table_reader.vocabulary import UNITS
 
 _UNSET = (2**31 - 1, 2**32 - 2, 2**32 - 1)
 """What 32-bit fields hold for "no value" or "unlimited", as in Slurm's database."""

@@ -18,14 +18,14 @@ from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.traces.build import masked
 from ksched.traces.jobs.edges import Edges
-from ksched.traces.jobs.header_words import words_of
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.references import JobNames, qualified
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, column_option
-from ksched.traces.jobs.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.usual_columns import Taken, column_option
+from ksched.traces.table_reader.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS
 
 _WORKFLOW = "(workflow)"
 _TASK = "(task)"

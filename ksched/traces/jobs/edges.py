@@ -10,11 +10,11 @@ import numpy as np
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
-from ksched.traces.jobs.cells import amounts
-from ksched.traces.jobs.table_files import Table, rows_of
-from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
-from ksched.traces.jobs.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS, Kind, Meaning
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.table_files import Table, rows_of
+from ksched.traces.table_reader.usual_columns import Taken, assign, usual_names
+from ksched.traces.table_reader.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS, Kind, Meaning
 
 _BANDWIDTH = re.compile(r"(\d+\.?\d*(?:e[-+]?\d+)?) ?(?:([kmgt])(i?))?(bits?|bytes?|b)(?:/s|ps)", re.IGNORECASE)
 _IN_BITS = re.compile(r"[ _(\[][KMGT]i?b[)\]]?$")

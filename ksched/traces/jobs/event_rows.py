@@ -17,14 +17,14 @@ from ksched.common import nouns
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.job_rows import NEVER_STARTED, codes
 from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import EVENT_HEADER, ID_HEADER, MEANINGS, Step, event_of
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import EndState
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import EVENT_HEADER, ID_HEADER, MEANINGS, Step, event_of
 
 _MOST_KINDS = 20
 _AGREEING = 0.9

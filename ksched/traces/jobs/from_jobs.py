@@ -14,13 +14,13 @@ from ksched.traces.jobs.build_steps import (
     describe,
     settle_reference_speed,
 )
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.edges import read_edges
 from ksched.traces.jobs.import_notes import import_notes
 from ksched.traces.jobs.kept_columns import check_dropped
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
-from ksched.traces.jobs.table_files import Table
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.table_files import Table
 from ksched.traces.trace import Trace
 
 

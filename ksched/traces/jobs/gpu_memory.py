@@ -10,15 +10,15 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.node_list import node_amounts
 from ksched.traces.jobs.read_steps import MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, column_option, is_alias
-from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.rows import Array, matches
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.usual_columns import Taken, column_option, is_alias
+from ksched.traces.table_reader.vocabulary import MEANINGS
 
 _MIB = 2**20
 _TOTAL = "ksched.dev/gpu-memory-mib"

@@ -20,10 +20,10 @@ from ksched.traces.jobs.joined_rows import identity
 from ksched.traces.jobs.services import OWNER_HEADERS
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_windows import container_parts, for_each_pod
-from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.replaying.service_identity import IDENTITY, ServiceId
 from ksched.traces.replaying.specs import IMAGE, resources_of_row
 from ksched.traces.rows import translated
+from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.trace import with_column
 
 _NAME = "(name of the service)"

@@ -9,8 +9,8 @@ import pyarrow as pa
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.read_steps import MatchedJobs, MatchedNodes
-from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.rows import Rows, matches
+from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.trace import column, valid
 
 _NO_NODES = "the nodes are proposed: give --nodes FILE"

@@ -11,13 +11,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, match_header
-from ksched.traces.jobs.vocabulary import IMAGE_MEANINGS, MEANINGS
 from ksched.traces.rows import Array, Rows
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.usual_columns import Taken, match_header
+from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, MEANINGS
 
 _WITHOUT_SIZES = "--column image_size="
 

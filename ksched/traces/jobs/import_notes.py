@@ -13,7 +13,6 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import doubts, millicore_doubts
 from ksched.traces.jobs.assumed_units import assumed_units
 from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
-from ksched.traces.jobs.cells import resource_columns
 from ksched.traces.jobs.column_notes import column_notes, reading_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.gpu_memory import gpu_memory_offers
@@ -24,8 +23,9 @@ from ksched.traces.jobs.node_list import NodeFit
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import SACCT_HINT
-from ksched.traces.jobs.usage_headers import usage_offers
 from ksched.traces.jobs.wide_usage import panel_warnings
+from ksched.traces.table_reader.cells import resource_columns
+from ksched.traces.table_reader.usage_headers import usage_offers
 from ksched.traces.trace import Array, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S

@@ -16,14 +16,14 @@ from ksched.common.accounting.arrays import Groups, encoded, is_in
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency
-from ksched.traces.jobs.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
 from ksched.traces.jobs.coded_columns import decoded
 from ksched.traces.jobs.task_counts import Tasks
 from ksched.traces.jobs.usage_amounts import read_measures
-from ksched.traces.jobs.usual_columns import Taken, counts_nodes, is_alias
-from ksched.traces.jobs.vocabulary import LIMITS, STATES, UNITS, VAGUE_PENDING, YES
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
+from ksched.traces.table_reader.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
+from ksched.traces.table_reader.usual_columns import Taken, counts_nodes, is_alias
+from ksched.traces.table_reader.vocabulary import LIMITS, STATES, UNITS, VAGUE_PENDING, YES
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
 NO_START = "run time counted from submission, waits included: no start"

@@ -13,13 +13,13 @@ import pyarrow.compute as pc
 from ksched.common.accounting.arrays import Groups
 from ksched.common.csv_files import column_key
 from ksched.traces.build import masked
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import codes
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.rows import Array, Rows
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import MEANINGS
 
 _LAST_COUNTS = ("state", "run", "end", "node")
 """Meanings whose last value describes the job. Of the others, the first does."""

@@ -16,10 +16,10 @@ from ksched.objects.validation.names import label_value, qualified_name
 from ksched.traces.jobs.placement import parsed
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, is_alias
-from ksched.traces.jobs.vocabulary import IMAGE_MEANINGS
 from ksched.traces.own_columns import stored_name
 from ksched.traces.rows import Array, Rows, cell_text, matches
+from ksched.traces.table_reader.usual_columns import Taken, is_alias
+from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS
 
 EVERY_COLUMN = "*"
 _ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "role", "successors")

@@ -16,13 +16,13 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import equals_span, is_relative_deadline, is_submission, is_time, recorded_spans
-from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.consistency import without_placeholders
-from ksched.traces.jobs.header_words import has_term, split_header
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.jobs.usual_columns import Taken, assign, column_option, match_words
-from ksched.traces.jobs.vocabulary import AT_ONCE, MEANINGS, UNITS, suggests
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.header_words import has_term, split_header
+from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words
+from ksched.traces.table_reader.vocabulary import AT_ONCE, MEANINGS, UNITS, suggests
 
 _MIN_ROWS_FOR_TREND = 6
 _SMALL_SHARE = 0.1

@@ -24,7 +24,6 @@ from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.analysis.load import concurrency
 from ksched.traces.build import masked, table_of
-from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
@@ -33,12 +32,13 @@ from ksched.traces.jobs.node_speeds import Speeds
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
-from ksched.traces.jobs.table_files import Table, rows_of
-from ksched.traces.jobs.usual_columns import Taken, assign, capacity_type, usual_names
-from ksched.traces.jobs.vocabulary import NODE_COLUMNS
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, valid_label
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import NODES
+from ksched.traces.table_reader.cells import Clock, amounts, extended, per_unit
+from ksched.traces.table_reader.table_files import Table, rows_of
+from ksched.traces.table_reader.usual_columns import Taken, assign, capacity_type, usual_names
+from ksched.traces.table_reader.vocabulary import NODE_COLUMNS
 
 GIB = 1 << 30
 CORES = (8, 16, 32, 64, 96, 128, 192, 256)

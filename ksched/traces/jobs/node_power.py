@@ -8,9 +8,9 @@ import numpy as np
 import pyarrow.compute as pc
 
 from ksched.errors import InputError
-from ksched.traces.jobs.usual_columns import Taken, column_option
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.usual_columns import Taken, column_option
+from ksched.traces.table_reader.vocabulary import UNITS
 
 _WATTS = ("idle_watts", "max_watts")
 

@@ -19,17 +19,17 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects.wellknown import SPEED_COLUMN_LABEL
 from ksched.traces.build import table_of
-from ksched.traces.jobs.cells import has_units, resource_columns
-from ksched.traces.jobs.header_words import words_of
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.jobs.reference_speed import mean_seconds, reference_mips
 from ksched.traces.jobs.run_time_matrix import Matrix, match_jobs, match_nodes
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, assign, column_option
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_MEANINGS
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import CONSTRAINTS, SPEEDS, ConstraintOp
 from ksched.traces.speeds import speed_columns
+from ksched.traces.table_reader.cells import has_units, resource_columns
+from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.usual_columns import Taken, assign, column_option
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NODE_MEANINGS
 
 _SPEED = re.compile(r"((node|machine|relative)_)?speed(_?(factor|up))?")
 _MIPS = re.compile(r"((vm|host|node|cpu|speed|capacity)_)?mips(_(per_(core|pe)|capacity|rating))?")

@@ -8,7 +8,7 @@ from typing import TypeVar
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, column_option, is_named_only_by_words
+from ksched.traces.table_reader.usual_columns import Taken, column_option, is_named_only_by_words
 
 T = TypeVar("T")
 _ESSENTIAL = ("submit", "start", "end")

@@ -17,10 +17,10 @@ from ksched.objects.node_labels import PARTITION_LABEL, resolve_label
 from ksched.objects.selector_syntax import Requirement, parse_selector
 from ksched.objects.validation.names import dns_subdomain, label_value, qualified_name
 from ksched.traces.build import masked, table_of
-from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.replaying.nodes import partition_label, valid_label
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import TEMPLATES
+from ksched.traces.table_reader.usual_columns import Taken
 
 _EXAMPLES = {
     "labels": "disk=ssd,team=a",

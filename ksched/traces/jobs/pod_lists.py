@@ -12,13 +12,13 @@ import pyarrow as pa
 
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import offer_submission
-from ksched.traces.jobs.cells import Clock, amounts
 from ksched.traces.jobs.joined_rows import identity
 from ksched.traces.jobs.row_kinds import ignored_columns, submit_at_once
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_files import matching_keys, report_unmatched, usage_columns, usual_step
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import MEANINGS, NAMING
+from ksched.traces.table_reader.cells import Clock, amounts
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import MEANINGS, NAMING
 
 _SINGLE_SAMPLE_US = 3600 * US_PER_S
 """Pods that were measured once run for an hour, like those whose usage has no time."""

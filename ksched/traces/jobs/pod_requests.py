@@ -14,17 +14,17 @@ import pyarrow.compute as pc
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import Clock, amounts, resource_columns
 from ksched.traces.jobs.consistency import without_placeholders
-from ksched.traces.jobs.header_words import words_of
 from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.joined_rows import JoinedRows, times_of
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_windows import container_parts
-from ksched.traces.jobs.usual_columns import Taken, assign
-from ksched.traces.jobs.vocabulary import LIMITS, MEANINGS, SHARES, UNITS, USED, has_word_for
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import Clock, amounts, resource_columns
+from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.usual_columns import Taken, assign
+from ksched.traces.table_reader.vocabulary import LIMITS, MEANINGS, SHARES, UNITS, USED, has_word_for
 
 _PLAIN_UNITS = {"cpu": "cores", "memory": "bytes", "gpu": "gpus"}
 _RESOURCES = {"cpu": "cpu", "memory": "memory", "disk": "ephemeral.storage", "gpu": "(nvidia.com.)?gpu"}

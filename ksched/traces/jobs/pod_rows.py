@@ -20,17 +20,17 @@ from ksched.common import nouns
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import Clock, amounts
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import NEVER_STARTED, codes
 from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of, varies
 from ksched.traces.jobs.pod_requests import PodRequests
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, warn_of_repeats
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import MEANINGS, STATES, SUBJECT_HEADER, USED, has_word_for
 from ksched.traces.rows import Array, matches
 from ksched.traces.schema import JOINED_ROWS, EndState
+from ksched.traces.table_reader.cells import Clock, amounts
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import MEANINGS, STATES, SUBJECT_HEADER, USED, has_word_for
 
 _OPEN = 2**62
 """The end of a row that has none."""

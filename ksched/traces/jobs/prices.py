@@ -12,9 +12,9 @@ import pyarrow as pa
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
-from ksched.traces.jobs.usual_columns import Taken, assign, bare_name
-from ksched.traces.jobs.vocabulary import CURRENCIES, CURRENCY, UNITS, has_word_for
 from ksched.traces.rows import Array, Rows
+from ksched.traces.table_reader.usual_columns import Taken, assign, bare_name
+from ksched.traces.table_reader.vocabulary import CURRENCIES, CURRENCY, UNITS, has_word_for
 
 NUMBER = r"\+?(?:\d+(?:[.,]\d{3})*(?:[.,]\d*)?|[.,]\d+)(?:e[-+]?\d+)?"
 """A number that is not negative, with either decimal mark."""

@@ -9,11 +9,11 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.jobs.usual_columns import Taken, rival_columns
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Array
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.usual_columns import Taken, rival_columns
+from ksched.traces.table_reader.vocabulary import UNITS
 
 _ROUNDING_S = 1
 

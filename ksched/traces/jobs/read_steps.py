@@ -13,7 +13,6 @@ from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import missing_submission
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.dependencies import settle_dependencies
 from ksched.traces.jobs.edges import Edges
 from ksched.traces.jobs.kept_columns import EVERY_COLUMN
@@ -24,15 +23,17 @@ from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.pod_lists import lacks_times, take_times_from_usage
 from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, settle_columns, settle_rows
 from ksched.traces.jobs.run_time_matrix import read_matrix
-from ksched.traces.jobs.sheets import job_and_node_sheets, shared_workbook
-from ksched.traces.jobs.slurm import SACCT_FIELDS, SINFO_FIELDS, InputTable, is_sacct, translate_sacct
-from ksched.traces.jobs.table_files import Table, rows_of
+from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usage_files import usage_tables
-from ksched.traces.jobs.usual_columns import Taken, UsualHeaders, assign, usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NAMING, NODE_COLUMNS
 from ksched.traces.rows import Rows
 from ksched.traces.schema import SourceFile
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.sacct_syntax import SACCT_FIELDS
+from ksched.traces.table_reader.sheets import job_and_node_sheets, shared_workbook
+from ksched.traces.table_reader.table_files import Table, rows_of
+from ksched.traces.table_reader.usual_columns import Taken, UsualHeaders, assign, usual_names
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NAMING, NODE_COLUMNS
 
 
 @dataclass(frozen=True)

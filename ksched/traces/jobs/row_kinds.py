@@ -17,9 +17,7 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import offer_submission
-from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.event_rows import join_events
-from ksched.traces.jobs.header_words import has_term, match_phrases, split_header
 from ksched.traces.jobs.identities import note_identities
 from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.joined_rows import identity, varies
@@ -28,10 +26,12 @@ from ksched.traces.jobs.pod_requests import divide_time_products, spread_resourc
 from ksched.traces.jobs.pod_rows import join_pods
 from ksched.traces.jobs.services import find_service
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usage_headers import find_usage
-from ksched.traces.jobs.usual_columns import Taken, column_option, is_alias
-from ksched.traces.jobs.vocabulary import AT_ONCE, ID_HEADER, MEANINGS, SCRAPE_LABELS, UNITS, USED, suggests
 from ksched.traces.rows import Array, Rows, matches, translated
+from ksched.traces.table_reader.cells import Clock, resource_columns
+from ksched.traces.table_reader.header_words import has_term, match_phrases, split_header
+from ksched.traces.table_reader.usage_headers import find_usage
+from ksched.traces.table_reader.usual_columns import Taken, column_option, is_alias
+from ksched.traces.table_reader.vocabulary import AT_ONCE, ID_HEADER, MEANINGS, SCRAPE_LABELS, UNITS, USED, suggests
 
 _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster")
 _NO_RUN = "(one hour)"

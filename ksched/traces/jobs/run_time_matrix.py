@@ -11,10 +11,10 @@ from ksched.common.csv_files import ROW_NAMES, column_key, with_row_names
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
-from ksched.traces.jobs.table_files import Table, rows_of
-from ksched.traces.jobs.usual_columns import is_alias, usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, MEANINGS
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.table_files import Table, rows_of
+from ksched.traces.table_reader.usual_columns import is_alias, usual_names
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, MEANINGS
 
 _UNNAMED = (ROW_NAMES, "Unnamed: 0")
 """An empty first header, also after pandas has read it and saved it again."""

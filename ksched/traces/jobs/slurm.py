@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import io
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import combinations_with_replacement, product
-from math import comb, prod
+from itertools import product
+from math import prod
 
 import numpy as np
 import pandas as pd
@@ -16,46 +15,27 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits
-from ksched.common.csv_files import END, column_key
+from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.placement import gpu_resource
-from ksched.traces.jobs.usual_columns import assign
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, UNITS
 from ksched.traces.known_files import SINFO_HINT
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, partition_label, valid_label
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.sacct_syntax import (
+    REQUEST_FIELDS,
+    SACCT_FIELDS,
+    parse_numbers,
+    slurm_amount,
+    tres_amount,
+)
+from ksched.traces.table_reader.usual_columns import assign
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, UNITS
 
 SACCT_HINT = (
     "export with: sacct -a -X -P -S START -o "
     "JobID,User,Account,Partition,Submit,Eligible,Start,End,Elapsed,Timelimit,State,ReqTRES,AllocTRES"
 )
 SINFO_FIELDS = ("hostnames", "nodelist")
-_SOURCES = {
-    "pods": ("node", "alloctres", "nnodes", "allocnodes", "reqtres", "reqnodes"),
-    "cpu": ("cpu", "alloctres", "alloccpus", "ncpus", "reqtres", "reqcpus"),
-    "memory": ("mem", "alloctres", "reqtres", "reqmem"),
-    "gpu": ("gres/gpu", "alloctres", "reqtres", "allocgres", "reqgres"),
-}
-"""Each request's TRES name, then its fields in order of preference: an allocation may exceed the request."""
-SACCT_FIELDS = {key for _, *keys in _SOURCES.values() for key in keys} - {"ncpus"} | {"jobidraw", "elapsedraw"}
-"""Fields that identify sacct output."""
-_AMOUNT = re.compile(r"(\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)([KMGTP]?)(?:i?B?)[cn?]?(?:-\d+)?")
-_FREE_TEXT = ("jobname", "constraints", "comment", "admincomment", "systemcomment", "submitline", "workdir", "extra")
-_FIELD_SYNTAX = {
-    key: re.compile(pattern)
-    for keys, pattern in {
-        "jobid jobidraw elapsed elapsedraw nnodes ncpus alloccpus reqcpus exitcode": r"\d.*",
-        "submit eligible start end": r"\d.*|Unknown|None",
-        "state": r"[A-Z_]{2,}( by \d+)?",
-        "alloctres reqtres": r"(.*=.*)?",
-        "reqmem uid": r"(\d.*)?",
-        "timelimit timelimitraw": r"([\d:-]*|UNLIMITED|INVALID|Partition_Limit)",
-        "suspended totalcpu systemcpu usercpu": r"[\d:.-]*|INVALID",
-        "user account partition reqgres allocgres": r"\S*",
-    }.items()
-    for key in keys.split()
-}
-_MAX_ALIGNMENTS = 10_000
 
 
 @dataclass
@@ -93,60 +73,6 @@ class InputTable:
         """Select the first existing column for a meaning, unless the user chose one."""
         if key := self.first(*keys):
             self.columns.setdefault(meaning, self.rows.names[key])
-
-
-def rejoin_free_text(keys: Sequence[str], row: list[str]) -> list[str]:
-    """Rejoin fields such as ``Constraints``, in which sacct does not escape ``|``.
-
-    The row is returned unchanged unless all valid alignments agree on the fields that the import depends on.
-    """
-    free, surplus = [i for i, key in enumerate(keys) if key in _FREE_TEXT], len(row) - len(keys)
-    if SACCT_FIELDS.isdisjoint(keys) or comb(len(free) + surplus - 1, surplus) > _MAX_ALIGNMENTS:
-        return row
-    checked = [(i, _FIELD_SYNTAX[key]) for i, key in enumerate(keys) if key in _FIELD_SYNTAX]
-    valid = {}
-    for joins in combinations_with_replacement(free, surplus):
-        cells = row.copy()
-        for i in joins:
-            cells[i] += "|" + cells.pop(i + 1)
-        if all(syntax.fullmatch(cells[i]) for i, syntax in checked):
-            valid[tuple(cells[i] for i, _ in checked)] = cells
-    return valid.popitem()[1] if len(valid) == 1 else row
-
-
-def rejoin_lines(keys: Sequence[str], lines: Iterable[str]) -> Iterator[str]:
-    """Quote fields such as ``SubmitLine``, whose line breaks sacct prints as they are. The line count is unchanged."""
-    free = [i for i, key in enumerate(keys) if key in _FREE_TEXT]
-    if SACCT_FIELDS.isdisjoint(keys) or not free:
-        yield from lines
-        return
-    leading = [(i, _FIELD_SYNTAX[key]) for i, key in enumerate(keys[: free[0]]) if key in _FIELD_SYNTAX]
-
-    def begins_record(line: str) -> bool:
-        cells = line.split("|")
-        is_valid = len(cells) > free[0] and all(syntax.fullmatch(cells[i]) for i, syntax in leading)
-        is_header = column_key(cells[0]) == keys[0]
-        return line == END or is_header or (is_valid and (bool(leading) or len(cells) >= len(keys)))
-
-    record: list[str] = []
-    bars = 0
-    for line in lines:
-        is_whole = bars >= len(keys) - 1 and line.count("|") >= len(keys) - 1
-        if record and (bars < free[0] or is_whole or begins_record(line)):
-            yield from _quoted_record(keys, record)
-            record, bars = [], 0
-        record.append(line)
-        bars += line.count("|")
-    yield from _quoted_record(keys, record)
-
-
-def _quoted_record(keys: Sequence[str], lines: list[str]) -> list[str]:
-    if len(lines) < 2:
-        return lines
-    cells = "".join(lines).rstrip("\r\n").split("|")
-    cells = rejoin_free_text(keys, cells) if len(cells) > len(keys) else cells
-    quoted = "|".join('"' + cell.replace('"', '""') + '"' for cell in cells)
-    return [*io.StringIO(quoted + "\n", newline=""), *["\n"] * len(lines)][: len(lines)]
 
 
 def is_sacct(rows: Rows) -> bool:
@@ -238,7 +164,7 @@ def _requests(table: InputTable) -> None:
     """Derive the node count, and the CPUs, memory and GPUs of all nodes together."""
     rows = table.rows
     found = {"pods": np.ones(len(rows)), "cpu": np.full(len(rows), np.nan)}
-    for meaning, (tres, *keys) in _SOURCES.items():
+    for meaning, (tres, *keys) in REQUEST_FIELDS.items():
         if meaning in table.columns:
             keys = [key for key in keys if key == column_key(table.columns[meaning])]
         bare = UNITS["memory"].get(table.units.get(meaning, "").casefold(), 2**20) if meaning == "memory" else 1
@@ -269,45 +195,13 @@ def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Arr
     text = rows.text(key)
     rows.refuse(matches(text, r"\+$"), key, "is truncated", SACCT_HINT)
     if key.endswith("tres"):
-        return _numbers(rows, key, partial(_tres, name=tres, bare=bare))
+        return parse_numbers(rows, key, partial(tres_amount, name=tres, bare=bare))
     if key.endswith("gres"):
-        return np.asarray(_numbers(rows, key, gpu_count) * (found["pods"] if key == "reqgres" else 1))
+        return np.asarray(parse_numbers(rows, key, gpu_count) * (found["pods"] if key == "reqgres" else 1))
     per_cpu, per_node = matches(text, "c$"), matches(text, "n$")
     rows.refuse(per_cpu & np.isnan(found["cpu"]), key, "is per CPU, but the CPU count is missing", SACCT_HINT)
     factor = np.select([per_cpu, per_node], [found["cpu"], found["pods"]], 1)
-    return np.asarray(_numbers(rows, key, partial(_amount, bare=bare)) * factor)
-
-
-def _numbers(rows: Rows, key: str, parse: Callable[[str], float]) -> Array:
-    values, codes = rows.parse(key, parse, text=rows.numeric_text(key))
-    return np.asarray(np.array([*values, np.nan])[codes])
-
-
-def _amount(text: str, bare: float = 1) -> float:
-    """Parse a number with a binary suffix, or the minimum of a range. ``bare`` is the unit without a suffix."""
-    found = _AMOUNT.fullmatch(text)
-    if found is None:
-        raise ValueError("is not a Slurm amount such as 4, 16G or 4000Mc")
-    return float(float(found[1]) * (1024 ** " KMGTP".index(found[2]) if found[2] else bare))
-
-
-def _tres(text: str, name: str, bare: float) -> float:
-    """Read one resource of ``cpu=4,gres/gpu:a100=1,gres/gpu=1``. The untyped count includes the typed ones."""
-    entries = dict(entry.strip().partition("=")[::2] for entry in text.split(","))
-    if name in entries:
-        return _amount(entries[name], bare)
-    return sum(_amount(value) for key, value in entries.items() if key.startswith(f"{name}:"))
-
-
-def is_tres(rows: Rows, column: str) -> bool:
-    """Return whether a column has lists such as ``cpu=4,gres/gpu=1``, which are totals over a job's nodes."""
-    return rows.is_text(column) and bool(matches(rows.text(column), r"(^|,)(billing|cpu|node|gres/gpu[^,=]*)=\d").any())
-
-
-def tres_gpus(rows: Rows, column: str) -> Array:
-    """Read the GPUs in a column of such lists."""
-    rows.refuse(matches(rows.text(column), r"(^|,)\s*gpu[:=]"), column, "is not written as gres/gpu=N")
-    return _numbers(rows, column, partial(_tres, name="gres/gpu", bare=1))
+    return np.asarray(parse_numbers(rows, key, partial(slurm_amount, bare=bare)) * factor)
 
 
 def _gpus(gres: str) -> Iterator[tuple[str | None, int]]:
@@ -340,7 +234,7 @@ def translate_sinfo(table: InputTable) -> None:
     if sources := [name for name in ("partition", features, "labels") if name in rows]:
         table.derive("labels", sources, pa.array([",".join(sorted(labels[host])) for host in first], pa.utf8()))
     if "gres" in rows:
-        table.derive("gpu", ["gres"], _numbers(rows, "gres", gpu_count))
+        table.derive("gpu", ["gres"], parse_numbers(rows, "gres", gpu_count))
         _gpu_models(table)
     if "cpus" in rows:  # Slurm can run one job per CPU
         table.derive("max_pods", ["cpus"], np.fmax(np.ceil(rows.numbers("cpus")), DEFAULT_MAX_PODS))

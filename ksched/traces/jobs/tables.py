@@ -14,7 +14,6 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
-from ksched.traces.jobs.cells import extended
 from ksched.traces.jobs.dependencies import dependency_columns
 from ksched.traces.jobs.edges import Edges
 from ksched.traces.jobs.job_rows import JobRows
@@ -26,11 +25,12 @@ from ksched.traces.jobs.placement import (
     renamed,
     valid_node_name,
 )
-from ksched.traces.jobs.vocabulary import AT_ONCE, LIMITS, MAY_BE_PREEMPTED, NOT_PREEMPTIBLE, STATES
 from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.rows import matches, model_lists, translated
 from ksched.traces.schema import PODS, WORKLOADS, EndState, WorkloadKind
+from ksched.traces.table_reader.cells import extended
+from ksched.traces.table_reader.vocabulary import AT_ONCE, LIMITS, MAY_BE_PREEMPTED, NOT_PREEMPTIBLE, STATES
 from ksched.traces.trace import Array
 from ksched.traces.usage_windows import REUSED_NAME
 

@@ -16,9 +16,9 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.traces.jobs.consistency import find_totals, is_gres
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usual_columns import Taken, counts_nodes
-from ksched.traces.jobs.vocabulary import MEANINGS
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
+from ksched.traces.table_reader.vocabulary import MEANINGS
 
 _TASKS = r"tasks$|tasks?_?(count|num)$"
 _TASKS_PER_NODE = r"tasks_?per_?node$"

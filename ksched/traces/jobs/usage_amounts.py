@@ -15,12 +15,12 @@ import pyarrow.compute as pc
 from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import amounts, has_units
 from ksched.traces.jobs.consistency import without_placeholders
-from ksched.traces.jobs.usage_headers import SOME_PERCENT, header_unit, share_base
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import LIMITS, SHARES, UNITS, USED
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import amounts, has_units
+from ksched.traces.table_reader.usage_headers import SOME_PERCENT, header_unit, share_base
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import LIMITS, SHARES, UNITS, USED
 
 _OF_A_CORE = ("%", "percent")
 _PLAUSIBLE = {"cpu_used": (1 / 500, 3), "cpu_limit": (0.5, 200), "memory_limit": (0.5, 200)}

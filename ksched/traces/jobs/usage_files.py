@@ -18,19 +18,19 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.joined_rows import identity
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usage_amounts import read_measures
-from ksched.traces.jobs.usage_headers import find_usage, parse_header
 from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, container_parts, first_pods, for_each_pod, warn_of_repeats
-from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
-from ksched.traces.jobs.vocabulary import LIMITS, NAMING, SCRAPE_LABELS, USAGE_COLUMNS, USED
 from ksched.traces.jobs.wide_usage import stack_series
 from ksched.traces.rows import Array, Rows, matches, translated
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.table_files import Table, rows_of
+from ksched.traces.table_reader.usage_headers import find_usage, parse_header
+from ksched.traces.table_reader.usual_columns import Taken, assign, usual_names
+from ksched.traces.table_reader.vocabulary import LIMITS, NAMING, SCRAPE_LABELS, USAGE_COLUMNS, USED
 
 _PAIRS = (
     ("pod", "pod"), ("job", "job"), ("pod", "job"), ("job", "pod"), ("task", "pod"), ("task", "job"),

@@ -16,9 +16,9 @@ from ksched.common import limits, nouns
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.jobs.vocabulary import USED
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import USAGE
+from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.usage_windows import inside_gaps
 from ksched.units import US_PER_HOUR
 

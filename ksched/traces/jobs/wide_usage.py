@@ -13,10 +13,10 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usage_headers import parse_header
-from ksched.traces.jobs.usual_columns import Taken, assign, is_alias
-from ksched.traces.jobs.vocabulary import MEANINGS, NAMING, USAGE_COLUMNS, USED
 from ksched.traces.rows import Rows, matches
+from ksched.traces.table_reader.usage_headers import parse_header
+from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias
+from ksched.traces.table_reader.vocabulary import MEANINGS, NAMING, USAGE_COLUMNS, USED
 
 AS_USAGE = (
     "list the pods in pods.csv, with the columns pod, cpu_request and memory_request, and import that with --usage"

@@ -29,7 +29,6 @@ from ksched.traces.build import table_of
 from ksched.traces.jobs.from_jobs import from_jobs
 from ksched.traces.jobs.job_rows import NO_START
 from ksched.traces.jobs.placement import valid_node_name
-from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.budget_history import BudgetHistory
 from ksched.traces.kubernetes.daemon_sets import DaemonTemplate, daemon_templates, only_on, target_node, unpinned
@@ -73,6 +72,7 @@ from ksched.traces.schema import (
     UNKNOWN_RUN,
     WorkloadKind,
 )
+from ksched.traces.table_reader.table_files import rows_of
 from ksched.traces.trace import Trace, column, valid, with_column
 
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}

@@ -11,13 +11,13 @@ from ksched.common.warning_record import WarningRecord
 from ksched.objects import Node
 from ksched.objects.own_cells import node_column_names
 from ksched.objects.wellknown import COLUMNS_ANNOTATION
-from ksched.traces.jobs.cells import Clock
-from ksched.traces.jobs.table_files import Table
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.schema import SIGNALS
 from ksched.traces.signals.coverage import missing_series, require_series, series_key, shifted_signals
 from ksched.traces.signals.places import NodeValues
 from ksched.traces.signals.reading import import_signals
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.table_files import Table
 from ksched.traces.trace import Trace
 from ksched.traces.validate import conform
 

@@ -20,8 +20,6 @@ from ksched.common.nouns import count, first_of
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal
 from ksched.common.warning_record import WarningRecord, inference
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import Clock
-from ksched.traces.jobs.table_files import Table
 from ksched.traces.rows import Array
 from ksched.traces.schema import SourceFile
 from ksched.traces.signals import headers
@@ -37,6 +35,8 @@ from ksched.traces.signals.places import (
 )
 from ksched.traces.signals.samples import Coded, Samples, read_samples
 from ksched.traces.signals.units import currencies_of
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.table_files import Table
 from ksched.units import US_PER_HOUR
 
 _MAX_PRICE_PER_KWH = 5

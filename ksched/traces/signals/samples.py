@@ -14,12 +14,12 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import BIDDING_ZONE, column_key
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import Clock
-from ksched.traces.jobs.table_files import Table, row_pieces
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.signals import headers
 from ksched.traces.signals.places import is_known_grid
 from ksched.traces.signals.times import Times, find_time_columns, is_further_time, mostly, parse_times
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.table_files import Table, row_pieces
 
 _NUMBERED_PLACES = ("zone", "zone_id", "zoneid", "node", "node_id", "region_id", "regionid")
 _NUMBER = r"^[-+−]?[.,]?\d[\d.,]*([eE][-+]?\d+)?$"

@@ -13,12 +13,12 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.errors import InputError
-from ksched.traces.jobs.cells import Clock
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import Meaning
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.signals import headers
 from ksched.traces.signals.time_zones import StatedZone, is_standard_time, stated_zone
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import Meaning
 from ksched.units import US_PER_HOUR
 
 _TIME = Meaning("time", "time", "when a value begins to hold", ())

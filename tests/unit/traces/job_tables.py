@@ -6,9 +6,9 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs.table_files import rows_of
-from ksched.traces.jobs.usual_columns import assign
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS, NODE_COLUMNS
+from ksched.traces.table_reader.table_files import rows_of
+from ksched.traces.table_reader.usual_columns import assign
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NODE_COLUMNS
 from ksched.traces.trace import content_hash
 from tests.unit.messages import Mentions
 

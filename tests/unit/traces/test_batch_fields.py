@@ -9,15 +9,9 @@ import pytest
 from ksched.common.csv_files import END
 from ksched.errors import InputError
 from ksched.traces.jobs.batch_systems import translate_system
-from ksched.traces.jobs.slurm import (
-    InputTable,
-    is_sacct,
-    rejoin_free_text,
-    rejoin_lines,
-    translate_sacct,
-    translate_sinfo,
-)
-from ksched.traces.jobs.table_files import rows_of
+from ksched.traces.jobs.slurm import InputTable, is_sacct, translate_sacct, translate_sinfo
+from ksched.traces.table_reader.sacct_syntax import rejoin_free_text, rejoin_lines
+from ksched.traces.table_reader.table_files import rows_of
 from tests.unit.messages import pattern
 from tests.unit.traces.job_tables import GIB, MIB, REFUSED, column, imported, noted, outcome
 

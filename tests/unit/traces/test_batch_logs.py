@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 from ksched.cli.traces import app
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs.table_files import rows_of
+from ksched.traces.table_reader.table_files import rows_of
 
 T = 1772442000
 GRID = f"all.q:n1:lab:ann:fit:7:sge:0:{T}:{T + 5}:{T + 65}:0:0:60" + ":0" * 17 + ":NONE:dept:smp:4:0:230.5:9.5:0.1:"

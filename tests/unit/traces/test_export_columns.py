@@ -5,7 +5,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import from_jobs
 from ksched.traces.formats import trace_format
-from ksched.traces.jobs.header_words import words_of
+from ksched.traces.table_reader.header_words import words_of
 from tests.unit.messages import count_of, pattern
 from tests.unit.traces.job_tables import GIB, S, column, imported, noted
 

@@ -9,10 +9,10 @@ from ksched.cli.traces import app
 from ksched.errors import InputError
 from ksched.traces import from_jobs
 from ksched.traces.check import check
-from ksched.traces.jobs.table_files import rows_of
-from ksched.traces.jobs.usual_columns import usual_names
-from ksched.traces.jobs.vocabulary import JOB_COLUMNS
 from ksched.traces.schema import EndState
+from ksched.traces.table_reader.table_files import rows_of
+from ksched.traces.table_reader.usual_columns import usual_names
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS
 
 AT = "2026-01-09 11:00:00"
 ALIGNED = {

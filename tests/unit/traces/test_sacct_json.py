@@ -7,7 +7,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs.table_files import rows_of
+from ksched.traces.table_reader.table_files import rows_of
 
 T = 1_772_442_000
 TEXT = f"""JobID|JobName|User|Account|Partition|Submit|Eligible|Start|End|ElapsedRaw|TimelimitRaw|State|AllocTRES

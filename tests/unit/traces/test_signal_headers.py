@@ -10,8 +10,8 @@ import pytest
 from ksched.common.signals import BY_NODE
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.signals.reading import import_signals
+from ksched.traces.table_reader.cells import Clock
 
 POUND = 453.59237
 ENTSO_E = "MTU (CET/CEST),Area,Sequence,Day-ahead Price (EUR/MWh)\n"

@@ -11,11 +11,11 @@ from ksched.common.signals import signal_table, signals_of
 from ksched.errors import InputError
 from ksched.traces import from_jobs, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.jobs import table_files
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.pools import NodePools
 from ksched.traces.replicates import suggest_replicates
 from ksched.traces.signals.reading import import_signals
+from ksched.traces.table_reader import table_files
+from ksched.traces.table_reader.cells import Clock
 
 HOUR = 3_600_000_000
 JOB = {"submit": "2024-05-01 12:00", "run": 3600, "cpu": 1, "mem_gb": 1}

@@ -9,11 +9,11 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs.cells import Clock, amounts, duration_readings, extended, per_unit
 from ksched.traces.jobs.coded_columns import decoded
-from ksched.traces.jobs.table_files import plain
-from ksched.traces.jobs.usual_columns import rival_columns
-from ksched.traces.jobs.vocabulary import UNITS
+from ksched.traces.table_reader.cells import Clock, amounts, duration_readings, extended, per_unit
+from ksched.traces.table_reader.table_files import plain
+from ksched.traces.table_reader.usual_columns import rival_columns
+from ksched.traces.table_reader.vocabulary import UNITS
 from tests.unit.messages import pattern
 from tests.unit.traces.job_tables import GIB, MIB, REFUSED, S, T, array, matched, noted, outcome
 

@@ -9,8 +9,8 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs.table_files import as_parquet
-from ksched.traces.jobs.vocabulary import UNITS
+from ksched.traces.table_reader.table_files import as_parquet
+from ksched.traces.table_reader.vocabulary import UNITS
 from tests.unit.traces.job_tables import NODES, S, workbook
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from ksched.traces.jobs import table_files
-from ksched.traces.jobs.table_files import as_parquet, rows_of
+from ksched.traces.table_reader import table_files
+from ksched.traces.table_reader.table_files import as_parquet, rows_of
 from tests.unit.traces.job_tables import REFUSED, noted, outcome, workbook
 
 

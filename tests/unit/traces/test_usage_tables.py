@@ -9,9 +9,9 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import Trace, from_jobs
 from ksched.traces.check import usage as checks
-from ksched.traces.jobs.table_files import percent_columns
-from ksched.traces.jobs.usage_headers import SOME_PERCENT, parse_header
 from ksched.traces.schema import WorkloadKind
+from ksched.traces.table_reader.table_files import percent_columns
+from ksched.traces.table_reader.usage_headers import SOME_PERCENT, parse_header
 from ksched.traces.trace import with_column
 from tests.unit.traces.job_tables import GIB, MIB, S, T, column, imported, noted, series, workbook
 

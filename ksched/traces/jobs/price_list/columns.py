@@ -14,14 +14,14 @@ from ksched.errors import InputError
 from ksched.objects.gpu import is_accelerator
 from ksched.objects.validation.names import qualified_name
 from ksched.traces.jobs.prices import unit_price
-from ksched.traces.jobs.usual_columns import Taken, assign, is_alias
-from ksched.traces.jobs.vocabulary import (
+from ksched.traces.price_table import ON_DEMAND, SPOT
+from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias
+from ksched.traces.table_reader.vocabulary import (
     EXPORTED_COLUMNS,
     NODE_COLUMNS,
     NODE_MEANINGS,
 )
-from ksched.traces.price_table import ON_DEMAND, SPOT
-from ksched.traces.rows import Array, Rows, matches
 
 WHOLE = r"\+?\d{1,9}(?:[.,]0*)?|\d[.,]\d+e\+0\d"
 """A count, also as spreadsheets write it."""

@@ -13,20 +13,20 @@ import pyarrow.compute as pc
 from ksched.common.csv_files import column_key
 from ksched.objects.gpu import WHOLE_GPU_RESOURCES
 from ksched.objects.wellknown import ARCH_LABEL, INSTANCE_TYPE_LABEL
-from ksched.traces.jobs.cells import Clock
 from ksched.traces.jobs.node_list import node_table
 from ksched.traces.jobs.placement import renamed
 from ksched.traces.jobs.price_list.columns import WHOLE, Columns, is_written_as, only
 from ksched.traces.jobs.prices import NUMBER
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import (
-    ARCHITECTURES,
-    UNITS,
-)
 from ksched.traces.price_table import PricedNode, Row
 from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.rows import Array, Rows, matches, translated
 from ksched.traces.schema import PRICES
+from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import (
+    ARCHITECTURES,
+    UNITS,
+)
 from ksched.traces.validate import conform
 
 _NO_DISK = r"ebs[- ]?only|remote( storage)? only|no|none|false"

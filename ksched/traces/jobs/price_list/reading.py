@@ -18,12 +18,12 @@ from ksched.traces.jobs.price_list.columns import Columns, find_columns, lacks
 from ksched.traces.jobs.price_list.machines import read_machines
 from ksched.traces.jobs.price_list.unreadable import Needs, readable_rows, without_remarks
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.table_files import rows_of
-from ksched.traces.jobs.usual_columns import Taken, assign, usual_names
-from ksched.traces.jobs.vocabulary import NODE_COLUMNS, NODE_MEANINGS, PRICE_COLUMNS
 from ksched.traces.price_table import ON_DEMAND, RESERVED, SPOT, PricedNode, Row, described_machine
 from ksched.traces.rows import Rows, matches
 from ksched.traces.schema import PRICES
+from ksched.traces.table_reader.table_files import rows_of
+from ksched.traces.table_reader.usual_columns import Taken, assign, usual_names
+from ksched.traces.table_reader.vocabulary import NODE_COLUMNS, NODE_MEANINGS, PRICE_COLUMNS
 from ksched.traces.validate import conform
 
 _MOST_NAMES = 4

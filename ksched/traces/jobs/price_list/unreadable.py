@@ -15,13 +15,13 @@ from ksched.errors import InputError
 from ksched.traces.jobs.placement import parsed, renamed
 from ksched.traces.jobs.price_list.columns import WHOLE, Columns
 from ksched.traces.jobs.prices import NUMBER, is_price
-from ksched.traces.jobs.usual_columns import Taken, capacity_type
-from ksched.traces.jobs.vocabulary import (
-    UNITS,
-)
 from ksched.traces.price_table import PricedNode
 from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.usual_columns import Taken, capacity_type
+from ksched.traces.table_reader.vocabulary import (
+    UNITS,
+)
 
 _REMARKS = {
     "cpu": r"(?is)\s+for\s+a\s.*burst$|^shared$",

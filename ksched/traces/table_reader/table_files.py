@@ -29,13 +29,13 @@ import pyarrow.parquet as pq
 from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, read_lines, read_text, read_text_pieces
 from ksched.common.files import opened
 from ksched.errors import InputError
-from ksched.traces.jobs.batch_logs import read_log
-from ksched.traces.jobs.sheets import SIGNATURES, Sheet, best_sheet, read_sheets
-from ksched.traces.jobs.slurm import rejoin_free_text, rejoin_lines
-from ksched.traces.jobs.usage_headers import parse_header
 from ksched.traces.known_files import refuse_known_file
 from ksched.traces.rows import Rows, cell_text, file_rows
 from ksched.traces.schema import SourceFile
+from ksched.traces.table_reader.batch_logs import read_log
+from ksched.traces.table_reader.sacct_syntax import rejoin_free_text, rejoin_lines
+from ksched.traces.table_reader.sheets import SIGNATURES, Sheet, best_sheet, read_sheets
+from ksched.traces.table_reader.usage_headers import parse_header
 
 _BUILT_IN_PERCENT = ("9", "10")
 _LITERAL = re.compile(r'"[^"]*"|\\.')

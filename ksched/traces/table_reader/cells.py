@@ -21,11 +21,11 @@ from ksched.errors import InputError
 from ksched.objects.resources import is_extended
 from ksched.objects.validation.names import qualified_name
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.disk_units import disk_unit
-from ksched.traces.jobs.slurm import is_tres, tres_gpus
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import AT_ONCE, UNITS
 from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.disk_units import disk_unit
+from ksched.traces.table_reader.sacct_syntax import is_tres, tres_gpus
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import AT_ONCE, UNITS
 from ksched.units import SECOND
 
 _WITH_UNIT = re.compile(r"([-+]?[\d.]+(?:e[-+]?\d+)?)\s*([a-zµ%]*)")

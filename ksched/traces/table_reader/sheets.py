@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from ksched.common.csv_files import HEADER_WITHIN, known_columns
 from ksched.errors import InputError
-from ksched.traces.jobs.header_words import split_header
+from ksched.traces.table_reader.header_words import split_header
 
 Cells = list[list[Any]]
 SIGNATURES = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")

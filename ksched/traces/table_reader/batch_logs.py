@@ -26,9 +26,9 @@ from ksched.common.files import opened
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces import known_files
-from ksched.traces.jobs.json_logs import json_jobs, sacct_fields
 from ksched.traces.rows import Rows, cell_text, matches
 from ksched.traces.schema import SourceFile
+from ksched.traces.table_reader.json_logs import json_jobs, sacct_fields
 
 Record = tuple[int, dict[str, str]]
 """The line on which a record begins, and its fields."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.traces.jobs.usual_columns import Taken, is_kind_of_disk
-from ksched.traces.jobs.vocabulary import UNITS
 from ksched.traces.rows import Array, Rows
+from ksched.traces.table_reader.usual_columns import Taken, is_kind_of_disk
+from ksched.traces.table_reader.vocabulary import UNITS
 
 _GIB = 2**30
 _SMALLEST_HOST_DISK = 16 * _GIB

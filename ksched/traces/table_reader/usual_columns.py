@@ -14,9 +14,10 @@ from itertools import product
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
-from ksched.traces.jobs.header_words import Match, match_phrases, words_of
-from ksched.traces.jobs.priorities import is_priority
-from ksched.traces.jobs.vocabulary import (
+from ksched.traces.rows import Rows, matches
+from ksched.traces.table_reader.header_words import Match, match_phrases, words_of
+from ksched.traces.table_reader.priorities import is_priority
+from ksched.traces.table_reader.vocabulary import (
     CAPACITY_TYPES,
     CURRENCY,
     FOUND_BY_CONTEXT,
@@ -28,7 +29,6 @@ from ksched.traces.jobs.vocabulary import (
     Kind,
     Meaning,
 )
-from ksched.traces.rows import Rows, matches
 
 _MILLICORES = re.compile(r"milli|(?<![a-z])m_?(cpu|core)")
 _VAGUE_DISKS = ("root", "local", "ephemeral")

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from ksched.common.csv_files import column_key
-from ksched.traces.jobs.header_words import words_of
 from ksched.traces.schema import EndState
+from ksched.traces.table_reader.header_words import words_of
 
 Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration", "price", "power"]
 

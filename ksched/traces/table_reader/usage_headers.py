@@ -12,10 +12,10 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ksched.common.warning_record import WarningRecord
-from ksched.traces.jobs.header_words import SPELLINGS, split_header
-from ksched.traces.jobs.usual_columns import Taken
-from ksched.traces.jobs.vocabulary import LIMITS, MEANINGS, UNITS, USED
 from ksched.traces.rows import Rows, matches
+from ksched.traces.table_reader.header_words import SPELLINGS, split_header
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import LIMITS, MEANINGS, UNITS, USED
 
 SOME_PERCENT = "% of an unstated amount"
 """The unit of a header that has only a percent sign."""
