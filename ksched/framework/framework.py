@@ -21,7 +21,15 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
 from ksched.framework.decide.cached import Algorithm, CachedEvaluation
 from ksched.framework.decide.effects import EffectCounter
-from ksched.framework.decide.evaluation import Choice, DecidingPlugins, Filtered, Scored, ScoresOfRows, counts_of
+from ksched.framework.decide.evaluation import (
+    DecidingPlugins,
+    Filtered,
+    Placed,
+    Rejected,
+    Scored,
+    ScoresOfRows,
+    counts_of,
+)
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
 from ksched.framework.decide.selection import NodeOrder, TieBreak
@@ -207,46 +215,36 @@ class Framework(BindingCycle):
         """
         return self.decision(self.choose(pod, cycle or self.new_cycle(pod)), top)
 
+    @ignoring_division_by_zero
     def choose(
         self, pod: PodView, cycle: Cycle, with_room: WithRoom | None = None, *, checks_gang: bool = True
-    ) -> Choice:
+    ) -> Placed | Rejected:
         """Filter and score the nodes for a pod, and take the best (upstream: schedulePod).
 
         ``with_room`` replaces the comparison of the pod's requests with the free resources. Without ``checks_gang``,
         the caller vouches that the pod is in no gang, or in one that may start; internal.
         """
-        if not ignoring_division_by_zero.entered:
-            with ignoring_division_by_zero:
-                return self.choose(pod, cycle, with_room, checks_gang=checks_gang)
         if not self.table.n:
             return self._without_nodes(pod, cycle)
         effects = self.effects if self.effects is not None and self.effects.samples(pod) else None
 
-        # PreFilter may reject the pod before any node is looked at.
         evaluation = self._evaluation_to_place(pod, cycle, with_room)
         status = evaluation.pre_filter(checks_gang=checks_gang).status
+        choice: Placed | Rejected
         if status is not None:
-            if effects is not None:
-                effects.count_refusal(cycle, status)
-            return Choice(evaluation, status=status)
+            choice = Rejected(evaluation, status=status)
+        elif effects is not None:  # the effects of single plugins show only in the separate steps
+            choice = self._filter_and_score(evaluation)
+        else:
+            choice = self._best_in_one_step(evaluation) or self._filter_and_score(evaluation)
 
-        # The effects of single plugins show only in the separate steps.
-        choice = None if effects is not None else self._best_in_one_step(evaluation)
-        if choice is None:
-            try:
-                choice = self._filter_and_score(evaluation, effects)
-            except ExtenderError as error:
-                return Choice(evaluation, status=Status.error(str(error)))
-
-        if choice.scored is not None:
-            choice.row = self.break_tie(choice.scored.rows, cycle, choice.best)
-            if effects is not None:
-                effects.count_scores(evaluation, choice.scored, choice.row)
-        if self.node_local_check is not None and choice.status is None:
-            self.node_local_check.after_decision(evaluation, choice.filtered)
+        if effects is not None:
+            effects.count(choice)
+        if self.node_local_check is not None:
+            self.node_local_check.after_decision(choice)
         return choice
 
-    def _best_in_one_step(self, evaluation: Evaluation) -> Choice | None:
+    def _best_in_one_step(self, evaluation: Evaluation) -> Placed | Rejected | None:
         """Shortcut: do what :meth:`_filter_and_score` would from cached results; None if they do not suffice."""
         pod = evaluation.pod
         # They know neither nominated pods nor a search of only some nodes.
@@ -254,28 +252,31 @@ class Framework(BindingCycle):
             return None
         if self.node_local_check is not None and self.node_local_check.is_due:
             return None
-        return evaluation.best_nodes(explains=self.explains)
+        return evaluation.best_node(self.break_tie, explains=self.explains)
 
-    def _filter_and_score(self, evaluation: Evaluation, effects: EffectCounter | None) -> Choice:
-        """Find the feasible nodes, and score them."""
-        # A pod that has preempted others takes the node that they left, without a look at the rest.
-        nominated = self.filter_nominated_node(evaluation)
-        if nominated is not None and nominated.count:
-            filtered = nominated
-        elif self.plan is not None:
-            filtered = self.plan.search(evaluation)
-        else:
-            filtered = self.search(evaluation)
-        choice = Choice(evaluation, filtered=filtered, nominated=nominated, status=self._filter_error(filtered))
-        if choice.status is not None:
-            return choice
+    def _filter_and_score(self, evaluation: Evaluation) -> Placed | Rejected:
+        """Find the feasible nodes, score them, and take the best."""
+        try:
+            # A pod that has preempted others takes the node that they left, without a look at the rest.
+            nominated = self.filter_nominated_node(evaluation)
+            if nominated is not None and nominated.count:
+                filtered = nominated
+            elif self.plan is not None:
+                filtered = self.plan.search(evaluation)
+            else:
+                filtered = self.search(evaluation)
+        except ExtenderError as error:
+            return Rejected(evaluation, status=Status.error(str(error)))
+        status = self._filter_error(filtered)
+        if status is not None:
+            return Rejected(evaluation, status=status)
+        if not filtered.count:
+            return Rejected(evaluation, filtered, nominated)
 
-        if effects is not None:
-            effects.count_filters(evaluation, filtered)
-        if filtered.count:
-            choice.scored = self._score(evaluation, filtered)
-            choice.best = best(choice.scored.totals)
-        return choice
+        scored = self._score(evaluation, filtered)
+        tied = best(scored.totals)
+        row = self.break_tie(scored.rows, evaluation.cycle, tied)
+        return Placed(evaluation, row, scored, tied, filtered, nominated)
 
     def _filter_error(self, filtered: Filtered) -> Status | None:
         """Return an error on any node. It ends the attempt, even if other nodes are feasible."""
@@ -296,25 +297,15 @@ class Framework(BindingCycle):
             position = cycle.tie_break() % len(tied)
         return int(rows[tied[position]])
 
-    def decision(self, choice: Choice, top: int = 0) -> Decision:
+    def decision(self, choice: Placed | Rejected, top: int = 0) -> Decision:
         """Return the record of a choice, with the ``top`` best nodes, and prepare PostFilter if it failed; internal."""
         evaluation = choice.evaluation
         cycle = evaluation.cycle
         decision = Decision(evaluation.pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
-        if self.table.n and choice.row is None and choice.status is None and choice.filtered is None:
-            with ignoring_division_by_zero:
-                choice = self._filter_and_score(evaluation, None)
-        if choice.status is not None:
-            if evaluation.outcome.status is not None:
-                cycle.failure = Failure(evaluation, None, None)
-            return self._rejected_everywhere(decision, choice.status)
-
-        decision.evaluated = decision.nodes
-        if choice.filtered is not None:
-            self._record_search(decision, evaluation, choice.filtered, choice.nominated)
-        if choice.row is not None:
-            # The totals may include rejected nodes, which must not be listed among the best.
-            self._record_node(decision, choice, min(top, decision.feasible))
+        if isinstance(choice, Placed):
+            self._record_placement(decision, choice, top)
+        else:
+            self._record_rejection(decision, choice)
         return decision
 
     def best_of(self, pod: PodView, cycle: Cycle, rows: IntArray) -> int | None:
@@ -350,15 +341,15 @@ class Framework(BindingCycle):
         self._record_search(decision, evaluation, filtered, None)
         return decision
 
-    def _without_nodes(self, pod: PodView, cycle: Cycle) -> Choice:
+    def _without_nodes(self, pod: PodView, cycle: Cycle) -> Rejected:
         """Reject a pod in an empty cluster. Report missing quota first, or autoscalers would add a node."""
         evaluation = PlainEvaluation(self.deciding, pod, cycle)
         scheduled = pod.pod.status.scheduled
         if scheduled is not None and scheduled.reason == "SchedulingGated":
             status = evaluation.pre_filter().status
             if status is not None and cycle.awaits_admission:
-                return Choice(evaluation, status=status)
-        return Choice(evaluation)
+                return Rejected(evaluation, status=status)
+        return Rejected(evaluation)
 
     # -- finding the nodes that fit -------------------------------------------------------------------------
 
@@ -452,10 +443,14 @@ class Framework(BindingCycle):
         totals = scored.totals + sum(one.weighted for one in given)
         return Scored(scored.rows, totals, [*scored.parts, *parts])
 
-    def _record_node(self, decision: Decision, choice: Choice, top: int) -> None:
+    def _record_placement(self, decision: Decision, choice: Placed, top: int) -> None:
         """Record the chosen node in ``decision``, and the ``top`` best with their scores."""
+        decision.evaluated = decision.nodes
+        if choice.filtered is not None:
+            self._record_search(decision, choice.evaluation, choice.filtered, choice.nominated)
+        # The totals may include rejected nodes, which must not be listed among the best.
+        top = min(top, decision.feasible)
         scored = choice.scored
-        assert scored is not None and choice.best is not None and choice.row is not None
         place = int(scored.rows.searchsorted(choice.row))
         decision.outcome = Outcome.SCHEDULED
         decision.node = self.table.node_names[choice.row]
@@ -530,6 +525,21 @@ class Framework(BindingCycle):
         return DryRuns(failure, self.deciding, self.nominator, self.extenders, partial(self.break_tie, cycle=cycle))
 
     # -- records --------------------------------------------------------------------------------------------
+
+    def _record_rejection(self, decision: Decision, choice: Rejected) -> None:
+        """Record in ``decision`` why no node takes the pod."""
+        evaluation = choice.evaluation
+        if choice.status is not None:
+            if evaluation.outcome.status is not None:
+                evaluation.cycle.failure = Failure(evaluation, None, None)
+            self._rejected_everywhere(decision, choice.status)
+        elif choice.filtered is not None:
+            self._record_search(decision, evaluation, choice.filtered, choice.nominated)
+        elif self.table.n:  # the single step has left out the verdict of each node
+            with ignoring_division_by_zero:
+                in_full = self._filter_and_score(evaluation)
+            assert isinstance(in_full, Rejected)
+            self._record_rejection(decision, in_full)
 
     def _record_search(
         self, decision: Decision, evaluation: Evaluation, filtered: Filtered, nominated: Filtered | None

@@ -9,7 +9,7 @@ none of them.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
@@ -177,6 +177,13 @@ def parse_indices(text: str, *, where: str | None = None) -> tuple[int, ...]:
 def format_indices(indices: Iterable[int]) -> str:
     """Return the annotation text for these devices: ``(3, 0)`` is ``"0-3"``."""
     return _in_order(tuple(indices))
+
+
+def device_annotations(indices: Sequence[int] | None) -> dict[str, str]:
+    """Return the annotations that binding adds to a pod that takes these devices."""
+    if not indices:
+        return {}
+    return {GPU_INDEX_ANNOTATION: _in_order(tuple(indices))}
 
 
 @lru_cache(maxsize=1024)  # of a few devices there are few choices

@@ -10,7 +10,7 @@ from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.failures import FailureHandler
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Code, Status
-from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
+from ksched.objects.gpu import device_annotations
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
 
@@ -110,10 +110,9 @@ class BindingCycles:
 
     def post(self, attempt: Attempt) -> None:
         """Send the Binding to the cluster."""
-        pod, devices = attempt.queued.pod, attempt.cycle.devices
-        annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}
+        annotations = device_annotations(attempt.cycle.devices)
         attempt.posted = True
-        self._state.cluster.bind(pod, attempt.node, annotations, partial(self._posted, attempt))
+        self._state.cluster.bind(attempt.queued.pod, attempt.node, annotations, partial(self._posted, attempt))
 
     def _posted(self, attempt: Attempt, result: object, error: Exception | None) -> None:
         """Finish the binding cycle when the Binding is accepted or rejected."""

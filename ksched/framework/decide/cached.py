@@ -15,11 +15,13 @@ import numpy as np
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.columns import relevant_labels
 from ksched.framework.decide.evaluation import (
+    BreakTie,
     CachedResults,
-    Choice,
     Filtered,
+    Placed,
     PluginScores,
     PreFilterOutcome,
+    Rejected,
     Scored,
     merge,
 )
@@ -59,7 +61,7 @@ class CachedEvaluation(PlainEvaluation):
     def __init__(self, cache: SignatureCache, pod: PodView, cycle: Cycle, room: BoolArray | None = None) -> None:
         self._room = room
         self._answers: dict[int, Int32Array | None] = {}
-        """The verdicts of the filters that :meth:`best_nodes` has called, by order. None is called twice."""
+        """The verdicts of the filters that :meth:`best_node` has called, by order. None is called twice."""
         self.plugins = cache.plugins
         self.pod = pod
         self.cycle = cycle
@@ -243,11 +245,11 @@ class CachedEvaluation(PlainEvaluation):
 
     # -- both at once ---------------------------------------------------------------------------------------
 
-    def best_nodes(self, *, explains: bool) -> Choice | None:
+    def best_node(self, break_tie: BreakTie, *, explains: bool) -> Placed | Rejected | None:
         """Take the cached results of the template or signature, and call only the plugins that remain."""
         filters = self.uncached.filters(self.outcome.skipped)
         if self._room is None:
-            return None if filters else self._best_by_totals(explains)
+            return None if filters else self._best_by_totals(break_tie, explains)
         if not filters or filters[0] != self.uncached.fit:
             return None
 
@@ -263,9 +265,9 @@ class CachedEvaluation(PlainEvaluation):
         if verdicts.has_errors:
             return None
         if not len(rows):
-            return Choice(self, rejecting=rejecting)
+            return Rejected(self, rejecting=rejecting)
         if len(rows) == 1 and self.uncached.scores_are_pure and not explains:
-            return Choice(self, Scored(rows, _ONLY_NODE, ()), _ONLY_NODE)
+            return Placed(self, rows.item(0), Scored(rows, _ONLY_NODE, ()), _ONLY_NODE)
 
         if entry.parts and (explains or not is_indifferent):
             feasible = np.zeros(len(self._room), dtype=np.bool_)
@@ -274,9 +276,11 @@ class CachedEvaluation(PlainEvaluation):
             scored = self._with_uncached(rows, cached.totals, cached.parts)
         else:
             scored = self._with_uncached(rows, None, ())
+        tied = best(scored.totals)
+        row = break_tie(scored.rows, self.cycle, tied)
         if not explains:
-            return Choice(self, scored, best(scored.totals))
-        return Choice(self, self._in_recorded_order(scored), best(scored.totals), self._filter())
+            return Placed(self, row, scored, tied)
+        return Placed(self, row, self._in_recorded_order(scored), tied, self._filter())
 
     def _filter_with_room(
         self, filters: list[tuple[int, PluginRecord]], room: BoolArray
@@ -296,7 +300,7 @@ class CachedEvaluation(PlainEvaluation):
             rows = left
         return rows, rejecting
 
-    def _best_by_totals(self, explains: bool) -> Choice | None:
+    def _best_by_totals(self, break_tie: BreakTie, explains: bool) -> Placed | Rejected | None:
         """Refresh the signature's array of totals, if it has one."""
         state = self._entry.totals
         tied = self._cache.best_rows(self._entry, needs_scores=explains)
@@ -306,7 +310,7 @@ class CachedEvaluation(PlainEvaluation):
         if state is None or tied is None:
             return None
         if not len(tied):
-            return Choice(self, filtered=Filtered.of(None, state.first))
+            return Rejected(self, Filtered.of(None, state.first))
 
         if self.uncached.calls_scores:
             rows = (state.totals >= 0).nonzero()[0]
@@ -316,4 +320,5 @@ class CachedEvaluation(PlainEvaluation):
             scored = self._with_uncached(state.rows, state.totals, state.parts)
         else:
             scored = Scored(state.rows, state.totals, state.parts)
-        return Choice(self, scored, tied, Filtered.of(None, state.first) if explains else None)
+        row = break_tie(scored.rows, self.cycle, tied)
+        return Placed(self, row, scored, tied, Filtered.of(None, state.first) if explains else None)

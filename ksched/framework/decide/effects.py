@@ -14,7 +14,15 @@ import numpy as np
 
 from ksched.common.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.framework.cycle import Cycle, first_tie_break
-from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, PluginScores, Scored, ScoresOfRows
+from ksched.framework.decide.evaluation import (
+    DecidingPlugins,
+    Filtered,
+    Placed,
+    PluginScores,
+    Rejected,
+    Scored,
+    ScoresOfRows,
+)
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.normalizers import DefaultNormalizer, MinMaxNormalizer
@@ -46,13 +54,23 @@ class EffectCounter:
         """Return whether a pod's decisions are counted."""
         return (pod.first_tie_break or first_tie_break(self._seed, pod)) < self._limit
 
-    def count_refusal(self, cycle: Cycle, status: Status) -> None:
+    def count(self, choice: Placed | Rejected) -> None:
+        """Count a decision about a sampled pod, unless a filter or extender has ended it with an error."""
+        evaluation = choice.evaluation
+        if evaluation.outcome.status is not None:
+            self._count_refusal(evaluation.cycle, evaluation.outcome.status)
+        if choice.filtered is not None:
+            self._count_filters(evaluation, choice.filtered)
+        if isinstance(choice, Placed):
+            self._count_scores(evaluation, choice.scored, choice.row)
+
+    def _count_refusal(self, cycle: Cycle, status: Status) -> None:
         """Count a decision in which PreFilter rejected the pod."""
         if cycle.attempt == 1:
             self._decisions += 1
             self._counts.update((status.plugin, effect) for effect in FILTER_EFFECTS)
 
-    def count_filters(self, evaluation: Evaluation, filtered: Filtered) -> None:
+    def _count_filters(self, evaluation: Evaluation, filtered: Filtered) -> None:
         """Count the filters' verdicts. As in kube-scheduler, a node counts for the first filter that rejects it."""
         if not filtered.count and evaluation.cycle.attempt > 1:
             return
@@ -65,7 +83,7 @@ class EffectCounter:
             last = max(verdicts, key=lambda verdict: verdict.order)
             self._counts[last.plugin, "rejected_all"] += 1
 
-    def count_scores(self, evaluation: Evaluation, scored: Scored, row: int) -> None:
+    def _count_scores(self, evaluation: Evaluation, scored: Scored, row: int) -> None:
         """Count each score's part in the choice of the node in ``row``."""
         if len(scored.rows) < 2:
             return

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias
 
@@ -211,24 +211,36 @@ class Scored:
 
 
 @dataclass(slots=True)
-class Choice:
-    """The result of :meth:`ksched.framework.Framework.choose`, which is valid until the table changes."""
+class Placed:
+    """The node in ``row`` is the best for a pod. The arrays are valid until the table changes."""
 
     evaluation: Evaluation
-    scored: Scored | None = None
-    """None if no node is feasible. It may include other nodes, with negative totals."""
-    best: Rows | None = None
+    row: int
+    scored: Scored
+    """It may include rejected nodes, with negative totals."""
+    best: Rows
     """The positions in ``scored`` of the highest total."""
     filtered: Filtered | None = None
     """None if nothing has needed the verdict of each node."""
     nominated: Filtered | None = None
     """The result for the pod's nominated node, which is evaluated first."""
+
+
+@dataclass(slots=True)
+class Rejected:
+    """No node takes a pod (upstream: FitError). ``filtered`` and ``nominated`` are as in :class:`Placed`."""
+
+    evaluation: Evaluation
+    filtered: Filtered | None = None
+    nominated: Filtered | None = None
     status: Status | None = None
     """A rejection by PreFilter or an error, which holds for all nodes."""
-    row: int | None = None
-    """The chosen node."""
     rejecting: tuple[str, ...] | None = None
     """Where a template's entry has left no node: the filters after its own that rejected any, if that is known."""
+
+
+BreakTie: TypeAlias = Callable[[IntArray, Cycle, Rows], int]
+"""Returns one of some rows, given the positions of those that are equally good."""
 
 
 class CachedResults:

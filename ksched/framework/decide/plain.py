@@ -22,12 +22,14 @@ import numpy as np
 from ksched.errors import PluginError
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.evaluation import (
+    BreakTie,
     CachedResults,
     CallArgs,
-    Choice,
     DecidingPlugins,
     Filtered,
+    Placed,
     PreFilterOutcome,
+    Rejected,
     Scored,
     ScoresOfRows,
     merge,
@@ -113,7 +115,7 @@ class PlainEvaluation:
             parts.append(part)
         return Scored(rows, totals, parts)
 
-    def best_nodes(self, *, explains: bool) -> Choice | None:
+    def best_node(self, break_tie: BreakTie, *, explains: bool) -> Placed | Rejected | None:
         """Filter and score all nodes in one step, or return None if :meth:`filter` and :meth:`score` have to do it.
 
         Unless it ``explains``, the result may lack the verdicts and all scores that cannot change it.

@@ -11,7 +11,7 @@ from dataclasses import replace
 import numpy as np
 
 from ksched.errors import PluginError
-from ksched.framework.decide.evaluation import DecidingPlugins, Filtered
+from ksched.framework.decide.evaluation import DecidingPlugins, Placed, Rejected
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, raw_scores_of, wants_score
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
@@ -48,17 +48,21 @@ class NodeLocalCheck:
         """Whether the next decision is to be checked, so that it must not take a shortcut."""
         return self._decisions + 1 >= self._next
 
-    def after_decision(self, evaluation: Evaluation, filtered: Filtered | None) -> None:
+    def after_decision(self, choice: Placed | Rejected) -> None:
         """Count a decision, and check the cached results behind it if that is due.
 
         Raises:
             NotNodeLocal: A plugin's results differ.
         """
+        if isinstance(choice, Rejected) and choice.status is not None:  # the filters have not decided
+            return
         self._decisions += 1
         if self._decisions < self._next:
             return
         gap = 1 if self._decisions < _FIRST_DECISIONS else min(self._decisions // 8, _LONGEST_GAP)
         self._next = self._decisions + gap
+        evaluation = choice.evaluation
+        filtered = choice.filtered
         if filtered is None or filtered.rows is not None or evaluation.cache_key() is None:  # the cache took no part
             return
         scored = filtered.feasible_rows() if filtered.count else None

@@ -20,11 +20,11 @@ from ksched.cluster.scheduler.attempt import Considered
 from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Cycle, Framework, Status
-from ksched.framework.decide.evaluation import Choice
+from ksched.framework.decide.evaluation import Placed, Rejected
 from ksched.framework.decide.uncached import is_dormant
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.shortcuts import Shortcut
-from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
+from ksched.objects.gpu import device_annotations
 from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import RowOwner
 from ksched.runs.recording.recorder import Recorder
@@ -36,7 +36,7 @@ _NO_ANNOTATIONS: dict[str, str] = {}
 _SUBMISSION = attrgetter("submission")
 _NODE = attrgetter("node_name")
 
-_Placed = list[tuple[PodRow, str, dict[str, str]]]
+_Bindings = list[tuple[PodRow, str, dict[str, str]]]
 """Pods with their nodes and the annotations that binding adds."""
 
 
@@ -131,7 +131,7 @@ class QueueBypass(Dispatcher):
         now = self._kernel.now
         if len(self._new) > 1 and len({pod.info for pod in self._new}) > 1:
             self._new = deque(sorted(self._new, key=lambda pod: self._sort_key(pod, now)))
-        placed: _Placed = []
+        placed: _Bindings = []
         uncounted: list[PodRow] = []  # placed without a Decision, since only their number is recorded
         is_complete = True
         self._has_enqueued = False  # a plugin that lists the queue has the other pods enqueued
@@ -148,7 +148,7 @@ class QueueBypass(Dispatcher):
         if placed:
             self._bind(placed)
 
-    def _bind(self, placed: _Placed) -> None:
+    def _bind(self, placed: _Bindings) -> None:
         rows = []
         now = self._kernel.now
         for pod, node, added in placed:
@@ -164,7 +164,7 @@ class QueueBypass(Dispatcher):
                 rows.sort(key=lambda row: ranks[row.node_name])
         self._rows.start(rows)
 
-    def _place_next(self, placed: _Placed, uncounted: list[PodRow]) -> bool:
+    def _place_next(self, placed: _Bindings, uncounted: list[PodRow]) -> bool:
         """Place the next pod, or the pods of the next gang. Return whether others may follow without the queue."""
         first = self._new[0]
         route = self._routes.get(first.info) or self._route(first)
@@ -186,7 +186,7 @@ class QueueBypass(Dispatcher):
         for _ in pods:
             pod = self._new.popleft()
             choice = framework.choose(pod, self._first_cycle(framework, pod), checks_gang=False)
-            if choice.row is not None and not needs_decision:
+            if isinstance(choice, Placed) and not needs_decision:
                 node = self._table.node_names[choice.row]
                 self._table.add_pod(pod, node)
                 placed.append((pod, node, _NO_ANNOTATIONS))
@@ -218,7 +218,7 @@ class QueueBypass(Dispatcher):
             return None
         return capacity
 
-    def _fill_in_order(self, pods: list[PodRow], capacity: Int64Array, placed: _Placed) -> None:
+    def _fill_in_order(self, pods: list[PodRow], capacity: Int64Array, placed: _Bindings) -> None:
         """Place a whole gang on the nodes in the order of their names."""
         table = self._table
         rows = capacity.nonzero()[0]
@@ -227,7 +227,7 @@ class QueueBypass(Dispatcher):
         table.add_pods(pods, chosen)
         placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in chosen]
 
-    def _decide(self, pod: PodRow, route: Route, choice: Choice, placed: _Placed) -> bool:
+    def _decide(self, pod: PodRow, route: Route, choice: Placed | Rejected, placed: _Bindings) -> bool:
         """Run the rest of a pod's first scheduling cycle, and return whether it has found a node."""
         framework = route.framework
         cycle = choice.evaluation.cycle
@@ -241,8 +241,7 @@ class QueueBypass(Dispatcher):
             return False
 
         self._table.add_pod(pod, node, cycle.devices)
-        annotations = {GPU_INDEX_ANNOTATION: format_indices(cycle.devices)} if cycle.devices else _NO_ANNOTATIONS
-        placed.append((pod, node, annotations))
+        placed.append((pod, node, device_annotations(cycle.devices)))
         self._state.publish(decision)
         return True
 

@@ -18,7 +18,7 @@ import numpy as np
 
 from ksched.common.times import EPOCH
 from ksched.objects import Node, Pod
-from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
+from ksched.objects.gpu import device_annotations
 from ksched.objects.wellknown import ESTIMATED_RUN, POWER_ANNOTATIONS, REQUESTED_RUN
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, Int64Array, StrArray
@@ -271,9 +271,9 @@ def _with_devices(choose: Chooser, held: Pod) -> Pod:
     if gpu is None:
         return held
     first = choose.integer(0, 3)
-    devices = format_indices(tuple(range(first, first + gpu.count)))
+    devices = device_annotations(range(first, first + gpu.count))
     meta = held.metadata
-    return held.replaced(metadata=meta.replaced(annotations={**meta.annotations, GPU_INDEX_ANNOTATION: devices}))
+    return held.replaced(metadata=meta.replaced(annotations={**meta.annotations, **devices}))
 
 
 def world(choose: Chooser, *, most_nodes: int = 6, most_pods: int = 12, odd: bool = True) -> World:

@@ -13,7 +13,7 @@ import numpy as np
 from ksched.cluster.scheduler.progress import depends_on_time
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, Outcome
-from ksched.framework.decide.evaluation import Choice
+from ksched.framework.decide.evaluation import Rejected
 from ksched.framework.signing import RetrySigner
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod, resource_filter
 from ksched.runs.direct.loop.waiting import Waiting
@@ -51,7 +51,7 @@ class Failures:
         examples = [template.example for template in jobs.templates]
         self._can_retry_in_bulk = not signer.undeclared and all(map(signer.avoids_blocking_plugins, examples))
 
-    def record(self, pod: TablePod, choice: Choice) -> None:
+    def record(self, pod: TablePod, choice: Rejected) -> None:
         """Record an attempt that has called plugins."""
         cycle = choice.evaluation.cycle
         if cycle.retry_at is not None:
@@ -66,7 +66,7 @@ class Failures:
             self._state.progress.single_retries += 1
             self._spend(self._can_retry_in_bulk)
 
-    def _record_decision(self, pod: TablePod, choice: Choice) -> None:
+    def _record_decision(self, pod: TablePod, choice: Rejected) -> None:
         passed_pre_filter = choice.status is None and not choice.evaluation.outcome.narrowing
         is_shortage = choice.rejecting == self._only_fit or (passed_pre_filter and not self._jobs.fits_somewhere(pod))
         # The table of pods shows the reason only for one that never starts.
@@ -97,7 +97,7 @@ class Failures:
         self._log.record_many(self._state.kernel.now, self._number_in_log[pods], attempts, np.array(failures))
         self._spend(len(pods) * self._framework.table.n / _PAIRS_PER_CYCLE)
 
-    def _shortage(self, pod: TablePod, choice: Choice) -> Decision:
+    def _shortage(self, pod: TablePod, choice: Rejected) -> Decision:
         key: Hashable = pod.template.example
         if self._recorder.keeps_decisions:
             (key,) = self._jobs.shortages(np.array([pod.number]))
@@ -107,19 +107,21 @@ class Failures:
         decision.time_ns = cycle.time_ns
         return decision
 
-    def _try_again(self, number: int, attempt: int) -> Choice:
+    def _try_again(self, number: int, attempt: int) -> Rejected:
         pod = self._waiting.pods[number]
         pod.earlier_attempts = attempt - 1
         cycle = self._framework.new_cycle(pod, now=self._state.kernel.now, attempt=attempt)
         self._spend(1)
-        return self._framework.choose(pod, cycle, self._jobs.nodes_with_room, checks_gang=False)
+        choice = self._framework.choose(pod, cycle, self._jobs.nodes_with_room, checks_gang=False)
+        assert isinstance(choice, Rejected)  # it still lacks resources
+        return choice
 
-    def _learn(self, key: Hashable, choice: Choice) -> tuple[Decision, int]:
+    def _learn(self, key: Hashable, choice: Rejected) -> tuple[Decision, int]:
         decision = self._explain(choice)
         known = self._shortages[key] = decision, self._log.failure_number(decision)
         return known
 
-    def _explain(self, choice: Choice) -> Decision:
+    def _explain(self, choice: Rejected) -> Decision:
         decision = self._framework.decision(choice)
         if decision.outcome is Outcome.ERROR or not decision.plugins:  # both are retried after their back-off
             leave_table_loop(_NEEDS_TIMERS)

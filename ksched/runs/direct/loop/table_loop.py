@@ -15,8 +15,9 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.priorities import END, SCHEDULE, SUBMIT
 from ksched.cluster.scheduler.held_pods import OtherPods
 from ksched.cluster.scheduler.job_reports import JobEvent
+from ksched.framework.decide.evaluation import Rejected
 from ksched.framework.events import ASSIGNED_POD_ADD, ASSIGNED_POD_DELETE
-from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
+from ksched.objects.gpu import device_annotations
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.direct.loop.failures import Failures
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod
@@ -29,7 +30,7 @@ from ksched.runs.run_spec import Progress
 from ksched.runs.source import Source
 from ksched.tables.arrays import BoolArray, IntArray
 
-_Placed = tuple[TablePod, int, tuple[int, ...] | None]
+_Binding = tuple[TablePod, int, tuple[int, ...] | None]
 """A pod with the row of its node and its GPU devices."""
 
 
@@ -119,7 +120,7 @@ class TableLoop(TimedDriver):
 
     def _schedule(self) -> None:
         """Try the new pods and the waiting ones that are due, and start those that find a node."""
-        placed: list[_Placed] = []
+        placed: list[_Binding] = []
         ready, new, backing_off = self._waiting.take_due()
         if len(ready):
             self._try_in_order(ready, placed)
@@ -139,7 +140,7 @@ class TableLoop(TimedDriver):
 
     # -- scheduling -----------------------------------------------------------------------------------------
 
-    def _try_in_order(self, pods: IntArray, placed: list[_Placed]) -> None:
+    def _try_in_order(self, pods: IntArray, placed: list[_Binding]) -> None:
         """Try some pods, given their numbers. Those that still lack resources fail without a call of any plugin."""
         waiting = self._waiting
         has_failed = np.ones(len(pods), dtype=np.bool_)
@@ -169,14 +170,14 @@ class TableLoop(TimedDriver):
             may_start |= self._jobs.fit_on(pods, row)
         return may_start
 
-    def _attempt(self, pod: TablePod, placed: list[_Placed]) -> bool:
+    def _attempt(self, pod: TablePod, placed: list[_Binding]) -> bool:
         """Filter and score the nodes for a pod, and reserve the best. Return whether there was one."""
         framework = self._framework
         pod.earlier_attempts = self._waiting.attempts.item(pod.number)
         cycle = framework.new_cycle(pod, now=self.kernel.now, attempt=pod.earlier_attempts + 1)
         cycle.others = self._others
         choice = framework.choose(pod, cycle, self._jobs.nodes_with_room, checks_gang=False)
-        if choice.row is None:
+        if isinstance(choice, Rejected):
             if self._scheduler.jobs is not None:
                 leave_table_loop("a job that a plan has admitted finds no node")
             self._failures.record(pod, choice)
@@ -197,8 +198,7 @@ class TableLoop(TimedDriver):
     def _start(self, pod: TablePod, row: int, devices: tuple[int, ...] | None) -> None:
         """Bind a pod, and schedule its end."""
         now = self.kernel.now
-        annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}
-        pod.bind(self._table.node_names[row], annotations, now)
+        pod.bind(self._table.node_names[row], device_annotations(devices), now)
         self._scheduler.events.rows_bound([pod])
         run_ns = self._jobs.run_ns.item(pod.number)
         if self._work is not None:
