@@ -241,7 +241,7 @@ class Workloads:
             hint = "use the history of a cluster, or start: empty"
             where = fragment.where(("replay", "start"))
             raise InputError("the trace does not record the nodes of its pods", where=where, hint=hint)
-        if estimates is None and (replay.mode or trace.replay_mode) == "timestamp":
+        if estimates is None and replay.mode_for(trace.replay_mode) == "timestamp":
             replay = replay.model_copy(update={"estimates": trace.default_estimates})
         if options and options.separate_periods and not (edits.cell or edits.draw):
             traits = trace.question_traits._replace(allows_cells=_allows_cells(self.load(trace)))

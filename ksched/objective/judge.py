@@ -53,6 +53,7 @@ from ksched.report.analysis.rules import (
 )
 from ksched.report.analysis.work import Gap, Shortfall, did_all_work, rules_by_seed
 from ksched.report.data.counting import measured_alike
+from ksched.report.data.missed_faults import with_missed_faults
 from ksched.report.data.queueing import backlog_share, waiting_share
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.metrics.registry import all_metrics
@@ -137,10 +138,11 @@ class Judge:
         parts = {key.part for key in self._values.by_seed if key.metric == name}
         if part not in parts:
             choices = ", ".join(f"{name}.{each}".removesuffix(".") for each in sorted(parts))
+            remedy = "choose another metric, or a baseline that completes jobs and meets the faults, if there are any"
             raise InputError(
                 f"the metric {self._problem.metric!r} has no value under the baseline",
                 where=CALLER,
-                hint=f"use one of {choices}" if parts else "choose another metric, or a baseline that completes jobs",
+                hint=f"use one of {choices}" if parts else remedy,
             )
 
     def _plan(self, experiment: Experiment) -> Plan:
@@ -149,6 +151,8 @@ class Judge:
     def _measured(self, plan: Plan, label: str) -> Grid:
         """Simulate a plan's one policy, and gather the warnings about it."""
         results = self._simulate(plan)
+        if label == BASELINE:  # a candidate may rightly finish before a fault that the baseline meets
+            results = replace(results, finished=tuple(with_missed_faults(results.finished)))
         self._warnings |= dict.fromkeys(choice.reason for choice in plan.choices)
         goal = NamedMetrics({self._metric.name: self._metric}, (self._metric.name,))
         chosen = not self._problem.has_default_metric

@@ -157,7 +157,7 @@ class TimedDriver(Driver):
         )
 
     def _begin_samples(self) -> None:
-        last = self.replay.last_ns()
+        last = self.replay.last_ns() or self._end.observed_until
         horizon = self.options.get("horizon")
         self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
         self._samples = 0

@@ -205,6 +205,10 @@ class Feature(Generic[OptionsT]):
         """Return the last time (ns), past or future, at which it may help pods that wait in an idle cluster."""
         return 0
 
+    def observed_until(self, horizon: int | None) -> int:
+        """Return the time (ns) up to which services that never end must run, to show its effect on them."""
+        return 0
+
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         """Return warnings about settings that may not do what the author intended."""
         return ()
@@ -233,8 +237,8 @@ class Feature(Generic[OptionsT]):
     def require_timed_replay(self, replay: Mapping[str, Any]) -> None:
         """Raise InputError unless the trace is replayed by its own clock."""
         if replay["mode"] != "timestamp":
-            raise InputError(
-                f"this key needs a timed replay, but the mode is {replay['mode']}",
-                where=self.setup.where((self.key,)),
-                hint="replay the trace in mode timestamp",
-            )
+            hint = "replay the trace in mode timestamp"
+            if replay["mode"] == "snapshot":
+                hint += " up to a horizon, as `--set trace.replay.horizon=1h` does"
+            problem = f"this key needs a timed replay, but the mode is {replay['mode']}"
+            raise InputError(problem, where=self.setup.where((self.key,)), hint=hint)

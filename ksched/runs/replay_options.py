@@ -31,7 +31,9 @@ _ORDERS: dict[str, OrderFunction] = {"shuffle": shuffle_then_sample, "fgd-atc23"
 class ReplayOptions(Options):
     """Arrival options of a trace. A key that does not apply to the mode is an error."""
 
-    mode: Mode | None = Field(None, description="default: the mode the trace's manifest recommends")
+    mode: Mode | None = Field(
+        None, description="default: the mode that the trace recommends; `timestamp` for a snapshot with a `horizon`"
+    )
     expand: Literal["workloads", "pods"] | None = Field(
         None, description="timestamp: Jobs and Deployments from the trace (workloads, the default), or bare Pods"
     )
@@ -80,12 +82,20 @@ class ReplayOptions(Options):
         "allocation, Kubernetes 1.34; shares of a GPU need 1.36)",
     )
 
+    def mode_for(self, recommended: Mode) -> Mode:
+        """Return the mode, given that of the trace's manifest. A snapshot with a horizon runs until then."""
+        if self.mode is not None:
+            return self.mode
+        if recommended == "snapshot" and self.horizon is not None:
+            return "timestamp"
+        return recommended
+
     def resolved(self, recommended: Mode, *, where: str) -> dict[str, Any]:
         """Return the options that apply to the mode, with defaults. They are part of a run's identity.
 
         ``recommended`` is the mode of the trace's manifest.
         """
-        mode = self.mode or recommended
+        mode = self.mode_for(recommended)
         self._check_order(mode, where)
         options: dict[str, Any] = {"mode": mode, "max_pods": self.max_pods}
         if self.gpus == "claims":

@@ -70,7 +70,7 @@ class GivenTrace:
         self.traits = study_traits(self.trace)
         self.is_generated = source.manifest.generator is not None
         self.has_rollouts = bool(has_rollouts(source.workloads).any())
-        modes = {variant.replay.mode or self.trace.manifest.replay_mode for variant in variants}
+        modes = {variant.replay.mode_for(self.trace.manifest.replay_mode) for variant in variants}
         self.mode = modes.pop() if len(modes) == 1 else ""
         if self.mode == "snapshot" and is_cluster(self.trace):
             require_nodes(self.trace)

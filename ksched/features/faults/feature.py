@@ -76,7 +76,7 @@ class FaultsFeature(Feature[FaultsOptions]):
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
         recorder.ledger.progress.rules = self.options.checkpoints
-        self._losses = recorder.ledger.losses
+        self._ledger = recorder.ledger
 
     def busy_until(self, now: int, idle_since: int, waiting: Sequence[SpecInfo]) -> int:
         # Recurring faults never end, so those that begin much later are not waited for.
@@ -89,6 +89,16 @@ class FaultsFeature(Feature[FaultsOptions]):
             self._repaired_at = self.injector.over_at
         return self._repaired_at
 
+    def observed_until(self, horizon: int | None) -> int:
+        if horizon is not None and (self.options.rates or self._is_permanent):
+            return horizon
+        # The cluster needs some time to notice a crash, and to recover after a repair.
+        return max((entry.at + (entry.lasts or 0) + SETTLE for entry in self.options.schedule), default=0)
+
+    @property
+    def _is_permanent(self) -> bool:
+        return any(entry.lasts is None for entry in self.options.schedule)
+
     @cached_property
     def _node_sizes(self) -> list[Mapping[str, int]]:
         return [allocatable_amounts(node.status) for node in self.setup.possible_nodes()]
@@ -99,10 +109,22 @@ class FaultsFeature(Feature[FaultsOptions]):
             + (f"the run was over at {end_ns / MINUTE:.1f} min" if entry.at > end_ns else "no target matched")
             for entry in self.injector.missed.values()
         ]
-        return of_kind("missed-fault", texts, Rank.DECISIVE)
+        return of_kind("missed-fault", [*texts, *self._describe_open_end(end_ns)], Rank.DECISIVE)
+
+    def _describe_open_end(self, end_ns: int) -> Iterator[str]:
+        """Say where the outages of services depend on an end of the run that nobody chose."""
+        if self.setup.replay is None or self.setup.replay.get("horizon") is not None:
+            return
+        if not self._ledger.has_endless_replicas():
+            return
+        end = f"the run was over at {end_ns / MINUTE:.1f} min; set replay.horizon to choose when it ends"
+        if self.options.rates and not self.injector.records:
+            yield f"faults: no random fault occurred, since {end}"
+        elif self._is_permanent and any(replica.is_endless for replica in self._ledger.unsettled):
+            yield f"faults: a service still lacked replicas after a permanent crash when {end}"
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        return {"faults": fault_table(self.injector.records), "losses": self._losses.to_arrow()}
+        return {"faults": fault_table(self.injector.records), "losses": self._ledger.losses.to_arrow()}
 
 
 FEATURE = FaultsFeature

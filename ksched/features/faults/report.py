@@ -30,7 +30,7 @@ _NEED = feature_need("faults", "faults", "set the key `faults` in an experiment 
 def control_plane_down(run: RunTables) -> float:
     """Seconds in which the api-server was down or etcd had no quorum."""
     faults = run.optional("faults")
-    if faults is None:
+    if faults is None or run.run._missed_faults:
         return math.nan
     members = int(((run.run.config.get("cluster") or {}).get("etcd") or {}).get("members", 1))
     ends = faults["t_end_us"].fillna(run.run.t_end_us)

@@ -36,7 +36,7 @@ _PANELS = ("Services without a replica", "Services short of replicas")
 def seconds_by_service(run: RunTables) -> pd.DataFrame | None:
     """Sum the measured time in which each service wanted replicas, had none, and had too few."""
     rows = run.optional("availability")
-    if rows is None:
+    if rows is None or run.run._missed_faults:
         return None
     seconds = measured_us(run, rows["t_from_us"].to_numpy(np.int64), rows["t_to_us"].to_numpy(np.int64)) / 1e6
     is_down, is_short = _states(rows)

@@ -11,6 +11,7 @@ from ksched.common.documents import read_document
 from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, planned_ids
 from ksched.errors import InputError
 from ksched.report.data.counting import measured_alike
+from ksched.report.data.missed_faults import with_missed_faults
 from ksched.report.data.results import FailedRun, Results, Run
 
 _RERUN = "run the experiment again with this version of ksched into a new directory (ksched run ... -o DIR)"
@@ -60,7 +61,7 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
         directory,
         plan=plan,
         experiment=experiment,
-        finished=tuple(measured_alike(finished)),
+        finished=tuple(measured_alike(with_missed_faults(finished))),
         failed=tuple(failed),
         planned=len({run_id for run_id, _ in cells}) or len(finished) + len(failed),
         stale=len(set(facts) - planned_ids(plan)) if cells else 0,

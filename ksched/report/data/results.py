@@ -102,6 +102,8 @@ class Run:
     _longest: Run | None = field(default=None, repr=False, compare=False, kw_only=True)
     """The run on the same workload that ends last, if that is later and the experiment measures energy."""
     _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
+    _missed_faults: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    """Whether its setting has faults that no run reached, so that the metrics of faults have no value."""
 
     @property
     def label(self) -> str:

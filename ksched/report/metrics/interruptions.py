@@ -21,7 +21,7 @@ from ksched.report.metrics.registry import metric
 def lost_pods(run: RunTables) -> float:
     """Attempts that had a node and were stopped by a failure, an eviction or preemption, whether or not they were
     restarted; not defined where the replay ends no pod. With node groups, the pods of DaemonSets do not count."""
-    if not run.run.pending_time_meaningful:
+    if not run.run.pending_time_meaningful or run.run._missed_faults:
         return math.nan
     return float(is_interrupted(run).sum())
 

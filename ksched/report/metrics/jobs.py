@@ -87,6 +87,8 @@ def wasted_work(run: RunTables) -> Mapping[str, float]:
     """CPU-hours and GPU-hours spent on lost replicas, on work that had to be repeated, and on restart overhead."""
     if not run.run.pending_time_meaningful:
         return {}
+    if run.run._missed_faults:
+        return {}
     return {part: _work(run, "wasted", part) / 3600 for part in _WORK_RESOURCES if part in run.resources}
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 
 import pandas as pd
 
@@ -66,6 +67,7 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     found += _of_imports(comparison, select)
     found += of_kind("unequal-rules", rule_warnings(comparison), Rank.DECISIVE)
     found += of_runs(comparison, select)
+    found += of_kind("missed-fault", _missed_faults(comparison), Rank.DECISIVE)
     found += of_kind("different-sizes", _different_sizes(comparison), Rank.DECISIVE)
     found += of_kind("no-difference", _no_difference(comparison))
     found += of_kind("lost-jobs", _lost(comparison), Rank.DECISIVE)
@@ -112,12 +114,25 @@ def _different_sizes(comparison: Comparison) -> Iterator[str]:
             return
 
 
+def _missed_faults(comparison: Comparison) -> Iterator[str]:
+    """Say why the metrics of faults have no value, unless the runs have named the faults that they missed."""
+    for workload, by_policy in comparison.runs.items():
+        run = next(chain.from_iterable(by_policy.values()), None)
+        if run is None or not run._missed_faults:
+            continue
+        if not any(record.kind == "missed-fault" for record in run_warnings(run.facts)):
+            place = f" on {workload}" if len(comparison.workloads) > 1 else ""
+            yield f"No fault occurred in any run{place}, so outages have no value. Lower `mtbf`, or replay for longer."
+
+
 def _has_signals(comparison: Comparison) -> bool:
     return bool(comparison.results.plan.get("traits", {}).get("signals"))
 
 
 def _no_difference(comparison: Comparison) -> Iterator[str]:
     if comparison.refusals.keys() == comparison.cells.keys():  # the answer says why no pod was placed
+        return
+    if all(run._missed_faults for run in comparison.results.finished):  # a busier workload would not help
         return
     if cannot_separate(comparison):
         yield f"This workload cannot distinguish the policies: {_busier_workload(comparison)}"

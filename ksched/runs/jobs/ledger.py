@@ -174,6 +174,10 @@ class JobLedger:
         cluster.pod_observers.succeeded.append(self._pod_succeeded)
         cluster.pod_observers.deleted.append(self._pod_deleted)
 
+    def has_endless_replicas(self) -> bool:
+        """Return whether a service that the trace never deletes has been submitted."""
+        return any(replica.is_endless for replica in self.open_replicas())
+
     def open_replicas(self) -> Iterator[Replica]:
         """Iterate over the replicas that have no final state yet."""
         return (replica for workload in self._workloads.values() for replica in workload.replicas.values())

@@ -2,6 +2,7 @@
 
 The event queue never empties, because the scheduler retries waiting pods and controllers keep polling. So a run ends
 when every replica is settled, or when the cluster is idle and no component expects to place a waiting pod.
+Services that never end keep it open for as long as a feature has something in store for them, such as a fault.
 """
 
 from __future__ import annotations
@@ -56,6 +57,8 @@ class RunEnd:
         self._ledger = ledger
         self._stop = stop
         self._has_horizon = horizon is not None
+        self.observed_until = max((feature.observed_until(horizon) for feature in features), default=0)
+        """The earliest end (ns) of a run with services that never end."""
         self._last_node_change = last_node_change
         self._last_change = 0
         self._idle_checks = 0
@@ -95,7 +98,7 @@ class RunEnd:
         if self.expected:
             return
         if self._ledger.is_settled:
-            self._stop()
+            self._stop_unless_observed()
         elif self._ledger.executing or any(map(self._makes_progress, self._ledger.open_replicas())):
             self._idle_checks = 0
             self._check_at(now + _DAY)  # sooner when the pod ends
@@ -106,10 +109,18 @@ class RunEnd:
             until = max(self._expected_changes()) + SETTLE
             if until > now and not self._has_horizon:
                 self.warning = self._reason_to_give_up()
-            if until <= now or self.warning is not None:
+            if self.warning is not None:
                 self._stop()
+            elif until <= now:
+                self._stop_unless_observed()
             else:
                 self._check_at(until)
+
+    def _stop_unless_observed(self) -> None:
+        if self._kernel.now < self.observed_until and self._ledger.has_endless_replicas():
+            self._check_at(self.observed_until)
+        else:
+            self._stop()
 
     def _makes_progress(self, replica: Replica) -> bool:
         ledger = self._ledger
