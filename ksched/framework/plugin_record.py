@@ -105,6 +105,8 @@ class PluginRecord:
     """A warning for each attribute that has a declaration's name, but no valid value for it."""
     overridden: tuple[str, ...] = ()
     """The declarations whose values here are ksched's, since the plugin's have proved wrong."""
+    masking_methods: set[str] = field(default_factory=set)
+    """The methods that have returned a masked array for normalisation. Other plugins are spared the search for one."""
 
     node_local: bool = _setting()
     """A node's result depends only on that node and the pod's signature. It is inherited, since runs check it."""

@@ -23,6 +23,7 @@ from ksched.framework.decide.evaluation import (
     Scored,
     ScoresOfRows,
 )
+from ksched.framework.decide.masked_scores import normalized_without_masked
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.normalizers import DefaultNormalizer, MinMaxNormalizer
@@ -138,6 +139,8 @@ def _exact_scores(plugin: PluginRecord, part: PluginScores, evaluation: Evaluati
         returned = cached.returned_for(rows)
     if plugin.normalizer is None:
         return returned
+    if plugin.masking_methods:
+        return normalized_without_masked(plugin.normalizer, returned)
     if type(plugin.normalizer) in (DefaultNormalizer, MinMaxNormalizer):  # these divide integers as Go does
         returned = returned.astype(np.float64)
     return plugin.normalizer.apply(returned, plugin.normalizer.inputs(returned))

@@ -10,9 +10,10 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
+from ksched.framework.decide.masked_scores import marked, masked_points
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
-from ksched.framework.diagnostics.plugin_watch import observe_scores
-from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer, DefaultNormalizer
+from ksched.framework.diagnostics.plugin_watch import final_score_method, observe_scores
+from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 
@@ -60,23 +61,19 @@ def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score")
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
-    raw: Raw = _unmasked(plugin, scores, method) if hasattr(scores, "mask") else scores
-    observe_scores(plugin, method, raw)
-    return raw.astype(np.float64 if raw.dtype.kind == "f" else np.int64, copy=False)
+    if hasattr(scores, "mask"):
+        return _unmasked(plugin, scores, method)
+    observe_scores(plugin, method, scores)
+    return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
 
 
 def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:
-    """Give the masked nodes the lowest score. Where that would depend on the other nodes, they get NaN."""
-    if not np.ma.is_masked(scores):
-        return np.asarray(scores)
-    normalizer = plugin.normalizer
-    is_final = normalizer is None and (method != "score" or "normalize_score" not in plugin.hooks)
-    lowest = np.nan
-    if isinstance(normalizer, BestOnlyNormalizer):
-        lowest = -np.inf
-    elif is_final or (isinstance(normalizer, DefaultNormalizer) and not normalizer.reverse):
-        lowest = 0.0
-    return np.asarray(scores.astype(np.float64).filled(lowest))
+    """Convert a masked array to a plain one. The mask of scores that are still to be normalised can be restored."""
+    observe_scores(plugin, method, scores.compressed())
+    if method != "score" or final_score_method(plugin) == "score":
+        return masked_points(scores)
+    plugin.masking_methods.add(method)
+    return marked(scores)
 
 
 def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -> None:
@@ -103,7 +100,7 @@ def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:
     if not np.isfinite(raw):
         return (
             "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it. "
-            "nodes.usage is NaN on a node without metrics: use np.nan_to_num. Fill a masked array"
+            "nodes.usage is NaN on a node without metrics: use np.nan_to_num"
         )
     if plugin.normalizer is not None:
         return f"score returned {raw}: DefaultNormalizer takes non-negative numbers, MinMaxNormalizer any"

@@ -35,6 +35,7 @@ from ksched.framework.decide.evaluation import (
     merge,
 )
 from ksched.framework.decide.invoke import check_bounds, raw_scores
+from ksched.framework.decide.masked_scores import normalized_without_masked, remasked
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
@@ -174,12 +175,27 @@ def own_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> AnyArray:
     """Run NormalizeScore, if the plugin has that method and declares no normaliser."""
     if plugin.normalizer is not None or "normalize_score" not in plugin.hooks:
         return raw
+    if plugin.masking_methods:
+        return _own_masked_scores(plugin, args, remasked(raw))
     return raw_scores(plugin, plugin.call("normalize_score", *args, raw), len(raw), "normalize_score")
+
+
+def _own_masked_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> AnyArray:
+    """Run NormalizeScore on a masked array. The mask holds even if the method drops it."""
+    is_masked = np.ma.getmaskarray(raw).copy()
+    if is_masked.all():
+        return np.zeros(len(raw))
+    scores = plugin.call("normalize_score", *args, raw)
+    if np.shape(scores) == raw.shape:  # any other result is reported
+        scores = np.ma.masked_where(is_masked, scores)
+    return raw_scores(plugin, scores, len(raw), "normalize_score")
 
 
 def _points(plugin: PluginRecord, nodes: NodeView, raw: AnyArray, scores: AnyArray) -> Int64Array:
     normalizer = plugin.normalizer
-    if normalizer is not None:
+    if normalizer is not None and plugin.masking_methods:
+        scores = normalized_without_masked(normalizer, raw)
+    elif normalizer is not None:
         scores = normalizer.apply(raw, normalizer.inputs(raw))
         if scores.dtype.kind == "i" and type(normalizer).__dict__.get("integers_are_bounded"):
             return scores

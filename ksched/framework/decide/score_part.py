@@ -72,7 +72,8 @@ class ScorePart:
         scores of other rows changed too.
         """
         raw = self.column.raw
-        if self._normalizes_itself:
+        if self._normalizes_itself or self.plugin.masking_methods:
+            self.constant = None
             self._latest = rows, self.of_some(NodeView(self.column.table, rows))
             return True
         before = self.constant

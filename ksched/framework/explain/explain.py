@@ -15,6 +15,7 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
 from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.decide.masked_scores import remasked
 from ksched.framework.decide.plain import NO_OPINION, PlainEvaluation, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.decisions import Decision, ScoreDetail
@@ -184,7 +185,10 @@ class Explainer:
                 skipped.append(plugin.name)
                 continue
             raw = raw_scores_of(plugin, args, nodes)
-            details.append(ScoreDetail(plugin.name, enabled.weight, raw, normalized(plugin, args, nodes, raw)))
+            points = normalized(plugin, args, nodes, raw)
+            if plugin.masking_methods:
+                raw = remasked(raw).astype(np.float64).filled(-np.inf)
+            details.append(ScoreDetail(plugin.name, enabled.weight, raw, points))
         if framework.extenders and len(rows) > 1:
             details += framework.extenders.scores(self.pod, nodes.objects)
         return tuple(details), tuple(skipped)
