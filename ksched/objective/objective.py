@@ -135,8 +135,10 @@ class Objective:
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
         self._prepare = partial(_prepared, data=data, keeps_decisions=has_own_metrics)
         keys = _with_traces(_with_price_edit(written), self._prepare)
-        if metric is None:
-            texts.insert(0, keys["primary"][0] if is_auto and keys.get("primary") else _default_metric(keys, data))
+        if metric is None and is_auto and keys.get("primary"):
+            texts.insert(0, keys["primary"][0])
+        elif metric is None:
+            texts.insert(0, _default_metric(keys, data, is_auto=is_auto))
         experiment_metrics(experiment, functions, texts, CALLER)
         better = goal_of(experiment, texts[0], functions, CALLER).better
         for text in limits:
@@ -384,7 +386,7 @@ def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[Metr
     return texts, list(custom.values())
 
 
-def _default_metric(keys: dict[str, Any], data: Path | str | None) -> str:
+def _default_metric(keys: dict[str, Any], data: Path | str | None, *, is_auto: bool) -> str:
     """Return the metric of the experiment's question. Where jobs may queue, that is mean JCT, which includes waits."""
     fragment = keys["trace"] if "trace" in keys else next(iter(keys["axes"]["trace"].values()))
     traits = TraceTraits()
@@ -400,7 +402,8 @@ def _default_metric(keys: dict[str, Any], data: Path | str | None) -> str:
     if replay["mode"] == "snapshot":
         replay["mode"] = "timestamp"
     named = keys.get("primary", ())
-    metric: str = (named or usual_metrics(workload_of(traits, [{"replay": replay}], {})))[0]
+    workload = workload_of(traits, [{"replay": replay}], {})._replace(has_fixed_defaults=not is_auto)
+    metric: str = (named or usual_metrics(workload))[0]
     if metric == MEAN_WAIT and not named:
         return _MEAN_JCT
     if metric != _MEAN_JCT and replay["mode"] == "timestamp":

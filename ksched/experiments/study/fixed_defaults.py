@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from ksched.experiments.expand import Fragment, expand_first_seed
 from ksched.experiments.plan import Plan
 from ksched.experiments.study.policy_traits import PolicyTraits, policy_traits
+from ksched.question import MEAN_JCT, Question
 
 if TYPE_CHECKING:
     from ksched.report.analysis.primary import NamedMetrics
@@ -32,14 +33,18 @@ class _Ran:
         return list({(run.run_id, run.axes["policy"]): run for run in self._results().finished}.values())
 
     @cached_property
-    def is_about_times(self) -> bool:
+    def question(self) -> Question:
         from ksched.report.analysis.primary import question_of
         from ksched.report.data.queueing import waiting_share
         from ksched.report.data.results import RunTables
 
         of_baseline = [run for run in self.runs if self.plan.experiment.baseline.items() <= run.axes.items()]
         share = max((waiting_share(RunTables(run).replay) for run in of_baseline), default=1.0)
-        return question_of(self._results(), self._metrics(), share).topic.is_about_times
+        return question_of(self._results(), self._metrics(), share)
+
+    @property
+    def is_about_times(self) -> bool:
+        return self.question.topic.is_about_times
 
 
 def _empty_start(ran: _Ran) -> str:
@@ -65,9 +70,10 @@ def _waits_before_prices(ran: _Ran) -> str:
 
 
 def _waits_in_workflows(ran: _Ran) -> str:
-    if not ran.plan.traits.workflow_metric or ran.has_chosen_metric:
+    if not ran.plan.traits.workflow_metric or ran.has_chosen_metric or not ran.is_about_times:
         return ""
-    return "judges workflows by the waits of their jobs" if ran.is_about_times else ""
+    measure = "mean JCT" if ran.question.metric == MEAN_JCT else "waits"
+    return f"judges workflows by the {measure} of their jobs instead of {ran.plan.traits.workflow_metric}"
 
 
 def _free_suspensions(ran: _Ran) -> str:

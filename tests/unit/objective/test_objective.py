@@ -247,6 +247,16 @@ def test_without_isolation_values_are_the_same_and_no_error_is_inherited(objecti
 
 
 @pytest.mark.slow
+def test_the_default_metric_of_a_workflow_is_mean_jct_with_a_warning(capsys):
+    chain = [{"job": "a", "run": 30, "cpu": 1, "after": None}, {"job": "b", "run": 10, "cpu": 1, "after": "a"}]
+    with ksched.Objective(chain, nodes=NODES, isolate=False) as objective:
+        assert objective(None).value == pytest.approx(20)
+    assert "judges workflows by the mean JCT of their jobs instead of makespan" in capsys.readouterr().err
+    with ksched.Objective(chain, nodes=NODES, isolate=False, defaults="auto") as objective:
+        assert objective(None).value == pytest.approx(40)
+
+
+@pytest.mark.slow
 def test_a_default_metric_that_was_mean_jct_in_an_earlier_release_warns(tmp_path):
     keys = {"nodes": NODES, "isolate": False}
     with pytest.warns(UserWarning, match="scheduled_pods, but up to ksched 0.7 it was job_completion_mean") as caught:
