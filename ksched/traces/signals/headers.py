@@ -60,6 +60,11 @@ class Quantity(NamedTuple):
             return False
         return self.unit.is_understood
 
+    @property
+    def is_other_price(self) -> bool:
+        """Whether it is a price per something other than energy, such as a machine's per hour."""
+        return self.name == PRICE and self.unit.kwh is None and not self.unit.is_understood
+
 
 class _SignalHeaders(frozenset[str]):
     """The keys by which the header row is told from a title above it."""
@@ -171,6 +176,8 @@ def quantity_of(header: str) -> Quantity | None:
             return Quantity(CARBON, Unit(units.GRAMS_PER_POUND, 1000))
         return Quantity(CARBON, mass)
     money = units.money_per_energy(header)
+    if _PRICE.search(words) and money.kwh is None:
+        return Quantity(PRICE, units.money_per_power(header) or money)
     if _PRICE.search(words) or (money.amount and money.kwh):
         return Quantity(PRICE, money)
     return None

@@ -254,7 +254,8 @@ def _quantity(table: Samples, header: str) -> Quantity | None:
 
 def _wide_quantity(table: Samples, header: str, rest: str) -> Quantity:
     if rest:
-        return _quantity(table, rest) or Quantity(rest)
+        quantity = _quantity(table, rest)
+        return Quantity(rest) if quantity is None or quantity.is_other_price else quantity
     if quantity := _quantity(table, _file_name(table)):
         return quantity
     text = f"read as carbon intensity; for another signal, write headers such as '{next(iter(table.values))} price'"
@@ -269,6 +270,11 @@ def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple
         for header in value_headers:
             if len(table.values) == 1 or headers.is_vague(header):
                 known[header] = _quantity_of_file(table, header)
+    for header in list(known):
+        # A table with nothing else is meant to price electricity, and is refused.
+        if known[header].is_other_price and len(table.values) > 1:
+            table.rows.warn(header, "unit", "is no price per energy; for one, write a unit as in 'price (EUR/MWh)'")
+            del known[header]
     result = {header: (Quantity(header), 1.0) for header in value_headers}
     for name in (CARBON, PRICE):
         candidates = [header for header, quantity in known.items() if quantity.name == name]
@@ -296,7 +302,9 @@ def _quantity_of_file(table: Samples, header: str) -> Quantity:
 def _rank(header: str, quantity: Quantity) -> tuple[bool, ...]:
     """Order the columns of one quantity, the best first."""
     is_plain = column_key(header) == quantity.name
-    return not is_plain, not quantity.is_understood, headers.is_component(header), headers.is_forecast(header)
+    is_doubtful = bool(quantity.unit.assumption)
+    is_partial = headers.is_component(header)
+    return not is_plain, not quantity.is_understood, is_partial, headers.is_forecast(header), is_doubtful
 
 
 def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, float]:

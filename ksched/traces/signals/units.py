@@ -75,6 +75,8 @@ _REWRITES = (
     (r"(?<![a-z])metric[ _-]tons?", "t"),
     (r"(?<![a-z])(us|au|ca|nz|[acrs])\$", lambda match: f" {_DOLLAR_SIGNS[match[1]]} "),
 )
+_PER_POWER = re.compile(r"((?:/|(?<![a-z])per)[ _]?[km]w)(?=[)\]]|\s*$)", re.IGNORECASE)
+"""A unit that goes on, as ``$/MW-day`` does, is that of a price of capacity."""
 _TOKEN = re.compile(r"\d[\d.,]*|[^\W\d_]+\d*|[/()\[\]€$£¥₹¢*×^]")
 _BRACKETS = frozenset("()[]")
 _PER = ("/", "per", "pro", "par")
@@ -122,6 +124,16 @@ def mass_per_energy(header: str) -> Unit:
 def money_per_energy(header: str) -> Unit:
     """Parse a header's unit as that of a price."""
     return _parse(header, _MONEY)
+
+
+def money_per_power(header: str) -> Unit | None:
+    """Parse a price in ``$/MW`` as one in ``$/MWh``, which is commonly meant; None if the header has no such unit."""
+    text, found = _PER_POWER.subn(r"\1h", header)
+    if not found:
+        return None
+    unit = money_per_energy(text)
+    energy = "kWh" if unit.kwh == 1 else "MWh"
+    return unit._replace(assumption=f"a price per {energy[:-1]} is read as one per {energy}; write {energy} if it is")
 
 
 def _parse(header: str, known: Iterable[str]) -> Unit:

@@ -120,7 +120,8 @@ def test_the_dollars_of_two_countries_are_two_currencies(read):
         "price (EUR/100 kWh)",
         "price (EUR/100kWh)",
         "price (EUR/MWh x 100)",
-        "price (EUR/MW)",
+        "price (EUR/MW-day)",
+        "price (USD/hour)",
         "price (EUR/MWh/h)",
         "price (mills per kWh)",
         "price (EUR/MWh or ct/kWh)",
@@ -131,7 +132,20 @@ def test_a_unit_that_is_known_only_in_part_is_refused(read, header):
         read(f"time,{header}\n@12:00,80\n")
 
 
-@pytest.mark.parametrize("other", ["gas price (p/therm)", "congestion price (EUR/MWh)"])
+@pytest.mark.parametrize(("header", "value"), [("LMP [€/MW]", 0.004), ("price_ct_per_kw", 0.04)])
+def test_a_price_per_power_is_read_per_energy_with_a_warning(read, header, value):
+    result = read(f"time,{header}\n@12:00,4\n")
+    assert (values(result), warnings(result)) == ({"": value}, ["unit"])
+
+
+@pytest.mark.parametrize("place", ["", "DE "])
+def test_a_price_of_something_else_is_kept_for_plugins(read, place):
+    signals = read(f"time,{place}carbon,{place}vm price (USD/h)\n@12:00,80,7\n", zone={"DE"}).signals
+    assert [series.values[0] for signal in signals.values() for series in signal.series.values()] == [80, 7]
+    assert "price" not in signals
+
+
+@pytest.mark.parametrize("other", ["gas price (p/therm)", "congestion price (EUR/MWh)", "reserve price (EUR/MW)"])
 def test_the_whole_price_is_preferred_to_a_component_or_an_unknown_unit(read, other):
     signals = read(f"time,{other},price (EUR/MWh)\n@12:00,7,80\n").signals
     assert signals["price"].series[""].values.tolist() == [0.08]
