@@ -35,11 +35,12 @@ _CERTAIN = re.compile(
     r"(parents|parent_task|pred|predecessor|prerequisite|dependency|upstream_task)s?(_?(ids?|tasks?|jobs?|list|\d))?"
     r"|parent_ids"
 )
-"""Headers that are read if a cell names another row. A job's ``parent`` may also be the one that it belongs to."""
+"""Headers that are read if most cells name other rows. A job's ``parent`` may also be the one that it belongs to."""
 _EXECUTIONS = ("run_id", "execution_date", "logical_date")
 _TRANSFER = re.compile(r"transfer_(s|time)|comm(unication)?_(cost|time)")
 _EARLIER = re.compile(r"parent|pre[dcv]|prereq|dep(?!l|t|art)|after|requires|upstream|wait.*for|blocked")
 _LATER = re.compile(r"child|succ(?!ess(?!or))|next|downstream|dependents")
+_NUMBER = r"^\d+(\.\d*)?$"
 _SAMPLE = 2000
 """The cells of a column that decide whether it names other rows."""
 
@@ -191,15 +192,16 @@ def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: Edge
     if not candidates and listed is None and taken.keys().isdisjoint(("after", "successors")):
         return
     certain = [column for column in candidates if _CERTAIN.fullmatch(words_of(column))]
-    if certain and "after" not in taken:
-        taken["after"] = Taken(MEANINGS["after"], certain[0])
+    guess = next((column for column in certain if not _may_be_amounts(table.rows, column)), None)
+    if guess is not None:
+        taken.setdefault("after", Taken(MEANINGS["after"], guess))
     readings = _readings(table, taken)
     if not any(one.pairs(one.sources(taken, listed)) for one in readings):
         readings = _with_other_names(table, taken, listed) or _with_other_scope(table, taken, listed) or readings
-    if certain and taken["after"].column == certain[0]:
-        if any(one.pairs(one.sources({"after": taken["after"]}, None)) for one in readings):
-            table.rows.note(certain[0], "names the jobs that must end first; --column after= ignores it")
-        else:  # it may be a count, so the table is not refused
+    if guess is not None and taken["after"].column == guess:
+        if any(_shows_dependencies(one, guess) for one in readings):
+            table.rows.note(guess, "names the jobs that must end first; --column after= ignores it")
+        else:
             del taken["after"]
     for column in candidates:
         if column_key(column) in ignored_columns(table, taken):
@@ -234,6 +236,28 @@ def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
             if has_names or (has_root and matches(cells, r"[|;\[]|, ").any()):
                 candidates.append(rows.names[key])
     return candidates
+
+
+def _may_be_amounts(rows: Rows, column: str) -> bool:
+    """Tell whether a column has a number in every row, and these look like predictions or counts, not like names."""
+    cells = rows.text(column)
+    if not matches(cells, _NUMBER).all():
+        return False
+    values = np.unique(cells.cast(pa.float64()))
+    if values[0] > 0:  # in a graph, some job depends on none
+        return True
+    # Counts are few and small, whereas the only parents of jobs are mostly different.
+    is_plural = re.search(r"(?<!id)s$", words_of(column)) is not None
+    return is_plural and values[-1] < len(rows) and 2 * (len(values) - 1) <= len(rows)
+
+
+def _shows_dependencies(reading: _Reading, column: str) -> bool:
+    """Tell whether most filled cells of a column name other jobs. Single numbers that form a cycle do so by chance."""
+    edges = Edges(reading.rows, column, None, reading.scope)
+    links = list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
+    if matches(reading.rows.text(column).drop_null(), _NUMBER).all() and _cycle(_predecessors(links)):
+        return False
+    return 2 * len({link.row for link in links if link.joins_jobs}) > len({link.row for link in links})
 
 
 def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> list[_Reading]:
@@ -301,7 +325,7 @@ def _offer(
     rows = readings[0].rows
     text = ""
     if is_certain and matches(rows.text(column), r"\pL|[1-9]|\[0").any():
-        text = "names no other job; choose the column of names with --column job=COLUMN"
+        text = "is named like dependencies; if its cells name jobs, choose their names with --column job=COLUMN"
     for reading in readings:
         (edges,) = reading.sources({meaning: Taken(MEANINGS[meaning], column)}, None)
         is_suggested = bool(_EARLIER.search(column_key(column))) and _names_some_row(reading, edges)

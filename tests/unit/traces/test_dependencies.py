@@ -156,9 +156,46 @@ def test_edges_that_name_their_job_are_between_its_tasks():
     assert graph(trace) == {"1/1": [], "1/2": ["1/1"], "2/1": ["2/2"], "2/2": []}
 
 
-def test_a_count_that_is_taken_for_a_cycle_can_be_ignored():
-    with pytest.raises(InputError, match=r"(?s)cycle.*--column after="):
-        imported(job=[1, 2, 3], parents=[0, 2, 1])
+@pytest.mark.parametrize(
+    "column",
+    [
+        {"parents": [0, 2, 1, 0, 0, 0]},
+        {"parents": [None, 1, 3, 1, None, 2]},
+        {"predecessors": [0, 1, 1, 2, 1, 3]},
+        {"pred": [40, 1, 2, 3, 4, 77]},
+        {"pred": [None, 35, 2, 90, 12, 77]},
+    ],
+    ids=str,
+)
+def test_counts_and_predictions_are_no_dependencies(column):
+    trace = imported(job=range(1, 7), **column)
+    assert not dependencies(trace).after
+    assert warnings_of(trace, "unread-dependencies")
+
+
+@pytest.mark.parametrize(
+    ("jobs", "column"),
+    [
+        ([1, 2, 3, 4], {"parents": [0, 1, 2, 3]}),
+        ([1, 2, 3, 4], {"parent_ids": [0, 1, 1, 1]}),
+        ([11, 12, 13, 14], {"parents": [0, 11, 11, 11]}),
+        ([0, 1, 2, 3], {"parents": [-1, 0, 0, 0]}),
+        ([1, 2, 3, 4], {"pred": [9.5, 1, 2, 7], "parents": [None, 1, 1, 1]}),
+    ],
+    ids=str,
+)
+def test_single_numbers_that_are_no_counts_are_dependencies(jobs, column):
+    assert sorted(dependencies(imported(job=jobs, **column)).after) == [1, 2, 3]
+
+
+def test_a_column_that_names_only_tasks_is_read_although_jobs_could_be_meant():
+    trace = imported(job=list("aabb"), task=list("xyxy"), step_id=list("yxwv"), parents=[None, "x", None, "x"])
+    assert graph(trace) == {"a/x": [], "a/y": ["a/x"], "b/x": [], "b/y": ["b/x"]}
+
+
+def test_no_other_names_are_sought_if_the_references_fit_the_tasks():
+    trace = imported(job=list("abcd"), task=list("wxyz"), step_id=list("zywx"), after=[None, "w", None, None])
+    assert graph(trace) == {"a/w": [], "b/x": ["a/w"], "c/y": [], "d/z": []}
 
 
 def test_a_cut_from_a_log_gets_a_warning():
@@ -283,7 +320,8 @@ def test_the_jobs_are_named_by_the_column_that_dependencies_use(naming):
 def test_a_column_of_parents_is_never_dropped_in_silence():
     with pytest.raises(InputError, match="cycle"):
         imported(job=list("abc"), parents=list("cab"))
-    assert warnings_of(imported(job=list("abc"), parents=list("xyb")), "unmatched-dependencies")
+    assert warnings_of(imported(job=list("abc"), parents=list("xab")), "unmatched-dependencies")
+    assert warnings_of(imported(job=list("abc"), parents=list("xyb")), "unread-dependencies")
     assert warnings_of(imported(job=[1, 2, 3], parents=[None, "1FS", "2FS"]), "unread-dependencies")
     assert warnings_of(imported(parents=["[]", "[1]"]), "unread-dependencies")
 
