@@ -186,9 +186,9 @@ class Framework(BindingCycle):
             attempt: The number of this attempt, from 1. It keys the random draws.
             incarnation: The number of earlier pods that this one replaces. It keys them too.
         """
-        if self.table.served is not None:
-            self.table.served.refresh()
-        if self.objects.kinds_seen:
+        if self.objects.kinds_seen:  # device classes and claims are such objects
+            if self.table.served is not None:
+                self.table.served.refresh()
             self._show_claims(pod)
         return Cycle(self.table, pod, now, self.seed, attempt, incarnation, self.objects, self.pods)
 
@@ -199,6 +199,7 @@ class Framework(BindingCycle):
         if pod.info.spec.resource_claims:
             claims.show(pod)
 
+    @ignoring_division_by_zero
     def schedule(self, pod: PodView, cycle: Cycle | None = None, *, top: int = 0) -> Decision:
         """Select a node for a pod. The table does not change: ``table.add_pod`` puts the pod there.
 
@@ -215,14 +216,14 @@ class Framework(BindingCycle):
         """
         return self.decision(self.choose(pod, cycle or self.new_cycle(pod)), top)
 
-    @ignoring_division_by_zero
     def choose(
         self, pod: PodView, cycle: Cycle, with_room: WithRoom | None = None, *, checks_gang: bool = True
     ) -> Placed | Rejected:
         """Filter and score the nodes for a pod, and take the best (upstream: schedulePod).
 
-        ``with_room`` replaces the comparison of the pod's requests with the free resources. Without ``checks_gang``,
-        the caller vouches that the pod is in no gang, or in one that may start; internal.
+        Call it within ``ignoring_division_by_zero``, as a run does. ``with_room`` replaces the comparison of the pod's
+        requests with the free resources. Without ``checks_gang``, the caller vouches that the pod is in no gang, or in
+        one that may start; internal.
         """
         if not self.table.n:
             return self._without_nodes(pod, cycle)
@@ -252,7 +253,7 @@ class Framework(BindingCycle):
             return None
         if self.node_local_check is not None and self.node_local_check.is_due:
             return None
-        return evaluation.best_node(self.break_tie, explains=self.explains)
+        return evaluation.best_node(self.break_tie, self.explains)
 
     def _filter_and_score(self, evaluation: Evaluation) -> Placed | Rejected:
         """Find the feasible nodes, score them, and take the best."""
@@ -276,7 +277,7 @@ class Framework(BindingCycle):
         scored = self._score(evaluation, filtered)
         tied = best(scored.totals)
         row = self.break_tie(scored.rows, evaluation.cycle, tied)
-        return Placed(evaluation, row, scored, tied, filtered, nominated)
+        return Placed(evaluation, row, scored, tied, _nodes_by_verdict(filtered, nominated), filtered)
 
     def _filter_error(self, filtered: Filtered) -> Status | None:
         """Return an error on any node. It ends the attempt, even if other nodes are feasible."""
@@ -295,7 +296,8 @@ class Framework(BindingCycle):
             position = int(self.table.name_ranks()[rows[tied]].argmin())
         else:
             position = cycle.tie_break() % len(tied)
-        return int(rows[tied[position]])
+        row: int = rows.item(tied[position])
+        return row
 
     def decision(self, choice: Placed | Rejected, top: int = 0) -> Decision:
         """Return the record of a choice, with the ``top`` best nodes, and prepare PostFilter if it failed; internal."""
@@ -338,7 +340,7 @@ class Framework(BindingCycle):
         filtered = self._filter(evaluation, None)
         if filtered.count or outcome.node_names is not None or self.verdicts.error(filtered.nodes_by_verdict):
             return None
-        self._record_search(decision, evaluation, filtered, None)
+        self._record_misfit(decision, evaluation, filtered, None)
         return decision
 
     def _without_nodes(self, pod: PodView, cycle: Cycle) -> Rejected:
@@ -446,12 +448,12 @@ class Framework(BindingCycle):
     def _record_placement(self, decision: Decision, choice: Placed, top: int) -> None:
         """Record the chosen node in ``decision``, and the ``top`` best with their scores."""
         decision.evaluated = decision.nodes
-        if choice.filtered is not None:
-            self._record_search(decision, choice.evaluation, choice.filtered, choice.nominated)
+        if choice.nodes_by_verdict is not None:
+            self._record_verdicts(decision, choice.nodes_by_verdict)
         # The totals may include rejected nodes, which must not be listed among the best.
         top = min(top, decision.feasible)
         scored = choice.scored
-        place = int(scored.rows.searchsorted(choice.row))
+        place = choice.row if len(scored.rows) == self.table.n else int(scored.rows.searchsorted(choice.row))
         decision.outcome = Outcome.SCHEDULED
         decision.node = self.table.node_names[choice.row]
         decision.score = scored.totals.item(place)
@@ -534,27 +536,23 @@ class Framework(BindingCycle):
                 evaluation.cycle.failure = Failure(evaluation, None, None)
             self._rejected_everywhere(decision, choice.status)
         elif choice.filtered is not None:
-            self._record_search(decision, evaluation, choice.filtered, choice.nominated)
+            self._record_misfit(decision, evaluation, choice.filtered, choice.nominated)
         elif self.table.n:  # the single step has left out the verdict of each node
             with ignoring_division_by_zero:
                 in_full = self._filter_and_score(evaluation)
             assert isinstance(in_full, Rejected)
             self._record_rejection(decision, in_full)
 
-    def _record_search(
+    def _record_verdicts(self, decision: Decision, nodes_by_verdict: Mapping[int, int]) -> None:
+        decision.evaluated = sum(nodes_by_verdict.values())
+        decision.feasible = nodes_by_verdict.get(PASSES, 0)
+        decision.tally = Tally(self.verdicts, nodes_by_verdict)
+
+    def _record_misfit(
         self, decision: Decision, evaluation: Evaluation, filtered: Filtered, nominated: Filtered | None
     ) -> None:
-        """Count the nodes by verdict. If none is feasible, keep the verdicts for PostFilter (upstream: Diagnosis)."""
-        counts = filtered.nodes_by_verdict
-        if nominated is not None and nominated.rows is not None and filtered.rows is not None:
-            is_excluded = nominated.rows[0] not in filtered.rows
-            if is_excluded:  # by PreFilter, but it was evaluated
-                counts = Counter(counts) + Counter(nominated.nodes_by_verdict)
-        decision.evaluated = sum(counts.values())
-        decision.feasible = filtered.count
-        decision.tally = Tally(self.verdicts, counts)
-        if filtered.count:
-            return
+        """Record that no node is feasible, and keep the verdicts for PostFilter (upstream: Diagnosis)."""
+        self._record_verdicts(decision, _nodes_by_verdict(filtered, nominated))
         evaluation.cycle.failure = Failure(evaluation, filtered, nominated)
         on_nominated = () if nominated is None else (self.verdicts[int(nominated.first[0])].plugin,)
         if evaluation.outcome.narrowing:
@@ -605,3 +603,10 @@ class Framework(BindingCycle):
             if "events_to_register" in plugin.hooks
         }
         return results if self.plan is None else self.plan.events() | results
+
+
+def _nodes_by_verdict(filtered: Filtered, nominated: Filtered | None) -> Mapping[int, int]:
+    """Count the evaluated nodes. The nominated one is among them, even if PreFilter has excluded it."""
+    if nominated is None or nominated.rows is None or filtered.rows is None or nominated.rows[0] in filtered.rows:
+        return filtered.nodes_by_verdict
+    return Counter(filtered.nodes_by_verdict) + Counter(nominated.nodes_by_verdict)

@@ -28,10 +28,11 @@ class GroupName(NamedTuple):
     @classmethod
     def of(cls, pod: Pod | PodView) -> GroupName | None:
         """Return the group that the pod's spec names, None for a pod that is scheduled alone."""
-        group = pod.spec.scheduling_group
+        spec = pod.info.spec if isinstance(pod, PodView) else pod.spec  # a view may have to build its object
+        group = spec.scheduling_group
         if group is not None and group.pod_group_name:
             return cls(pod.namespace, group.pod_group_name)
-        reference = pod.spec.workload_ref
+        reference = spec.workload_ref
         if reference is None:
             return None
         replica = reference.pod_group_replica_key or ""

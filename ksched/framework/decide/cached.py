@@ -23,6 +23,7 @@ from ksched.framework.decide.evaluation import (
     PreFilterOutcome,
     Rejected,
     Scored,
+    counts_of,
     merge,
 )
 from ksched.framework.decide.plain import PlainEvaluation, always_filters, best, scores_of, wants_score
@@ -36,6 +37,7 @@ from ksched.framework.status import Code, Status
 from ksched.tables import NODE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, Int64Array, IntArray
 
+_SKIP = Status.skip()
 _ONLY_NODE = np.zeros(1, dtype=np.int64)
 """The total and the position of a node that need not be scored."""
 
@@ -77,7 +79,9 @@ class CachedEvaluation(PlainEvaluation):
         self._entry: SignatureEntry = self._cache.entry(self.pod)
         self._labels_read = self._cache.labels_read.version
         self._kept = None
-        self._node_local = {**self._entry.node_local}
+        self._node_local = self._entry.node_local
+        if self._cache.by_template:  # ``args`` adds this pod's arguments for the plugins that read amounts
+            self._node_local = self._node_local.copy()
 
     @property
     def kept(self) -> CachedResults:
@@ -117,14 +121,17 @@ class CachedEvaluation(PlainEvaluation):
         skipping: tuple[str, ...] = ()
         if calls.outcome.status is None:
             for plugin in calls.pre_filters:
-                result = None
-                if checks_gang or not plugin.only_gangs:
-                    result = plugin.call("pre_filter", *self.args(plugin))
-                results[plugin.name] = result
-                if isinstance(result, Status) and result.code is Code.SKIP:
+                if plugin.only_gangs and not checks_gang:
+                    results[plugin.name] = None
+                elif plugin.skips_unconcerned_pods and not plugin.instance.concerns(self.pod):
+                    results[plugin.name] = _SKIP
                     skipping += (plugin.name,)
-                elif result is not None:
-                    break
+                else:
+                    result = results[plugin.name] = plugin.call("pre_filter", *self.args(plugin))
+                    if isinstance(result, Status) and result.code is Code.SKIP:
+                        skipping += (plugin.name,)
+                    elif result is not None:
+                        break
             else:
                 self.outcome = calls.outcome_without(skipping) if skipping else calls.outcome
                 return self.outcome
@@ -245,7 +252,7 @@ class CachedEvaluation(PlainEvaluation):
 
     # -- both at once ---------------------------------------------------------------------------------------
 
-    def best_node(self, break_tie: BreakTie, *, explains: bool) -> Placed | Rejected | None:
+    def best_node(self, break_tie: BreakTie, explains: bool) -> Placed | Rejected | None:
         """Take the cached results of the template or signature, and call only the plugins that remain."""
         filters = self.uncached.filters(self.outcome.skipped)
         if self._room is None:
@@ -280,7 +287,7 @@ class CachedEvaluation(PlainEvaluation):
         row = break_tie(scored.rows, self.cycle, tied)
         if not explains:
             return Placed(self, row, scored, tied)
-        return Placed(self, row, self._in_recorded_order(scored), tied, self._filter())
+        return Placed(self, row, self._in_recorded_order(scored), tied, self._filter().nodes_by_verdict)
 
     def _filter_with_room(
         self, filters: list[tuple[int, PluginRecord]], room: BoolArray
@@ -319,6 +326,6 @@ class CachedEvaluation(PlainEvaluation):
         elif explains:
             scored = self._with_uncached(state.rows, state.totals, state.parts)
         else:
-            scored = Scored(state.rows, state.totals, state.parts)
+            scored = state.scored
         row = break_tie(scored.rows, self.cycle, tied)
-        return Placed(self, row, scored, tied, Filtered.of(None, state.first) if explains else None)
+        return Placed(self, row, scored, tied, counts_of(state.first) if explains else None)

@@ -220,19 +220,21 @@ class Placed:
     """It may include rejected nodes, with negative totals."""
     best: Rows
     """The positions in ``scored`` of the highest total."""
+    nodes_by_verdict: Mapping[int, int] | None = None
+    """The number of evaluated nodes per verdict; None unless the decision is to be explained."""
     filtered: Filtered | None = None
-    """None if nothing has needed the verdict of each node."""
-    nominated: Filtered | None = None
-    """The result for the pod's nominated node, which is evaluated first."""
+    """None if filtering was no separate step."""
 
 
 @dataclass(slots=True)
 class Rejected:
-    """No node takes a pod (upstream: FitError). ``filtered`` and ``nominated`` are as in :class:`Placed`."""
+    """No node takes a pod (upstream: FitError)."""
 
     evaluation: Evaluation
     filtered: Filtered | None = None
+    """None if nothing has needed the verdict of each node."""
     nominated: Filtered | None = None
+    """The result for the pod's nominated node, which is evaluated first."""
     status: Status | None = None
     """A rejection by PreFilter or an error, which holds for all nodes."""
     rejecting: tuple[str, ...] | None = None

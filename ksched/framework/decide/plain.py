@@ -116,7 +116,7 @@ class PlainEvaluation:
             parts.append(part)
         return Scored(rows, totals, parts)
 
-    def best_node(self, break_tie: BreakTie, *, explains: bool) -> Placed | Rejected | None:
+    def best_node(self, break_tie: BreakTie, explains: bool) -> Placed | Rejected | None:
         """Filter and score all nodes in one step, or return None if :meth:`filter` and :meth:`score` have to do it.
 
         Unless it ``explains``, the result may lack the verdicts and all scores that cannot change it.

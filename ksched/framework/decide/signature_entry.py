@@ -48,7 +48,7 @@ class SignatureEntry(CachedResults):
         self,
         plugins: DecidingPlugins,
         pod: PodView,
-        node_local: Mapping[str, CallArgs],
+        node_local: dict[str, CallArgs],
         pre_filter_answers: Mapping[str, Any],
         columns: Sequence[FilterColumn],
         parts: Sequence[ScorePart],
@@ -111,14 +111,17 @@ class SignatureEntry(CachedResults):
         self._unscored = None if self._unscored_groups else feasible
         self._unscored_groups |= moved
 
-    def is_indifferent(self) -> bool:
-        """Return whether the verdicts are current although pods have moved, and the scores of all nodes are equal."""
+    def has_fixed_verdicts(self) -> bool:
+        """Return whether the verdicts are current although pods have moved."""
         node, _, images = self._watermark.positions
         if node != self.table.logs[NODE].position or images != self.table.logs[IMAGES].position:
             return False
-        for column in self.columns:
-            if column.groups & USAGE:
-                return False
+        return not any(column.groups & USAGE for column in self.columns)
+
+    def is_indifferent(self) -> bool:
+        """Return whether the verdicts are fixed, and the scores of all nodes are equal."""
+        if not self.has_fixed_verdicts():
+            return False
         for part in self.parts:
             if part.constant is None or self._unscored_groups & ~USAGE:
                 return False

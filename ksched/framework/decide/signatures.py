@@ -52,8 +52,11 @@ class SignatureCache:
 
     def is_rare(self, pod: PodView) -> bool:
         """Count a use of a pod's signature, and return whether its template (:mod:`.templates`) still serves better."""
-        uses = self._uses[pod.info] = self._uses.get(pod.info, 0) + 1
-        return pod.info.template is not None and uses <= _USES_BEFORE_ENTRY
+        uses = self._uses.get(pod.info, 0)
+        if uses >= _USES_BEFORE_ENTRY or pod.info.template is None:
+            return False
+        self._uses[pod.info] = uses + 1
+        return True
 
     def entry(self, pod: PodView) -> SignatureEntry:
         """Return the entry of the pod's signature without refreshing it."""
@@ -103,7 +106,9 @@ class SignatureCache:
 
     def _new_entry(self, pod: PodView, key: Hashable) -> SignatureEntry:
         plugins, labels = self.plugins, NotedLabels(pod.plain_labels, self.labels_read)
-        local = {name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local}
+        local: dict[str, Any] = {
+            name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local
+        }
         results = {p.name: p.call("pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
         skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}
         columns = [

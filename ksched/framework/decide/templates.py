@@ -13,9 +13,8 @@ import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.cached import CachedEvaluation
-from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.tables import USAGE, Memo, NodeView, PodView, SpecInfo
+from ksched.tables import Memo, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 
 WithRoom = Callable[[Any], BoolArray]
@@ -59,20 +58,26 @@ class Templates:
         if not self._signatures.shares_templates:
             return None
         calls = CachedEvaluation(self.cache, pods[0], cycle).uncached
-        if calls.outcome != PreFilterOutcome(calls.outcome.skipped) or not calls.scores_are_pure:
+        if calls.outcome.status is not None or calls.outcome.narrowing or not calls.scores_are_pure:
             return None
-        others = [plugin for plugin in calls.pre_filters if not plugin.only_gangs]
-        if not all(plugin.skips_unconcerned_pods and not any(map(plugin.instance.concerns, pods)) for plugin in others):
-            return None
-        if calls.filters(calls.outcome.skipped | {plugin.name for plugin in others}) != [calls.fit]:
+        skipping: tuple[str, ...] = ()
+        for plugin in calls.pre_filters:
+            if plugin.only_gangs:
+                continue
+            if not plugin.skips_unconcerned_pods or any(map(plugin.instance.concerns, pods)):
+                return None
+            skipping += (plugin.name,)
+        if calls.filters(calls.outcome_without(skipping).skipped) != [calls.fit]:
             return None
         entry = self.cache.entry(pods[0])
-        entry.filter()
-        if self.cache.plugins.verdicts.has_errors or any(column.groups & USAGE for column in entry.columns):
+        if not entry.has_fixed_verdicts():
+            entry.filter()
+        if self.cache.plugins.verdicts.has_errors or not entry.has_fixed_verdicts():  # a filter reads the usage
             return None
         resources, amounts = self._needs(pods[0])
         counts = np.minimum.reduce(NodeView(self._table).free_of(resources) // amounts)
-        return np.where(entry.feasible, np.maximum(counts, 0), 0)
+        capacity: Int64Array = np.maximum(counts, 0) * entry.feasible
+        return capacity
 
     def _needs(self, pod: PodView) -> tuple[tuple[str, ...], Int64Array]:
         """Return the resources that a node must have free for a pod, and their amounts as a column."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Hashable, Iterable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
@@ -32,6 +32,8 @@ UNSCORED = 1 << 62
 _UNCHECKED = -1
 _MAX_STATES = 1 << 12
 _FEW_ROWS = 16
+_MAX_RECALLED_ROWS = 100
+"""For more changed nodes than this, calling the plugins is cheaper than looking up each state."""
 
 
 class NoLongerValid(Exception):
@@ -96,6 +98,8 @@ class StateTotals:
         """By row: whether its scores are in the arrays of ``_scores``. The others are memoised by state."""
         self._scores = {part: _StateScores(part, scored.rows, self._is_listed) for part in self._dynamic}
         self.parts: Sequence[PluginScores] = [self._scores.get(part) or part for part in entry.parts]
+        self.scored = Scored(self.rows, self.totals, self.parts)
+        """All nodes, including the rejected ones."""
 
     def _dynamic_reads(self) -> int:
         reads = 0
@@ -120,9 +124,12 @@ class StateTotals:
         rows = usage.touched(self._position)
         self._position = usage.position
         if not isinstance(rows, list):
-            self._streak = 0
-            self._filter_many(self.rows if rows is None else rows)
-            return
+            # With fewer known states than changed nodes, as after a wide gang, most nodes are in a known state.
+            if rows is None or not len(self._known) < len(rows) <= _MAX_RECALLED_ROWS:
+                self._streak = 0
+                self._filter_many(self.rows if rows is None else rows)
+                return
+            rows = cast("list[int]", rows.tolist())
         self._streak = self._streak + 1 if len(rows) == 1 else 0
         if not isinstance(self._tied, list):
             self._tied = self._tied.tolist()

@@ -103,3 +103,14 @@ def test_a_plugin_error_is_raised_only_for_a_state_that_occurs() -> None:
     assert cached.table.requested[0, :20].tolist() == [1] * 20
     with pytest.raises(PluginError, match="n9 is in use"):
         cached.schedule(last)
+
+
+def test_nodes_that_a_wide_job_frees_at_once_are_scored_as_without_a_cache() -> None:
+    table = table_of(make_node(f"n{i}", cpu=2) for i in range(60))
+    cached = framework(table, scoring(lambda pod, nodes: 10 * nodes.requested("pods")))
+    pods = replicas(230, cpu=1)
+    place(cached, pods[:120])
+    for pod in pods[:90]:
+        table.remove_pod(pod.uid)
+    place(cached, pods[120:])
+    assert sum(table.node_of(pod.uid) is not None for pod in pods[120:]) == 90
