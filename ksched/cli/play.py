@@ -27,11 +27,14 @@ def play(
     """Run manifests in a small simulated cluster and plot pod placement over time."""
     from ksched.common.terminal import Console
     from ksched.objects.manifests import written_whole
-    from ksched.play.file import read_play
+    from ksched.play.file import USUAL_NODES, NodeKeys, read_play
     from ksched.play.picture import draw
     from ksched.play.player import play as play_once
 
     read = read_play(*file)
+    if read.assumes_nodes:
+        assumed = f"{USUAL_NODES} nodes with {NodeKeys().cpu} cores and {NodeKeys().memory} each are assumed"
+        typer.echo(f"the files have no nodes, so {assumed}; a first document such as `nodes: 5` sets them", err=True)
     records = [play_once(read, cell) for cell in read.cells]
     for record in records:
         Console(highlight=False).print(_pods(record), *record.calls(), sep="\n")

@@ -162,8 +162,8 @@ RoundTrips = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="With --calls: round-trip times in ms between nodes, zones or regions, as columns from, to and rtt, or as "
-        "a matrix. Call latency becomes the primary metric.",
+        help="Round-trip times in ms between nodes, zones or regions, as columns from, to and rtt, or as a matrix. "
+        "With --calls, call latency becomes the primary metric.",
     ),
 ]
 Energy = Annotated[

@@ -13,6 +13,7 @@ NAMES = (
     "faults",
     "outages",
     "traffic",
+    "round_trips",
     "autoscaling",
     "run_time",
     "usage",

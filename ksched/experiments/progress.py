@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import time
 from collections import defaultdict, deque
@@ -207,7 +208,10 @@ class ConsoleWatcher(Watcher):
                 if is_about_plugin(warning):
                     mark_printed(warning)
                 self.console.print(str(warning), style="yellow", markup=False, highlight=False, soft_wrap=True)
-        if outcome.status == "failed":
+        # Every seed may fail alike, at a pod with another random name.
+        failure = re.sub(r" for pod \S+", "", outcome.message)
+        if outcome.status == "failed" and failure not in self._warned:
+            self._warned.add(failure)
             self.console.print(f"run {outcome.run_id} failed: {outcome.message}", style="red", markup=False)
         self.tick()
 

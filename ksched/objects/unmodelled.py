@@ -61,6 +61,7 @@ _ADVICE: Final[dict[str, dict[str, str]]] = {
     "karpenter.azure.com": {"*": _MACHINES},
     "autoscaling.x-k8s.io": {"*": _MACHINES},
     "cluster.x-k8s.io": dict.fromkeys(("MachineDeployment", "MachineSet", "MachinePool"), _MACHINES),
+    "kind.x-k8s.io": {"*": "configures kind and is not read, so it adds no nodes: describe these yourself"},
     "keda.sh": {
         "ScaledObject": "is not modelled and scales nothing: write a HorizontalPodAutoscaler",
         "ScaledJob": f"{_NO_PODS}: write a batch/v1 Job or CronJob",

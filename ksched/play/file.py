@@ -154,6 +154,8 @@ class Play:
     readers: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The plugins that read the Kueue objects among the manifests, with the arguments that supply them."""
     files: tuple[Path, ...] = ()
+    assumes_nodes: bool = False
+    """Whether the files describe no nodes, so that it has the usual ones."""
 
     @property
     def where(self) -> str:
@@ -201,10 +203,12 @@ def read_play(path: Path, *others: Path) -> Play:
         timelines.append(own)
     steps = _merged(timelines)
     nodes = _nodes(keys.nodes or {})
-    if keys.nodes is None and not any(isinstance(obj, Node) for step in steps for obj in step.apply):
+    assumes_nodes = keys.nodes is None and not any(isinstance(obj, Node) for step in steps for obj in step.apply)
+    if assumes_nodes:
         nodes = tuple(make_node(f"n{i}") for i in range(USUAL_NODES))
     cells = tuple(expand(_experiment(path, first, keys)))
-    return Play(path, keys.span, (Step(0, apply=nodes), *steps), cells, descheduler, kueue_plugins(paths), paths)
+    steps = (Step(0, apply=nodes), *steps)
+    return Play(path, keys.span, steps, cells, descheduler, kueue_plugins(paths), paths, assumes_nodes)
 
 
 def _take_settings(files: dict[Path, list[Document]]) -> tuple[Path, Document]:

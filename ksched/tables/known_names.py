@@ -169,6 +169,8 @@ class KnownNames:
         if kind == "empty column":
             subject, _, header = name.partition(" ")
             return f'the column "{header}" is empty for every {subject}, so it reads as NaN: fill it in'
+        if (kind, name) == ("traffic", "round trips"):
+            return "this replay has no round trips, so all zones are equally far apart: give --round-trips FILE"
         if kind == "traffic":
             return "this replay has no calls, so no pod has peers: give --calls FILE, or take the workload bytedance"
         if kind == "usage":

@@ -284,17 +284,31 @@ class Peers:
         return np.asarray(total / (SECOND * counts.sum(axis=1, keepdims=True).clip(min=1)))
 
 
+class NetworkWithoutCalls(Network):
+    """Notes each read of an input that it lacks, since such a policy gets no verdict."""
+
+    def __init__(self, distances: Distances) -> None:
+        super().__init__(_no_links, lambda jobs: 0, distances)
+
+    def call_graph(self) -> Sequence[Dependency]:
+        note("traffic", "calls")
+        return ()
+
+    def latency(self, table: NodeTable, callers: IntArray, called: IntArray) -> FloatArray:
+        if not self.distances.pairs:
+            note("traffic", "round trips")
+        return super().latency(table, callers, called)
+
+
 def _no_links(pod: PodView) -> tuple[Sequence[JobKey], Sequence[Link]]:
+    note("traffic", "calls")
     return [(pod.namespace, pod.job)], ()
 
 
-_NONE = Network(_no_links, lambda jobs: 0, Distances())
-_shown = Shown(_NONE)
+_shown: Shown[Network] = Shown(NetworkWithoutCalls(Distances()))
 showing_network = _shown.showing
 
 
 def shown_network() -> Network:
-    """Return the network that is being shown. Reading none is noted, since such a policy gets no verdict."""
-    if _shown.value is _NONE:
-        note("traffic", "calls")
+    """Return the network that is being shown."""
     return _shown.value

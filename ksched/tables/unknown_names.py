@@ -192,14 +192,13 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
     def lacked_inputs(self, known_names: Callable[[], KnownNames]) -> dict[str, str]:
         """Decide which missing inputs leave the policy without a verdict, and describe each with its remedy.
 
-        Usage and calls count whoever reads them, and the report has their remedies. Other inputs count only if the
+        Usage and traffic count whoever reads them, and the report has their remedies. Other inputs count only if the
         user's code reads them, since built-in plugins probe for optional ones.
         """
         lacked = {}
         if ("usage", CPU) in self or ("usage", MEMORY) in self:
             lacked["usage"] = ""
-        if ("traffic", "calls") in self:
-            lacked["calls"] = ""
+        lacked |= {name: "" for kind, name in self if kind == "traffic"}
         read = [(kind, name) for kind, name in self if kind in _DECISIVE and (kind, name) in self.read_by_user]
         if not read:
             return lacked

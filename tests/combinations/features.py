@@ -900,6 +900,13 @@ def round_trips(s, rng):
     s.configure(traffic={"round_trips": trips, "calls": calls})
 
 
+@feature(0.05)
+def round_trips_alone(s, rng):
+    if not s.has("traffic"):
+        pairs = itertools.combinations([node.name for node in s.nodes], 2)
+        s.configure(traffic={"round_trips": [{"source": a, "target": b, "time": "7ms"} for a, b in pairs]})
+
+
 @feature(0.3, needs="traffic")
 def external_sites(s, rng):
     sites = [*sorted({f"zone-{node.rack}" for node in s.nodes}), "factory", "dc", s.nodes[0].name]

@@ -121,6 +121,7 @@ def test_every_recorded_table_is_described(results: Path) -> None:
     """A generated trace has no recorded schedule and is no cluster; other tests check those tables."""
     assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {
         "node_pools",
+        "round_trips",
         "workflow_jobs",
         "kept_nodes",
         "requests",

@@ -205,8 +205,6 @@ def _set_traffic(keys: _Options, study: TraceStudy) -> None:
     if study.calls:
         keys.set("--calls", ("traffic",), {"calls": str(study.calls.resolve())})
     if study.round_trips:
-        if not study.calls:
-            raise InputError("round trips matter only to calls", where="--round-trips", hint="add --calls FILE")
         keys.set("--round-trips", ("traffic", "round_trips"), str(study.round_trips.resolve()))
 
 

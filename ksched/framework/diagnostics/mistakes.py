@@ -32,6 +32,7 @@ _DECLARED = {"normalizer": "normalizer", "nodelocal": "node_local", "arg": "Args
 """Attributes that a plugin may declare, keyed by :func:`_plain`."""
 _TYPO_SIMILARITY = 0.8
 """That of "socre" and "score"."""
+_WORDS_FOR_LATENCY = ("trip", "rtt", "distance", "delay")
 _OWN = ("ksched.", "ksched_plugins.")
 
 
@@ -214,6 +215,8 @@ def _hint(error: BaseException, method: str) -> str | None:
         public = [name for name in dir(error.obj) if not name.startswith("_")]
         if str(error.name).endswith("run_s") and subject == "pod":
             return "no run time is known in advance; where a replay has estimates, they are pod.estimated_run_s"
+        if subject == "nodes" and any(word in str(error.name) for word in _WORDS_FOR_LATENCY):
+            return "did you mean nodes.latency(cycle.cluster)?"
         close = None if error.name in (CPU, MEMORY, PODS) else nearest(str(error.name), public)
         if close == "per_taints":  # the closest in spelling, but few scores need it
             return "did you mean nodes.untolerated_taints(pod)? nodes.per_taints applies a function of your own"

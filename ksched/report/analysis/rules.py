@@ -24,7 +24,11 @@ Floats = npt.NDArray[np.float64]
 
 KEY = "on_preemption"
 USAGE_ADVICE = "give a job table its usage with --usage FILE, take google-overcommitted, or set the key `usage`"
-INPUT_ADVICE = {"usage": USAGE_ADVICE, "calls": "take the workload bytedance, or give --calls or the key `traffic`"}
+INPUT_ADVICE = {
+    "usage": USAGE_ADVICE,
+    "calls": "take the workload bytedance, or give --calls or the key `traffic`",
+    "round trips": "give --round-trips or the key `traffic.round_trips`",
+}
 """How to get usage and calls. A run stores the remedies for the other inputs that its policy lacked."""
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
 """The note of a comparison that this makes incomparable."""

@@ -164,7 +164,7 @@ def _conditions(request: Request, facts: Facts, question: Question) -> set[str]:
         conditions.add("prices")
     if request.replays_usage:
         conditions.add("overload")
-    if request.cluster_values("traffic"):
+    if any(keys.keys() - {"round_trips"} for keys in request.cluster_values("traffic")):
         conditions.add("traffic")
     if request.traits.is_running_today and question.topic is PLACEMENT and question.metric not in _MONEY:
         conditions.add("today's nodes")
