@@ -106,9 +106,7 @@ class SignatureCache:
 
     def _new_entry(self, pod: PodView, key: Hashable) -> SignatureEntry:
         plugins, labels = self.plugins, NotedLabels(pod.plain_labels, self.labels_read)
-        local: dict[str, Any] = {
-            name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local
-        }
+        local = {name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local}
         results = {p.name: p.call("pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
         skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}
         columns = [
@@ -121,7 +119,7 @@ class SignatureCache:
             for plugin, weight in plugins.scores
             if plugin.name in local and local_wants_score(plugin, *local[plugin.name], self._table)
         ]
-        return SignatureEntry(plugins, pod, local, results, columns, parts, self._shared, self._memo)
+        return SignatureEntry(plugins, pod, dict(local), results, columns, parts, self._shared, self._memo)
 
     def _column(
         self,

@@ -107,7 +107,7 @@ def test_a_plugin_error_is_raised_only_for_a_state_that_occurs() -> None:
 
 def test_nodes_that_a_wide_job_frees_at_once_are_scored_as_without_a_cache() -> None:
     table = table_of(make_node(f"n{i}", cpu=2) for i in range(60))
-    cached = framework(table, scoring(lambda pod, nodes: 10 * nodes.requested("pods")))
+    cached = Framework(default_configuration().profiles[0], table)
     pods = replicas(230, cpu=1)
     place(cached, pods[:120])
     for pod in pods[:90]:
