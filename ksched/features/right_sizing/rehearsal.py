@@ -17,7 +17,7 @@ from ksched.cluster.controllers.apps.statefulset import StatefulSetController
 from ksched.cluster.controllers.common.pods import ready_since
 from ksched.cluster.controllers.lifecycle.resourcequota import ResourceQuotaController
 from ksched.features.right_sizing.objections import LOST_REPLICAS, UNFINISHED_ROLLOUT, Effect, Objection
-from ksched.features.right_sizing.snapshot_model import ROLLOUT_LABEL, last_daemons, model_objects
+from ksched.features.right_sizing.snapshot_model import last_daemons, model_objects
 from ksched.framework import Decision, load_configuration
 from ksched.framework.extensions.requests import Sizes
 from ksched.framework.queue.requeueing import admits
@@ -25,6 +25,9 @@ from ksched.objects import DaemonSet, Node, Pod, StatefulSet
 from ksched.objects.core.limits import RESOURCE_QUOTA
 from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
 from ksched.runs.restored import CompletingClient, RestoredCluster, as_running
+from ksched.runs.restored_controllers import (
+    CONTROLLER_LABEL,
+)
 from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND
 from ksched.tables import NodeTable, PodView
 from ksched.traces.kubernetes.recorded import daemon_pods
@@ -150,11 +153,11 @@ class _Rehearsal:
             self._rejections[decision.pod.key] = decision.message().partition(". ")[0].removesuffix(".")
         # A pod of negative priority only holds spare capacity, or accepts that it is preempted.
         victims = [key for key in decision.victims if key not in self._expendable]
-        if victims and ROLLOUT_LABEL in decision.pod.plain_labels:
+        if victims and CONTROLLER_LABEL in decision.pod.plain_labels:
             self._victims.setdefault(_workload_of(decision.pod.pod), victims[0])
 
     def _pod_changed(self, pod: Pod) -> None:
-        if ROLLOUT_LABEL in pod.metadata.labels:
+        if CONTROLLER_LABEL in pod.metadata.labels:
             number = _workload_of(pod)
             old = self._pods[number].get(pod.name)
             self._pods[number][pod.name] = pod
@@ -162,7 +165,7 @@ class _Rehearsal:
                 self._count_ready(number)
 
     def _pod_gone(self, pod: Pod) -> None:
-        if ROLLOUT_LABEL in pod.metadata.labels:
+        if CONTROLLER_LABEL in pod.metadata.labels:
             self._pods[_workload_of(pod)].pop(pod.name, None)
             self._count_ready(_workload_of(pod))
 
@@ -256,7 +259,7 @@ class _Rehearsal:
 
 
 def _workload_of(pod: Pod) -> int:
-    return int(pod.metadata.labels[ROLLOUT_LABEL])
+    return int(pod.metadata.labels[CONTROLLER_LABEL])
 
 
 def _is_ready(pod: Pod) -> bool:

@@ -12,9 +12,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ksched.cluster.controllers.apps import stateful_pods
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
-from ksched.cluster.controllers.common.pods import controller_reference
 from ksched.cluster.quota import total_usage
 from ksched.features.right_sizing.strategies import rollout_strategy
 from ksched.features.right_sizing.templates import ROLLING_KINDS, Template, current_templates, last_nodes
@@ -33,10 +31,17 @@ from ksched.objects import (
 from ksched.objects.apis.apps import ReplicaSet
 from ksched.objects.core.limits import ResourceQuota
 from ksched.objects.core.pod import PodTemplateSpec
-from ksched.objects.machinery.meta import LabelSelector
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, RUNNING, TEMPLATE_HASH_LABEL
 from ksched.runs.restored import as_running
+from ksched.runs.restored_controllers import (
+    member_of,
+    priority_class_of,
+    rebuilt_controller,
+    replica_set_of,
+    with_labels,
+    with_uid,
+)
 from ksched.traces.kubernetes.controllers import recorded_controllers, unready_pods
 from ksched.traces.kubernetes.daemon_sets import only_on
 from ksched.traces.kubernetes.recorded import Daemon, daemon_pods, daemons, origins_of, recorded_nodes, recorded_objects
@@ -45,8 +50,6 @@ from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import daemon_rows
 from ksched.traces.trace import Trace, valid
 
-ROLLOUT_LABEL = "ksched.dev/rollout"
-"""Its value is the position of a pod's :class:`PatchedWorkload`."""
 _REBUILT_KINDS = (*ROLLING_KINDS, ReplicaSet.KIND, PriorityClass.KIND)
 _OUTDATED = "outdated"
 
@@ -69,7 +72,7 @@ def last_daemons(trace: Trace) -> list[Daemon]:
 
 
 def model_objects(trace: Trace, patches: Mapping[ServiceId, Sizes]) -> tuple[list[KubeObject], list[PatchedWorkload]]:
-    """Return the objects of the cluster before any patch, and the workloads of the ``patches`` in their order."""
+    """Return the objects of the cluster before any patch, and the workloads of the ``patches`` by their numbers."""
     templates = current_templates(trace)
     service_of = {row: service for service in patches for row in templates[service].owner.pod_rows}
     pods: list[Pod] = []
@@ -90,13 +93,9 @@ def model_objects(trace: Trace, patches: Mapping[ServiceId, Sizes]) -> tuple[lis
     controllers = [controller for workload in workloads for controller in workload.controllers]
     quotas = [_quota(obj, [*pods, *controllers]) for obj in recorded_controllers(trace) if type(obj) is ResourceQuota]
     others = [obj for obj in recorded_objects(trace) if obj.KIND not in _REBUILT_KINDS]
-    objects = [*others, *_priority_classes(pods), *last_nodes(trace), *quotas]
-    return [*map(_with_uid, objects), *pods], workloads
-
-
-def _with_uid(obj: Any) -> Any:
-    uid = obj.metadata.uid or f"{obj.KIND}/{obj.key}"
-    return obj.replaced(metadata=obj.metadata.replaced(uid=uid))
+    specs_by_class = {pod.spec.priority_class_name: pod.spec for pod in pods if pod.spec.priority_class_name}
+    objects = [*others, *map(priority_class_of, specs_by_class.values()), *last_nodes(trace), *quotas]
+    return [*map(with_uid, objects), *pods], workloads
 
 
 def _last_pods(trace: Trace) -> Iterator[tuple[int, Pod]]:
@@ -114,15 +113,7 @@ def _last_pods(trace: Trace) -> Iterator[tuple[int, Pod]]:
             yield row, as_running(default(Pod(metadata=metadata, spec=spec)))
     for daemon, _, pod in daemon_pods(last_daemons(trace), list(nodes.values())):
         if pod is not None:
-            yield daemon.row, as_running(_with_uid(default(pod)))
-
-
-def _priority_classes(pods: Sequence[Pod]) -> Iterator[PriorityClass]:
-    """Yield the classes that the pods name, with the values that they had."""
-    by_name = {pod.spec.priority_class_name: pod.spec for pod in pods if pod.spec.priority_class_name}
-    for name, spec in by_name.items():
-        metadata = ObjectMeta(name=name)
-        yield PriorityClass(metadata=metadata, value=spec.priority or 0, preemption_policy=spec.preemption_policy)
+            yield daemon.row, as_running(with_uid(default(pod)))
 
 
 def _quota(quota: ResourceQuota, objects: Sequence[KubeObject]) -> ResourceQuota:
@@ -137,31 +128,33 @@ def _quota(quota: ResourceQuota, objects: Sequence[KubeObject]) -> ResourceQuota
 
 def _patched_workload(template: Template, sizes: Sizes, pods: list[Pod], number: int) -> PatchedWorkload:
     service = template.owner.identity
-    selected = {ROLLOUT_LABEL: str(number)}
     spec = _new_spec(template, pods[-1])
-    labels = _shared_labels(pods) | selected
-    fields: dict[str, Any] = {
-        "selector": LabelSelector(match_labels=selected),
-        "template": PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=with_requests(spec, sizes)),
-        "min_ready_seconds": 0,
-    }
+    patched = PodTemplateSpec(metadata=ObjectMeta(labels=_shared_labels(pods)), spec=with_requests(spec, sizes))
+    fields: dict[str, Any] = {}
     if service.kind != DaemonSet.KIND:
         fields["replicas"] = len(pods)
-    if service.kind == StatefulSet.KIND:  # its pods bring their claims
-        fields |= {"volume_claim_templates": (), "ordinals": None}
+    if service.kind == StatefulSet.KIND:
+        fields["ordinals"] = None
 
     kind = ROLLING_KINDS[service.kind]
     recorded = template.workload or kind.model_validate({"spec": template.owner.deployment_spec or {}})
     name = f"{service.name}-{number}" if service.kind == DaemonSet.KIND else service.name
-    metadata = ObjectMeta(name=name, namespace=service.namespace or DEFAULT_NAMESPACE, generation=1)
-    controller = _with_uid(default(kind(metadata=metadata, spec=recorded.spec.replaced(**fields))))
+    metadata = ObjectMeta(name=name, namespace=service.namespace or DEFAULT_NAMESPACE)
+    controller = rebuilt_controller(kind(metadata=metadata, spec=recorded.spec), number, patched, **fields)
     controllers = [controller]
+    outdated = {TEMPLATE_HASH_LABEL if service.kind == Deployment.KIND else REVISION_LABEL: _OUTDATED}
     if service.kind == Deployment.KIND:
-        controllers.insert(0, _outdated_replica_set(controller, spec))
+        earlier = with_labels(controller.spec.template, outdated).replaced(spec=spec)
+        controllers.insert(0, default(replica_set_of(controller, f"{name}-{_OUTDATED}", earlier, len(pods))))
 
+    owned = []
     pods = _with_readiness(template, sorted(pods, key=lambda pod: (len(pod.name), pod.name)))
-    marks = selected | {TEMPLATE_HASH_LABEL if service.kind == Deployment.KIND else REVISION_LABEL: _OUTDATED}
-    owned = [_owned(pod, controllers[0], marks, position, spec) for position, pod in enumerate(pods)]
+    for position, pod in enumerate(pods):
+        # A quota may select it by the name of its priority class.
+        pod = pod.replaced(spec=pod.spec.replaced(priority_class_name=spec.priority_class_name))
+        if service.kind == StatefulSet.KIND:
+            pod = pod.replaced(metadata=pod.metadata.replaced(name=f"{name}-{position}"))
+        owned.append(member_of(controllers[0], with_labels(pod, outdated)))
     unavailable = rollout_strategy(template.owner, controller, len(pods)).unavailable
     return PatchedWorkload(service, controllers, owned, unavailable)
 
@@ -186,23 +179,6 @@ def _shared_labels(pods: Sequence[Pod]) -> dict[str, str]:
     return {key: value for key, value in sorted(shared) if key not in (TEMPLATE_HASH_LABEL, REVISION_LABEL)}
 
 
-def _outdated_replica_set(deployment: Deployment, spec: PodSpec) -> ReplicaSet:
-    labels = deployment.spec.template.metadata.labels | {TEMPLATE_HASH_LABEL: _OUTDATED}
-    metadata = deployment.metadata.replaced(
-        name=f"{deployment.name}-{_OUTDATED}",
-        uid=None,
-        labels=labels,
-        owner_references=(controller_reference(deployment),),
-    )
-    body = {
-        "replicas": deployment.spec.replicas,
-        "selector": LabelSelector(match_labels=labels),
-        "template": PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=spec),
-    }
-    replica_set: ReplicaSet = _with_uid(default(ReplicaSet.model_validate({"metadata": metadata, "spec": body})))
-    return replica_set
-
-
 def _with_readiness(template: Template, pods: list[Pod]) -> list[Pod]:
     """Mark the pods that were not ready. If the snapshot gives only their number, they are the first."""
     if template.workload is None:
@@ -218,14 +194,3 @@ def _with_readiness(template: Template, pods: list[Pod]) -> list[Pod]:
         is_unready = [pod.name in running[: max(count, 0)] for pod in pods]
     unready = Pod().status.replaced(phase=RUNNING)
     return [pod.replaced(status=unready) if marked else pod for pod, marked in zip(pods, is_unready, strict=True)]
-
-
-def _owned(pod: Pod, owner: Any, labels: Mapping[str, str], position: int, spec: PodSpec) -> Pod:
-    """Give a pod to its controller. A quota may select it by the name of its priority class."""
-    metadata = pod.metadata.replaced(
-        labels={**pod.metadata.labels, **labels}, owner_references=(controller_reference(owner),)
-    )
-    pod = pod.replaced(metadata=metadata, spec=pod.spec.replaced(priority_class_name=spec.priority_class_name))
-    if not isinstance(owner, StatefulSet):
-        return pod
-    return stateful_pods.corrected(owner, pod.replaced(metadata=metadata.replaced(name=f"{owner.name}-{position}")))

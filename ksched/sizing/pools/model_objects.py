@@ -11,18 +11,20 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ksched.cluster.controllers.apps import stateful_pods
-from ksched.cluster.controllers.common.pods import controller_reference
 from ksched.cluster.controllers.config import TRACKING_FINALIZER
-from ksched.experiments.inspection.manifests.dependents import with_uid
-from ksched.objects import Job, KubeObject, Node, ObjectMeta, Pod, StatefulSet, Taint, default
-from ksched.objects.apis.apps import ReplicaSet
+from ksched.objects import Job, KubeObject, Node, ObjectMeta, Pod, StatefulSet, Taint
+from ksched.objects.apis.apps import ReplicaSet, UpdateStrategy
 from ksched.objects.apis.batch import JobStatus
 from ksched.objects.apis.devices import ResourceClaim, ResourceClaimConsumerReference
 from ksched.objects.core.pod import PodTemplateSpec
 from ksched.objects.core.tolerations import NO_SCHEDULE
-from ksched.objects.machinery.meta import LabelSelector
 from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.runs.restored import as_running
+from ksched.runs.restored_controllers import (
+    member_of,
+    rebuilt_controller,
+    with_uid,
+)
 from ksched.sizing.pools.budgets import is_ready
 from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.traces.kubernetes.controllers import recorded_controllers
@@ -31,7 +33,6 @@ from ksched.traces.replaying.specs import priority_classes
 
 REPLICA = "ksched.dev/replica"
 """The annotation of a pod and of its replacements that has the key of their replica."""
-_SELECTED_BY = "ksched.dev/controller"
 
 
 def model_objects(cluster: SizedCluster, kept: Sequence[Node]) -> list[KubeObject]:
@@ -84,55 +85,38 @@ def _with_controllers(pods: Sequence[Pod], controllers: Sequence[KubeObject]) ->
             yield pod
     for number, (key, own) in enumerate(members.items()):
         controller = recorded.get(key)
+        template = PodTemplateSpec(spec=own[0].spec)
         if isinstance(controller, Job):
-            yield from _job(controller, own)
+            controller = _job(controller, number, template, len(own))
+            own = [_tracked(pod, index) for index, pod in enumerate(own)]
         elif isinstance(controller, StatefulSet) and _are_consecutive(controller, own):
-            yield from _stateful_set(controller, own)
+            # It keeps the order in which it creates pods, but must not replace any for being outdated.
+            strategy = UpdateStrategy(type="OnDelete")
+            controller = rebuilt_controller(controller, number, template, replicas=len(own), update_strategy=strategy)
         else:
-            metadata = ObjectMeta(name=f"workload-{number}", namespace=own[0].namespace)
-            yield from _linked(ReplicaSet(metadata=metadata), own, replicas=len(own))
+            stand_in = ReplicaSet(metadata=ObjectMeta(name=f"workload-{number}", namespace=own[0].namespace))
+            controller = rebuilt_controller(stand_in, number, template, replicas=len(own))
+        yield controller
+        yield from (member_of(controller, pod) for pod in own)
 
 
-def _linked(controller: Any, pods: Sequence[Pod], **spec: Any) -> list[Any]:
-    """Return a controller with some fields of its ``spec`` changed, followed by ``pods`` as the ones that it owns."""
-    metadata = ObjectMeta(name=controller.name, namespace=controller.namespace, generation=1)
-    controller = with_uid(controller.replaced(metadata=metadata))
-    labels = {_SELECTED_BY: controller.metadata.uid}
-    template = PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=pods[0].spec)
-    spec |= {"selector": LabelSelector(match_labels=labels), "template": template}
-    linked = [default(controller.replaced(spec=controller.spec.replaced(**spec)))]
-    owners = (controller_reference(controller),)
-    for pod in pods:
-        metadata = pod.metadata.replaced(labels=pod.metadata.labels | labels, owner_references=owners)
-        linked.append(pod.replaced(metadata=metadata))
-    return linked
+def _tracked(pod: Pod, index: int) -> Pod:
+    annotations = pod.metadata.annotations | {COMPLETION_INDEX: str(index)}
+    return pod.replaced(metadata=pod.metadata.replaced(annotations=annotations, finalizers=(TRACKING_FINALIZER,)))
 
 
-def _job(job: Job, pods: Sequence[Pod]) -> list[KubeObject]:
-    """Keep a Job's failures and its rules for them. Its remaining work is that of its present pods."""
-    tracked = []
-    for index, pod in enumerate(pods):
-        annotations = pod.metadata.annotations | {COMPLETION_INDEX: str(index)}
-        metadata = pod.metadata.replaced(annotations=annotations, finalizers=(TRACKING_FINALIZER,))
-        tracked.append(pod.replaced(metadata=metadata))
+def _job(job: Job, number: int, template: PodTemplateSpec, pods: int) -> Any:
+    """Keep a Job's failures and its rules for them. Its remaining work is that of its present ``pods``."""
     status = JobStatus(failed=job.status.failed)
     spec: dict[str, Any] = dict.fromkeys(("active_deadline_seconds", "success_policy", "managed_by", "suspend"))
     if job.spec.completions is None:  # a work queue, whose first success matters
         status = status.replaced(succeeded=job.status.succeeded)
     else:
-        spec["completions"] = len(pods)
-    return _linked(job.replaced(status=status), tracked, parallelism=len(pods), manual_selector=True, **spec)
+        spec["completions"] = pods
+    job = job.replaced(status=status)
+    return rebuilt_controller(job, number, template, parallelism=pods, manual_selector=True, **spec)
 
 
 def _are_consecutive(stateful_set: StatefulSet, pods: Sequence[Pod]) -> bool:
     first = stateful_pods.ordinals(stateful_set).start
     return {pod.name for pod in pods} == {f"{stateful_set.name}-{first + offset}" for offset in range(len(pods))}
-
-
-def _stateful_set(stateful_set: StatefulSet, pods: Sequence[Pod]) -> list[KubeObject]:
-    """Keep the order in which a StatefulSet creates pods. Their volume claims exist already."""
-    assert stateful_set.spec.update_strategy is not None
-    strategy = stateful_set.spec.update_strategy.replaced(type="OnDelete", rolling_update=None)
-    spec = {"update_strategy": strategy, "volume_claim_templates": (), "min_ready_seconds": 0}
-    controller, *members = _linked(stateful_set, pods, replicas=len(pods), **spec)
-    return [controller, *(stateful_pods.corrected(controller, pod) for pod in members)]

@@ -7,31 +7,25 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Any, TypeVar
-from uuid import NAMESPACE_URL, uuid5
+from typing import Any
 
 from ksched.cluster.controllers.apps import rollout, stateful_pods
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL, data_of, template_hash
-from ksched.cluster.controllers.common.pods import controller_reference, is_active
+from ksched.cluster.controllers.common.pods import is_active
 from ksched.experiments.inspection.manifests.target import is_owned
 from ksched.objects import KubeObject, LabelSelectorMatcher, ObjectMeta, Pod, default
-from ksched.objects.apis.apps import ControllerRevision, DaemonSet, Deployment, ReplicaSet, ReplicaSetSpec, StatefulSet
+from ksched.objects.apis.apps import ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet
 from ksched.objects.apis.batch import Job, generate_selector
 from ksched.objects.core.pod import PodTemplateSpec
 from ksched.objects.wellknown import TEMPLATE_HASH_LABEL
-
-K = TypeVar("K", bound=KubeObject)
+from ksched.runs.restored_controllers import (
+    owned_by,
+    replica_set_of,
+    with_labels,
+)
 
 _OUTDATED = {"ksched.dev/outdated": "true"}
 """Distinguishes an earlier template from the present one, since a snapshot may omit the fields that differ."""
-
-
-def with_uid(obj: K) -> K:
-    """Give an object a UID if it has none."""
-    if obj.metadata.uid:
-        return obj
-    uid = uuid5(NAMESPACE_URL, f"{obj.KIND}/{obj.key}")
-    return obj.replaced(metadata=obj.metadata.replaced(uid=str(uid)))
 
 
 def with_dependents(workload: Any, previous: Any, objects: Sequence[KubeObject]) -> list[Any]:
@@ -48,20 +42,12 @@ def with_dependents(workload: Any, previous: Any, objects: Sequence[KubeObject])
     if isinstance(workload, Deployment):
         sets = {obj.name: obj for obj in neighbours if isinstance(obj, ReplicaSet)}
         return [workload, *_of_deployment(workload, previous, sets, pods)]
-    pods = [_owned_by(workload, pod) for pod in pods if pod.metadata.controller is None or is_owned(pod, workload)]
+    pods = [owned_by(workload, pod) for pod in pods if pod.metadata.controller is None or is_owned(pod, workload)]
     if isinstance(workload, StatefulSet):
         return _of_stateful_set(workload, previous, pods)
     if isinstance(workload, DaemonSet):
         return [workload, *_with_revisions(workload, previous.spec.template, None, pods)]
     return [workload, *pods]
-
-
-def _owned_by(owner: KubeObject, obj: K) -> K:
-    return with_uid(obj.replaced(metadata=obj.metadata.replaced(owner_references=(controller_reference(owner),))))
-
-
-def _labelled(obj: Any, labels: dict[str, str]) -> Any:
-    return obj.replaced(metadata=obj.metadata.replaced(labels=obj.metadata.labels | labels))
 
 
 def _of_job(job: Job, pods: list[Pod]) -> Iterator[KubeObject]:
@@ -70,7 +56,7 @@ def _of_job(job: Job, pods: list[Pod]) -> Iterator[KubeObject]:
     yield job
     for pod in pods:
         if is_owned(pod, job):
-            yield _labelled(_owned_by(job, pod), job.spec.template.metadata.labels)
+            yield with_labels(owned_by(job, pod), job.spec.template.metadata.labels)
 
 
 # -- templates of existing pods ---------------------------------------------------------------------------------------
@@ -112,30 +98,16 @@ def _of_deployment(
         if any(rollout.same_template(template, later) for later in templates):
             replica_set = replica_set.replaced(spec=replica_set.spec.replaced(template=_outdated(template)))
         templates.append(template)
-        replica_set = _owned_by(deployment, replica_set)
+        replica_set = owned_by(deployment, replica_set)
         yield replica_set
-        yield from (_owned_by(replica_set, pod) for pod in members[replica_set.name])
+        yield from (owned_by(replica_set, pod) for pod in members[replica_set.name])
 
 
 def _missing_set(name: str, deployment: Deployment, pods: list[Pod]) -> ReplicaSet:
     """Reconstruct the ReplicaSet of some pods."""
     labels = {key: value for key, value in pods[0].metadata.labels.items() if key == TEMPLATE_HASH_LABEL}
-    template = _labelled(_template_of(pods[0], deployment.spec.template), labels)
-    selector = deployment.spec.selector
-    assert selector is not None  # it has matched the pods
-    spec = ReplicaSetSpec(
-        replicas=sum(map(is_active, pods)),
-        selector=selector.replaced(match_labels=selector.match_labels | labels),
-        template=template,
-    )
-    meta = ObjectMeta(
-        name=name,
-        namespace=deployment.namespace,
-        labels=template.metadata.labels,
-        annotations=rollout.size_annotations(deployment),
-        generation=1,
-    )
-    return ReplicaSet(metadata=meta, spec=spec)
+    template = with_labels(_template_of(pods[0], deployment.spec.template), labels)
+    return replica_set_of(deployment, name, template, sum(map(is_active, pods)))
 
 
 # -- ControllerRevisions ----------------------------------------------------------------------------------------------
@@ -162,8 +134,8 @@ def _with_revisions(
         elif known_revision:
             template = _outdated(template)
         templates.setdefault(name, template)
-        yield _labelled(pod, {REVISION_LABEL: name})
+        yield with_labels(pod, {REVISION_LABEL: name})
     for number, (name, template) in enumerate(templates.items(), start=1):
         labels = template.metadata.labels | {REVISION_LABEL: name}
         meta = ObjectMeta(name=name, namespace=workload.namespace, labels=labels)
-        yield _owned_by(workload, ControllerRevision(metadata=meta, data=data_of(template), revision=number))
+        yield owned_by(workload, ControllerRevision(metadata=meta, data=data_of(template), revision=number))

@@ -22,7 +22,7 @@ from ksched.cluster.controllers.storage.claims import EphemeralVolumeController
 from ksched.cluster.controllers.storage.persistentvolume import PersistentVolumeController
 from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimController
 from ksched.cluster.quota import total_usage
-from ksched.experiments.inspection.manifests.dependents import with_dependents, with_uid
+from ksched.experiments.inspection.manifests.dependents import with_dependents
 from ksched.experiments.inspection.manifests.target import WORKLOADS
 from ksched.framework.configure.profile import SchedulerConfiguration
 from ksched.framework.groups.gangs import tracked_gang
@@ -35,6 +35,10 @@ from ksched.objects.core.volume_claims import class_of
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.meta import ObjectReference
 from ksched.runs.restored import RestoredCluster, as_running
+from ksched.runs.restored_controllers import (
+    priority_class_of,
+    with_uid,
+)
 
 _CONTROLLERS: dict[str, tuple[Callable[[Context], Controller], ...]] = {
     "Deployment": (ReplicaSetController, DeploymentController),
@@ -113,8 +117,7 @@ def _missing_classes(workload: Any, objects: Sequence[KubeObject]) -> Iterator[K
     kinds = set(map(type, objects))
     spec = workload.spec.template.spec
     if PriorityClass not in kinds and spec.priority_class_name and not priority_class(spec.priority_class_name, ()):
-        meta = ObjectMeta(name=spec.priority_class_name)
-        yield with_uid(PriorityClass(metadata=meta, value=spec.priority or 0, preemption_policy=spec.preemption_policy))
+        yield priority_class_of(spec)
     if StorageClass not in kinds and isinstance(workload, StatefulSet):
         for claim in workload.spec.volume_claim_templates:
             annotations = {"storageclass.kubernetes.io/is-default-class": "true"}
