@@ -41,9 +41,9 @@ def evaluate(plugin, trips, **keys):
 
 
 def test_a_score_and_a_metric_read_the_round_trips_between_zones():
-    result = evaluate(Central, TRIPS)
+    result = evaluate(Central, TRIPS, metrics=[rtt_to_west])
     assert set(result.table("pods")["node"]) == {"c"}
-    assert result.summary([rtt_to_west])["rtt_to_west"].tolist() == [0.02]
+    assert result.summary(["rtt_to_west"])["rtt_to_west"].tolist() == [0.02]
     assert not lacked_inputs(result.results.finished[0])
     assert "traffic" not in result.results.finished[0].counts
 
