@@ -140,13 +140,13 @@ class NoSuchResource:
 class Largest:
     """zero_nodes: zero-size array
 
-    The node table can be empty after filtering. Use `max(initial=1)`.
+    A filter may get no nodes, although a score never does. Use `max(initial=0)`.
     """
 
     name = "Largest"
 
-    def score(self, cycle, pod, nodes):
-        return 100 * nodes.allocatable("cpu") // max(nodes.allocatable("cpu").max(), 1)
+    def filter(self, cycle, pod, nodes):
+        return nodes.allocatable("cpu") == nodes.allocatable("cpu").max()
 
 
 class Dice:
@@ -166,7 +166,7 @@ class FirstRow:
     """permutation: when the nodes come in another order
 
     Break ties by a node property, such as `nodes.name_ranks`. If the order of the node table is meant, set
-    `follows_node_order = True`.
+    `follows_node_order = True`. The rounding errors of float32 pass. If they are too large, compute in float64.
     """
 
     name = "FirstRow"

@@ -366,7 +366,7 @@ class PreScorePlugin(Protocol):
 @runtime_checkable
 class ScorePlugin(Protocol):
     """Returns an int64 or float64 per row. A node-local plugin is given any rows, every other exactly the feasible
-    ones.
+    ones. There is always at least one.
 
     After normalisation the score of every feasible node must be finite and within 0..100. In a masked array, masked
     nodes get 0, and the others are normalised without them and mapped onto 1..100.

@@ -97,6 +97,8 @@ class _Observer:
     def __call__(self, hook, given):
         scheduler = self._schedulers.get(id(given["self"]))
         self._calls[hook] += 1
+        if hook == "score" and not len(given["nodes"]):
+            self.differences.append("score was called without nodes")
         if self._calls[hook] > _ALL_CALLS and self._calls[hook] % _LATER_CALLS:
             return
         where = f"{hook} at {self._kernel.now / 1e9:g} s"

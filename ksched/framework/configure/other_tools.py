@@ -80,6 +80,9 @@ def foreign_plugin(name: str, installed: Collection[str]) -> Foreign | None:
         return Foreign("a plugin that kube-scheduler no longer has", _RETIRED[name])
     if name == "LoadAwareScheduling":
         return Foreign("Koordinator's name for LoadAware", "write LoadAware")
+    if name.casefold() == "trimaran":
+        advice = "name one: TargetLoadPacking, LoadVariationRiskBalancing or LowRiskOverCommitment"
+        return Foreign("a family of load-aware plugins", advice)
     wrapped = name.removesuffix(_SIMULATOR_SUFFIX)
     if wrapped != name and wrapped in installed:
         return Foreign(f"kube-scheduler-simulator's name for {wrapped}", f"write {wrapped}")

@@ -7,12 +7,11 @@ Where a plugin raises, only the clause "answers" reports it: the others have not
 from __future__ import annotations
 
 import json
-import math
 import pickle
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from itertools import zip_longest
 from typing import Any
@@ -48,10 +47,15 @@ from ksched.testing.contract.probe import (
     waiting,
 )
 from ksched.testing.contract.requests import request_decisions
+from ksched.testing.contract.rounding import equal_but_for_rounding, order_dependent
 from ksched.testing.contract.snapshots import kept_state, pod_state, table_state
 
 _NATIVE_PREFIXES = ("hugepages-", "attachable-volumes-")
 _UNSTABLE = "state, clock or chance outside cycle"
+_ORDER_HINT = (
+    "break ties by nodes.name_ranks, or set follows_node_order = True if the order is meant; if a model's rounding "
+    "is the cause, compute in float64 and return its raw output with a normalizer"
+)
 
 WORLDS = 12
 PODS = 6
@@ -205,7 +209,7 @@ def resource_names(subject: Subject) -> Iterator[str]:
 
 
 def zero_nodes(subject: Subject) -> Iterator[str]:
-    """No nodes are a legal input: empty arrays, no error."""
+    """A filter accepts no nodes: empty arrays, no error. A score always gets at least one."""
     none = np.array([], dtype=np.intp)
     for _, table, pod in subject.questions():
         for place, rows, label in ((NodeTable(), None, "an empty cluster"), (table, none, "no rows of a cluster")):
@@ -236,24 +240,16 @@ def permutation(subject: Subject) -> Iterator[str]:
     """Permuting the nodes permutes the result and nothing else."""
     if subject.probe().record.follows_node_order:
         return
+    pairs = []
     for scenario, table, pod in subject.questions():
         names = list(scenario.world.nodes)
         permuted = scenario.world.table(names[len(names) // 2 :][::-1] + names[: len(names) // 2])
         original = subject.answer(subject.probe(), table, pod)
         reordered = subject.answer(subject.probe(), permuted, pod)
-        if original is not None and reordered is not None and not _equal_but_for_rounding(original, reordered):
-            yield f"{_difference(original, reordered)} when the nodes come in another order"
-
-
-def _equal_but_for_rounding(first: Answer, second: Answer) -> bool:
-    """Compare two answers. The last bits of a matrix product depend on a node's position in it."""
-    if not (first.raw and second.raw) or first.raw.keys() != second.raw.keys():
-        return first == second
-    rounded = dict(second.raw)
-    for name, score in first.raw.items():
-        if isinstance(score, float) and math.isclose(score, rounded[name], rel_tol=1e-14):
-            rounded[name] = score
-    return first == replace(second, raw=rounded)
+        if original is not None and reordered is not None:
+            pairs.append((original, reordered))
+    for original, reordered in order_dependent(pairs):
+        yield f"{_difference(original, reordered)} when the nodes come in another order\n    {_ORDER_HINT}"
 
 
 def subset(subject: Subject) -> Iterator[str]:
@@ -265,7 +261,7 @@ def subset(subject: Subject) -> Iterator[str]:
         for rows in (np.arange(0, table.n, 2), np.arange(table.n - 1, table.n), np.arange(table.n)[::-1]):
             part = subject.answer(subject.probe(), table, pod, rows)
             names = table.names()[rows].tolist()
-            if whole is not None and part is not None and part != whole.only(names):
+            if whole is not None and part is not None and not equal_but_for_rounding(whole.only(names), part, whole):
                 yield f"{_difference(whole.only(names), part)} when only some of the nodes are shown"
 
 
@@ -293,7 +289,7 @@ def cached(subject: Subject) -> Iterator[str]:
                 except KschedError:
                     continue
                 kept.pre_filter = recomputed.pre_filter
-                if kept != recomputed:
+                if not equal_but_for_rounding(recomputed, kept, recomputed):
                     yield f"{_difference(recomputed, kept)} when results are kept over the event {event!r}"
 
 

@@ -102,7 +102,9 @@ class Probe:
         if self.has("score"):
             # Only node-local plugins are called with infeasible rows.
             chosen = view if self.node_local else NodeView(table, view.rows[passing])
-            if self._wants_score(table, args, chosen):
+            if not len(chosen):  # the scheduler never scores then
+                answer.raw = {}
+            elif self._wants_score(table, args, chosen):
                 raw = raw_scores_of(self.record, args, chosen)
                 answer.raw = dict(zip(chosen.names.tolist(), _comparable(raw), strict=True))
         return answer

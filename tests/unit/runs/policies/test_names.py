@@ -250,3 +250,9 @@ def test_a_file_combines_with_other_names_on_either_side(plugin, tmp_path):
     (tmp_path / plugin.partition(":")[0]).touch()
     for names in ([plugin], [plugin, "BestFit"], ["Fifo", plugin], ["Fifo", plugin, "BestFit"]):
         assert split_names("+".join(names), tmp_path) == names
+
+
+@pytest.mark.parametrize("name", ["Trimaran", "trimaran"])
+def test_trimaran_suggests_its_plugins(name):
+    with pytest.raises(InputError, match="TargetLoadPacking, LoadVariationRiskBalancing or LowRiskOverCommitment"):
+        effective({"profile": name})

@@ -233,8 +233,8 @@ class Negative(Scores):
 class NeedsANode(Scores):
     node_local = False
 
-    def score(self, cycle, pod, nodes):
-        return 100 * nodes.free("cpu") // nodes.free("cpu").max()
+    def filter(self, cycle, pod, nodes):
+        return nodes.free("cpu") == nodes.free("cpu").max()
 
 
 class ForgetsMemory(Scores):
