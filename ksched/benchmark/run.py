@@ -9,16 +9,16 @@ from typing import Any
 from ksched.benchmark.measurements import CANDIDATE, Measurements, measure
 from ksched.benchmark.scorecard import Scorecard
 from ksched.benchmark.suite import DEFAULT_SUITE, JOB_SUITE, MAIN, PLACEMENT_SUITE, Suite, load_suite
+from ksched.common.cache_files import cache_directory
 from ksched.common.documents import merge
+from ksched.common.limits import parse_time_limit
 from ksched.common.result_directory.layout import INPUTS
-from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.experiments.evaluation.run import label_of
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.policy_traits import orders_jobs
 from ksched.experiments.sweep import default_output, run_plans
-from ksched.experiments.time_limit import parse_time_limit
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.traces.sources import load_workload, provide_trace
 

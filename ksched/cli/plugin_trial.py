@@ -13,7 +13,7 @@ import pandas as pd
 from rich.table import Table
 
 from ksched.cli.explain_text import print_explanation
-from ksched.common.accounting.effect_names import (
+from ksched.common.accounting.names import (
     FILTER_EFFECTS,
     OFFERING_EFFECTS,
     REQUEST_EFFECTS,

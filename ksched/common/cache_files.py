@@ -58,3 +58,20 @@ def code_digest() -> str:
                 content = Path(folder, name).read_bytes()
                 digest.update(os.fsencode(f"{folder.removeprefix(package)}/{name} {len(content)}\n") + content)
     return digest.hexdigest()
+
+
+def cache_directory() -> Path:
+    """Return $KSCHED_CACHE, or else ``ksched`` in $XDG_CACHE_HOME or ``~/.cache``. It may be deleted at any time."""
+    home = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    return Path(os.environ.get("KSCHED_CACHE") or Path(home, "ksched"))
+
+
+def cached_text(name: str, version: str, compute: Callable[[], str]) -> str:
+    """Return the text stored under ``name`` for this ``version``; otherwise compute it, and store it if possible."""
+    path = cache_directory() / name
+    content = read_cached(path, version)
+    if content is not None:
+        return content.decode()
+    text = compute()
+    write_cached(path, version, text.encode())
+    return text

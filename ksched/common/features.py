@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cache
 from importlib import import_module
+from importlib.util import find_spec
 from types import ModuleType
 
 NAMES = (
@@ -31,8 +33,14 @@ NAMES = (
 
 
 def modules(part: str = "") -> list[ModuleType]:
-    """Import the module ``part`` of every feature; by default the package itself."""
-    return [import_module(f"ksched.features.{name}.{part}".rstrip(".")) for name in NAMES]
+    """Import the module ``part`` of every feature that has it; by default the package itself."""
+    names = [f"ksched.features.{name}.{part}".rstrip(".") for name in NAMES]
+    return [import_module(name) for name in names if _exists(name)]
+
+
+@cache
+def _exists(module: str) -> bool:
+    return find_spec(module) is not None
 
 
 def advisers(names: Iterable[str] = NAMES) -> list[ModuleType]:

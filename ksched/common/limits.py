@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import IO, NamedTuple
 
+from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.units import SECOND
+
+_MAX_TIME_LIMIT_S = 7 * 86_400
 
 
 class Limit(NamedTuple):
@@ -42,3 +45,15 @@ def bounded_blocks(stream: IO[bytes], where: str) -> Iterator[bytes]:
             text = f"exceeds the limit of {STREAM_BYTES / 2**30:g} GiB for decompressed or piped text"
             raise InputError(text, where=where, hint="if that size is right, give it as an uncompressed file")
         yield block
+
+
+def parse_time_limit(limit: str | float, where: str | None = None) -> float:
+    """Convert the wall-clock limit of a policy's run to seconds; raise InputError if it is out of range."""
+    hint = 'write the time limit as "10s" or "5m"'
+    try:
+        seconds = parse_duration(str(limit), bare_seconds=True) / SECOND
+    except ValueError as error:
+        raise InputError(str(error), where=where, hint=hint) from None
+    if not 0 < seconds <= _MAX_TIME_LIMIT_S:
+        raise InputError("expected a time limit above 0 and up to 7d", where=where, hint=hint)
+    return seconds

@@ -1,8 +1,9 @@
-"""Listening sockets."""
+"""Listening sockets, and the verification of a server's certificate."""
 
 from __future__ import annotations
 
 import socket
+import ssl
 from contextlib import ExitStack
 
 from ksched.errors import InputError
@@ -36,3 +37,11 @@ def free_ports(count: int) -> list[int]:
     """Return distinct loopback ports that are free now."""
     with ExitStack() as sockets:
         return [sockets.enter_context(listen(LOOPBACK, 0)).getsockname()[1] for _ in range(count)]
+
+
+def verify_like_go(context: ssl.SSLContext) -> None:
+    """Accept the authorities that kubectl and Prometheus do. The chain, its dates and the host are still verified."""
+    # Since 3.13, Python demands extensions such as keyUsage, which the authorities of older clusters lack.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # Before 3.13, Python trusts a given intermediate authority only together with its root.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

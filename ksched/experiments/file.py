@@ -30,7 +30,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, create_model
 
 from ksched.common import limits
-from ksched.common.accounting.rule_names import RULES
+from ksched.common.accounting.names import RULES
 from ksched.common.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.common.documents.yaml_dialect import dump
 from ksched.common.nouns import did_you_mean

@@ -51,8 +51,7 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.estimates import Estimates
 from ksched.runs.feature import Setup
 from ksched.runs.policies import ClusterTraits, PolicyFragment, complete, policy_of
-from ksched.runs.policies.completion import as_written
-from ksched.runs.policies.named_profiles import Route
+from ksched.runs.policies.completion import Route, as_written
 from ksched.runs.policies.names import DECIDING_WEIGHT, ESTIMATING_POLICIES
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource

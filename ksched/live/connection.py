@@ -18,7 +18,7 @@ from kubernetes.aio.config import ConfigException, load_incluster_config, load_k
 
 from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.common.tls import verify_like_go
+from ksched.common.sockets import verify_like_go
 from ksched.errors import InputError
 from ksched.live.diagnostics import without_credentials
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -18,13 +18,22 @@ from prometheus_client.exposition import choose_encoder
 
 from ksched.common.sockets import LOOPBACK, listen, url_of
 from ksched.errors import InputError
-from ksched.live.health import Check, Health
 
 _OPTION = "--metrics-address"
 _ADDRESS = re.compile(r"(?:(?:\[(?P<ipv6>[\w:.%]+)\]|(?P<host>[\w.-]+)):)?(?P<port>\d{1,5})", re.ASCII)
 _MAX_PORT = 65535
 _SHUTDOWN_POLL_S = 0.1
 _PLAIN_TEXT = "text/plain; charset=utf-8"
+Check = Callable[[], str | None]
+"""Returns the problem, or None if there is none. It is called from another thread, so it may only read attributes."""
+
+
+class Health:
+    """The checks behind ``/healthz`` and ``/readyz``. Each stage of the start-up installs its own."""
+
+    def __init__(self) -> None:
+        self.liveness: Check = lambda: None
+        self.readiness: Check = lambda: "loading the policy and its inputs"
 
 
 def parse_address(address: str) -> tuple[str, int]:

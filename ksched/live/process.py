@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TextIO
 from ksched.common.warning_record import warning_line
 from ksched.live.clock import micro_time
 from ksched.live.diagnostics import RepeatFilter, without_credentials
-from ksched.live.health import Health
+from ksched.live.endpoints import Health
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

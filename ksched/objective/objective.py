@@ -19,6 +19,7 @@ import cloudpickle
 from pydantic import TypeAdapter, ValidationError
 
 from ksched.common.documents import merge
+from ksched.common.limits import parse_time_limit
 from ksched.common.warning_record import unseen, warning_line
 from ksched.errors import InputError
 from ksched.experiments.dask_cluster import connect
@@ -29,7 +30,6 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.metrics import experiment_metrics, goal_of
 from ksched.experiments.study.planner import to_stderr
-from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem

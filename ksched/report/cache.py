@@ -13,10 +13,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched.common.cache_files import code_digest
+from ksched.common.cache_files import cached_text, code_digest
 from ksched.common.entry_points import installed
 from ksched.common.result_directory.layout import POLICIES_FILE, read_json
-from ksched.common.user_cache import cached_text
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 
 FILE = "made-from.json"

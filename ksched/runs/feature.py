@@ -8,12 +8,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
+from ksched.cluster.apiserver.cacher import WatchEvent
+from ksched.cluster.cluster import Cluster
 from ksched.common.documents import KeyPath
 from ksched.common.features import modules
 from ksched.common.power import EnergyOptions
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.framework.configure.private_copy import PrivateCopy
+from ksched.objects import Node
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -242,3 +245,31 @@ class Feature(Generic[OptionsT]):
                 hint += " up to a horizon, as `--set trace.replay.horizon=1h` does"
             problem = f"this key needs a timed replay, but the mode is {replay['mode']}"
             raise InputError(problem, where=self.setup.where((self.key,)), hint=hint)
+
+
+class RecordingFeature(Feature[None]):
+    """Records facts of the trace's nodes in every replay, on any path, and leaves the cluster as it is."""
+
+    @property
+    def is_enabled(self) -> bool:
+        return self.setup.replay is not None
+
+    def needs_full_model(self) -> str | None:
+        return None
+
+    def leaves_table_loop(self) -> str | None:
+        return None
+
+    def attach(self, cluster: Cluster) -> None:
+        self._nodes: dict[str, Node] = {}
+
+    def observe_nodes(self, cluster: Cluster) -> None:
+        """Keep the latest state of each node from now on."""
+        cluster.api.observe(Node, self._node_changed)
+
+    def observed_nodes(self) -> list[Node]:
+        """List those nodes by name, including the removed ones."""
+        return [self._nodes[name] for name in sorted(self._nodes)]
+
+    def _node_changed(self, event: WatchEvent) -> None:
+        self._nodes[event.object.name] = event.object

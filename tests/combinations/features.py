@@ -383,7 +383,7 @@ def coscheduling_options(s, rng):
 
 @feature(0.3, needs="coscheduling")
 def coscheduling_sort(s, rng):
-    s.enable("ksched_plugins.groups.coscheduling_sort:CoschedulingSort")
+    s.enable("ksched_plugins.groups.coscheduling:CoschedulingSort")
 
 
 @feature(0.45, group="gang_plugin", needs="gangs")

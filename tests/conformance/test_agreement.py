@@ -19,7 +19,7 @@ import pytest
 
 from ksched.experiments.executors import default_jobs
 from ksched.framework.kubernetes.version import known_versions
-from ksched.testing.conformance.deviations import DEVIATIONS
+from ksched.testing.conformance.agreement import DEVIATIONS
 from ksched.testing.conformance.run import Agreement, CaseResult, run, select
 
 DATA = Path(__file__).parent / "data"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -10,9 +12,12 @@ from ksched.cluster.apiserver.cacher import Cacher
 from ksched.cluster.apiserver.errors import bad_request
 from ksched.cluster.etcd.ops import Range
 from ksched.cluster.etcd.server import Etcd
+from ksched.framework.kubernetes.version import Features
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, without_tolerance
 from ksched.objects.kinds import DECLARED
-from ksched.objects.machinery.kind import Kind
+from ksched.objects.machinery.kind import Kind, without_status
 from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.validation.autoscalers import check_autoscaler
 from ksched.sim.streams import Streams
 
 
@@ -118,3 +123,18 @@ class Names:
             drawn = self._generator.integers(0, len(ALPHABET), size=(_BLOCK, _SUFFIX))
             self._ready = _LETTERS[drawn].view(f"U{_SUFFIX}").ravel().tolist()
         return base[:_MAX_BASE] + self._ready.pop()
+
+
+def gated(kind: Kind[Any], features: Features) -> Kind[Any]:
+    """Return a kind as an api-server with these features treats it; the same object if no gate concerns it."""
+    if kind.model is not HorizontalPodAutoscaler:
+        return kind
+    if not features.hpa_configurable_tolerance:
+        kind = replace(
+            kind,
+            prepare=lambda new: without_tolerance(without_status(new)),
+            prepare_update=lambda new, old: without_tolerance(new),
+        )
+    if features.hpa_scale_to_zero:
+        kind = replace(kind, rules=partial(check_autoscaler, fewest=0))
+    return replace(kind, generation=("spec",)) if features.hpa_generation else kind

@@ -26,10 +26,9 @@ from ksched.cluster.apiserver.deletion import (
     ready_to_remove,
 )
 from ksched.cluster.apiserver.errors import ApiError, Then
-from ksched.cluster.apiserver.gates import gated
 from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.outages import Outages
-from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Names, Resource, Resources
+from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Names, Resource, Resources, gated
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.service_allocation import ServiceAllocator
 from ksched.cluster.apiserver.storage import Change, Compactor, DryRun, Sizes, Update, storage_error

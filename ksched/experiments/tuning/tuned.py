@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.common.encoding import printable
+from ksched.common.limits import parse_time_limit
 from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP
 from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import warning_line
@@ -26,7 +27,6 @@ from ksched.experiments.study.metrics import experiment_metrics, goal_of, requir
 from ksched.experiments.study.planner import Planner, run_in_scratch
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, create_store, default_output
-from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.experiments.tuning.candidates import check_train, searched_policy, with_candidates
 from ksched.experiments.tuning.overlap import arriving_jobs, share_jobs

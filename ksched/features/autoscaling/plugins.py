@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from ksched.cluster.clock import Clock
-from ksched.common.accounting.effect_names import OFFERING_EFFECTS, RULE_EFFECTS
+from ksched.common.accounting.names import OFFERING_EFFECTS, RULE_EFFECTS
 from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import disruption_cost, needs_a_node

@@ -15,11 +15,10 @@ import pyarrow as pa
 from ksched.cluster.cluster import Cluster
 from ksched.errors import PluginError
 from ksched.objects import Pod
-from ksched.runs.feature import Setup
+from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.input_names import dropped_columns, pod_keys
 from ksched.runs.pod_rows import PodRowIndex
 from ksched.runs.recording.recorder import Recorder
-from ksched.runs.recording_feature import RecordingFeature
 from ksched.runs.source import Source
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray

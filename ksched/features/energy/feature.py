@@ -10,9 +10,8 @@ from ksched.cluster.cluster import Cluster
 from ksched.common.signals import CARBON, PRICE, signals_of
 from ksched.objects import Node
 from ksched.objects.node_power import annotated_pue, annotated_watts
-from ksched.runs.feature import Setup
+from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.recording.recorder import Recorder
-from ksched.runs.recording_feature import RecordingFeature
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.analysis.traits import has_power_data, is_packing
 from ksched.traces.signals.coverage import replayed_signals, require_series, require_span, series_key

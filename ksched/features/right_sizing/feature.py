@@ -12,7 +12,7 @@ import pyarrow as pa
 from pydantic import Field
 
 from ksched.cluster.cluster import Cluster
-from ksched.common.accounting.effect_names import REQUEST_EFFECTS
+from ksched.common.accounting.names import REQUEST_EFFECTS
 from ksched.common.nouns import first_of
 from ksched.common.options import Options
 from ksched.common.plugin_warnings import about_plugin

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.cluster.scheduler.scheduler import Scheduler
-from ksched.common.accounting.rule_names import CONSTRAINTS, GANGS, GPU_DEVICES, TOPOLOGY
+from ksched.common.accounting.names import CONSTRAINTS, GANGS, GPU_DEVICES, TOPOLOGY
 from ksched.framework import Framework, load_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile

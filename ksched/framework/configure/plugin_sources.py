@@ -22,7 +22,7 @@ from typing import NamedTuple
 from zlib import crc32
 
 from ksched._compat import EXTENSIONS
-from ksched.common.user_cache import cached_text
+from ksched.common.cache_files import cached_text
 from ksched.framework.configure.loaded_modules import changed_variables, loaded_digest
 from ksched.framework.configure.used_files import note_identified
 from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of

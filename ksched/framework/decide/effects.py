@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.common.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
+from ksched.common.accounting.names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.framework.cycle import Cycle, first_tie_break
 from ksched.framework.decide.evaluation import (
     DecidingPlugins,

@@ -9,7 +9,7 @@ from typing import Any
 import pandas as pd
 import pyarrow as pa
 
-from ksched.common.accounting.effect_names import EFFECTS, REQUEST_EFFECTS, TIE_BREAK
+from ksched.common.accounting.names import EFFECTS, REQUEST_EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.result_directory.frames import to_pandas
 from ksched.common.warning_record import WarningRecord

@@ -14,7 +14,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.common.accounting import states
-from ksched.common.accounting.rule_names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
+from ksched.common.accounting.names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among

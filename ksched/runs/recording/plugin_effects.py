@@ -7,7 +7,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.common.accounting.effect_names import EFFECTS
+from ksched.common.accounting.names import EFFECTS
 from ksched.framework import Framework
 from ksched.framework.decide.effects import EffectCounter
 from ksched.runs.feature import Feature

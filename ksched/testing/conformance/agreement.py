@@ -8,7 +8,8 @@ of reasons; a filter plugin that is not listed because it passes everywhere; an 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from itertools import zip_longest
 from typing import Any, NamedTuple
 
@@ -161,3 +162,25 @@ def _canonical(by_node: Mapping[str, Any] | None) -> dict[str, Any] | None:
 
 def _same(left: Any, right: Any) -> bool:
     return type(left) is type(right) and bool(left == right)
+
+
+@dataclass(frozen=True)
+class Deviation:
+    """A known deviation from kube-scheduler's decisions; docs/reference/rules/model-checks.md says why each is there.
+
+    ``covers(case, compared)`` says whether this is the reason why one part of one case's answer differs. That still
+    counts as disagreement, but is reported by name, so that a known difference cannot hide a new one.
+    """
+
+    name: str
+    why: str
+    covers: Callable[[Mapping[str, Any], Compared], bool]
+
+
+DEVIATIONS: tuple[Deviation, ...] = ()
+"""All known ones; empty means every difference is a defect."""
+
+
+def deviation_of(case: Mapping[str, Any], compared: Compared) -> str:
+    """Return the name of the first deviation that covers a difference, "" if none does."""
+    return next((d.name for d in DEVIATIONS if d.covers(case, compared)), "")

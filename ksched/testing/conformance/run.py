@@ -19,9 +19,8 @@ from ksched.common.pool import SPAWN
 from ksched.errors import InputError
 from ksched.framework.kubernetes.version import known_versions
 from ksched.objects.manifests import no_collections
-from ksched.testing.conformance.agreement import compare
+from ksched.testing.conformance.agreement import compare, deviation_of
 from ksched.testing.conformance.cases import evaluate_case, evaluate_trajectory, read_cases
-from ksched.testing.conformance.deviations import deviation_of
 
 WHOLE_CASE = "whole case"
 _WAITING_PER_JOB = 8

@@ -15,9 +15,8 @@ from collections.abc import Callable
 from functools import lru_cache
 from pathlib import Path
 
-from ksched.common.cache_files import read_cached, write_cached
+from ksched.common.cache_files import cache_directory, read_cached, write_cached
 from ksched.common.files import file_sha256, replacing
-from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.traces.download.data_sets import DataSet, PinnedFile
 from ksched.traces.schema import Manifest

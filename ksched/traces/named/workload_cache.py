@@ -14,8 +14,7 @@ from urllib.parse import quote
 
 import pyarrow as pa
 
-from ksched.common.cache_files import code_digest, read_cached, remove_outdated, write_cached
-from ksched.common.user_cache import cache_directory
+from ksched.common.cache_files import cache_directory, code_digest, read_cached, remove_outdated, write_cached
 from ksched.traces.named.named_workloads import NamedWorkload
 from ksched.traces.schema import Manifest
 from ksched.traces.trace import Trace, with_empty_columns, without_empty_columns

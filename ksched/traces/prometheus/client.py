@@ -22,7 +22,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 import requests
 from requests.adapters import HTTPAdapter
 
-from ksched.common.tls import verify_like_go
+from ksched.common.sockets import verify_like_go
 from ksched.errors import InputError
 
 RETRY_DELAYS_S = (0.5, 2, 5, 10, 20, 30, 60, 60, 60, 60)

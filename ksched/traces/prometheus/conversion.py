@@ -25,10 +25,8 @@ from ksched.traces.kubernetes.history import History, gap_warning
 from ksched.traces.kubernetes.initial_state import read_snapshot
 from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import RESOLUTION_S
-from ksched.traces.prometheus.autoscaler_series import AutoscalerSeries
 from ksched.traces.prometheus.client import Access, Client
 from ksched.traces.prometheus.coverage import Coverage, find_coverage
-from ksched.traces.prometheus.deployment_series import deployment_specs
 from ksched.traces.prometheus.evictions import Disruption, Evictions, Life
 from ksched.traces.prometheus.losses import warn_of_metrics, warn_of_nodes, warn_of_pods, warn_of_types
 from ksched.traces.prometheus.measuring import Measuring
@@ -39,6 +37,7 @@ from ksched.traces.prometheus.pod_manifests import PodManifests
 from ksched.traces.prometheus.pod_series import DELETIONS, REQUESTS, Owner, PodSeries, SeenPod
 from ksched.traces.prometheus.queries import Queries
 from ksched.traces.prometheus.spelling import Spelling
+from ksched.traces.prometheus.workload_series import AutoscalerSeries, deployment_specs
 from ksched.traces.schema import PROMETHEUS_SOURCE
 from ksched.traces.trace import Trace
 

@@ -25,8 +25,8 @@ from pathlib import Path
 from string import Template
 from typing import Any, NamedTuple
 
+from ksched.common.cache_files import cache_directory
 from ksched.common.files import replacing
-from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.traces.prometheus.client import Client, QueryFailed
 from ksched.traces.prometheus.spelling import Spelling

@@ -42,6 +42,28 @@ from ksched_plugins.plugin_args import PluginArgs
 _NOT_FIRST = Status.unschedulable("another pod of the gang found no node and is tried first", resolvable=False)
 
 
+class CoschedulingSort:
+    """Coscheduling at queueSort: orders by priority, then by the age of a pod's PodGroup, or else of the pod.
+
+    Upstream moves a group that failed to the back so that it does not block the queue. Here such a group is not retried
+    until capacity is freed, and keeps its position.
+    """
+
+    name = "CoschedulingSort"
+
+    def __init__(self) -> None:
+        self._objects = Listers()
+
+    def observe(self, objects: Listers) -> None:
+        """Store the listers of PodGroups."""
+        self._objects = objects
+
+    def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, str, str, int]:
+        """Return the sort key, smallest first. Timestamps have whole seconds, so the gang's name keeps it together."""
+        created = (coscheduling_group(self._objects, pod) or pod.pod).metadata.creation_timestamp
+        return (-pod.priority, created or "", pod.gang or "", queued_at)
+
+
 class CoschedulingArgs(PluginArgs):
     """``permitWaitingTimeSeconds``: a gang that is not complete this long after its first pod found a node releases its
     reservations; a PodGroup's ``scheduleTimeoutSeconds`` overrides it. ``podGroupBackoffSeconds``: a gang that failed
@@ -86,7 +108,7 @@ class Coscheduling:
     only_gangs = True
     passes_whole_gangs = True
     """A complete gang whose pods all find nodes is bound in order. It learns of such pods from ``objects.gangs``."""
-    delegates: ClassVar = {"queueSort": "ksched_plugins.groups.coscheduling_sort:CoschedulingSort"}
+    delegates: ClassVar = {"queueSort": "ksched_plugins.groups.coscheduling:CoschedulingSort"}
 
     def __init__(self, args: CoschedulingArgs) -> None:
         self._args = args

@@ -12,8 +12,7 @@ from ksched.framework import Cycle
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
-from ksched_plugins.usage.pod_amounts import request_of
-from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
+from ksched_plugins.usage.trimaran import LoadWatcher, TrimaranArgs, request_of
 
 
 class LoadVariationRiskBalancingArgs(TrimaranArgs):

@@ -17,8 +17,7 @@ from ksched.framework import Cycle
 from ksched.objects import CPU, MEMORY, PodSpec
 from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import FloatArray
-from ksched_plugins.usage.pod_amounts import limit_of, request_of
-from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
+from ksched_plugins.usage.trimaran import LoadWatcher, TrimaranArgs, limit_of, request_of
 
 _LARGEST_VARIANCE = 0.99
 """A fraction of the largest variance possible for a share with this mean."""

@@ -18,7 +18,7 @@ from ksched.objects.resources import amount
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
 from ksched.units import SECOND
-from ksched_plugins.usage.trimaran_args import LoadWatcher, TrimaranArgs
+from ksched_plugins.usage.trimaran import LoadWatcher, TrimaranArgs
 
 _REPORTED = 60 * SECOND
 """How long after its binding a pod may be missing from its node's metrics."""

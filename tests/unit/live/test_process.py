@@ -11,8 +11,7 @@ import pytest
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import InputError
 from ksched.live import watchdog
-from ksched.live.endpoints import parse_address, serving_endpoints
-from ksched.live.health import Health
+from ksched.live.endpoints import Health, parse_address, serving_endpoints
 from ksched.live.leadership import Leadership
 from ksched.live.metrics import SchedulerMetrics, process_registry
 from ksched.live.observer import Observer

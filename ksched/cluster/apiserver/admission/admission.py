@@ -21,9 +21,8 @@ from ksched.cluster.apiserver.admission.plugin import AdmissionContext, ObjectSo
 from ksched.cluster.apiserver.admission.pod_classes import Priority, RuntimeClasses
 from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle, PersistentVolumeClaimResize, ReplicaLimit
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
-from ksched.cluster.apiserver.gates import gated
 from ksched.cluster.apiserver.pod_resources import gated_since, initial_status
-from ksched.cluster.apiserver.registry import resource_name
+from ksched.cluster.apiserver.registry import gated, resource_name
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.cluster.apiserver.updates import check
 from ksched.framework.kubernetes.version import Features

@@ -16,8 +16,7 @@ from typer.testing import CliRunner
 from ksched.cli.conformance import conformance
 from ksched.errors import InputError
 from ksched.testing.conformance import run as conformance_run
-from ksched.testing.conformance.agreement import compare
-from ksched.testing.conformance.deviations import Deviation, deviation_of
+from ksched.testing.conformance.agreement import Deviation, compare, deviation_of
 from ksched.testing.conformance.run import check_case, run, select
 
 DATA = Path(__file__).parents[3] / "conformance" / "data"
@@ -212,7 +211,7 @@ def test_cases_lost_with_their_process_are_disagreements(
 
 def test_a_known_deviation_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     known = (Deviation("rounding", "for a reason", lambda case, part: part.plugin == "P"),)
-    monkeypatch.setattr("ksched.testing.conformance.deviations.DEVIATIONS", known)
+    monkeypatch.setattr("ksched.testing.conformance.agreement.DEVIATIONS", known)
     parts = list(compare({"scoreRaw": {"P": {"n": 1}, "Q": {"n": 1}}}, {"scoreRaw": {"P": {"n": 2}, "Q": {"n": 2}}}))
     assert [deviation_of({}, part) for part in parts] == ["rounding", ""]
 

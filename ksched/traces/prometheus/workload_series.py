@@ -1,4 +1,4 @@
-"""Find the resources by which HorizontalPodAutoscalers scale their workloads."""
+"""Read by which resources HorizontalPodAutoscalers scale their workloads, and how Deployments roll out."""
 
 from __future__ import annotations
 
@@ -6,11 +6,14 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from ksched.traces.kubernetes.measurements import SIZED, Autoscaled
+from ksched.traces.kubernetes.reduction import Json
+from ksched.traces.prometheus.coverage import Coverage
 from ksched.traces.prometheus.queries import Labels, Queries, Span, own_label
 
 _ABSOLUTE_TARGETS = ("average", "value")
 _Autoscaler = tuple[str, str]
 """A namespace and a name."""
+_LAST_SCRAPES = 3
 
 
 class AutoscalerSeries:
@@ -49,3 +52,34 @@ class AutoscalerSeries:
             if (namespace, name) not in self._targets and metrics & SIZED:
                 autoscaled.unknown_namespaces.add(namespace)
         return autoscaled
+
+
+def deployment_specs(queries: Queries, coverage: Coverage) -> dict[tuple[str, str], Json]:
+    """Return the known fields of each Deployment's spec at the end, by namespace and name.
+
+    They serve a history whose snapshot lacks the Deployments. Other kinds export no strategy.
+    """
+    span = Span(coverage.span.end - _LAST_SCRAPES * coverage.interval_s, coverage.span.end)
+    replicas = _values(queries, "replicas", span)
+    paused = _values(queries, "paused", span)
+    unavailable = _values(queries, "strategy_rollingupdate_max_unavailable", span)
+    surge = _values(queries, "strategy_rollingupdate_max_surge", span)
+    specs = {}
+    for key in sorted({*replicas, *paused}):
+        spec: Json = {"replicas": replicas.get(key), "paused": bool(paused.get(key))}
+        if key in unavailable:
+            bounds = {"maxUnavailable": unavailable[key], "maxSurge": surge.get(key)}
+            spec["strategy"] = {"type": "RollingUpdate", "rollingUpdate": bounds}
+        elif unavailable:  # otherwise Prometheus may drop the metric
+            spec["strategy"] = {"type": "Recreate"}
+        specs[key] = spec
+    return specs
+
+
+def _values(queries: Queries, field: str, span: Span) -> dict[tuple[str, str], int]:
+    series = f"kube_deployment_spec_{field}{{$selected}}"
+    query = f"max by (namespace,exported_namespace,deployment,exported_deployment) (max_over_time({series}[$range]))"
+    values = {}
+    for labels, value in queries.over(query, span):
+        values[own_label(labels, "namespace"), own_label(labels, "deployment")] = int(value)
+    return values

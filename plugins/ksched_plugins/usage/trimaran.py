@@ -1,15 +1,18 @@
-"""What Trimaran's plugins share: their arguments (upstream: TrimaranSpec), and the data of paypal/load-watcher."""
+"""What Trimaran's plugins share: their arguments (upstream: TrimaranSpec), a pod's amounts, and load-watcher's data."""
 
 from __future__ import annotations
 
 import warnings
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy as np
 from pydantic import Field, field_validator
 
 from ksched.framework import Cycle
-from ksched.objects import ManifestWarning
+from ksched.objects import Container, ManifestWarning, PodSpec
+from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.resources import amount
 from ksched.tables import NodeView
 from ksched.tables.arrays import FloatArray
 from ksched.units import SECOND
@@ -69,3 +72,27 @@ class LoadWatcher:
         if self._provider == _PROMETHEUS:
             return nodes.usage_deviation(resource, at=self.polled_at(cycle))
         return np.zeros(len(nodes))
+
+
+def request_of(spec: PodSpec, resource: str) -> int:
+    """Return the pod's request."""
+    return _effective(spec, resource, lambda container: container.resources.requests)
+
+
+def limit_of(spec: PodSpec, resource: str) -> int:
+    """Return the pod's limit, at least its request."""
+    return max(_effective(spec, resource, lambda container: container.resources.limits), request_of(spec, resource))
+
+
+def _effective(spec: PodSpec, resource: str, of: Callable[[Container], Mapping[str, Quantity]]) -> int:
+    """Add up amounts as Trimaran does (upstream: GetEffectiveResource in pkg/trimaran).
+
+    Unlike the scheduler, it takes sidecars for ordinary init containers, and ignores pod-level resources.
+    """
+
+    def named(quantities: Mapping[str, Quantity]) -> int:
+        return amount(resource, quantities[resource]) if resource in quantities else 0
+
+    running = sum(named(of(container)) for container in spec.containers)
+    starting = max((named(of(container)) for container in spec.init_containers), default=0)
+    return max(running, starting) + named(spec.overhead or {})
