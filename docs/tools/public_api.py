@@ -1,16 +1,13 @@
-"""Write the two lists of promised names: those to import today, and those kept for earlier programs."""
+"""Write the pages of ``public_api.toml``: the names to import today, and those kept for earlier programs."""
 
 from __future__ import annotations
 
 import pkgutil
 from collections.abc import Iterable, Mapping
-from pathlib import Path
 
 from markup import markdown_table
-from public_names import Name, by_module, plugin_classes, public_names, released_names, value_of
+from public_names import Name, Section, by_module, listed, plugin_classes, runnable_modules, value_of
 from python_reference import page_by_name
-
-ROOT = Path(__file__).resolve().parents[2]
 
 _PUBLIC_API = """\
 # Public API
@@ -33,7 +30,7 @@ Everything else is internal, and may change or move without notice.
 ## Python
 
 Import these names in new code. Classes and functions link to their documentation. Their parameters are public too,
-and so are those members of a class that the manual, a built-in plugin or an example experiment uses.
+and so are the [members](#members) below.
 Built-in plugins and example experiments may also import internal names, so check the imports of a file that you copy.
 """
 
@@ -41,6 +38,12 @@ _PLUGINS = """\
 ## Plugin classes
 
 A policy refers to a built-in plugin by its name. Import the class to extend it, or to test it by itself.
+"""
+
+_MEMBERS = """\
+## Members
+
+A class keeps these members under each of its import paths, and so do its subclasses.
 """
 
 _EARLIER_NAMES = """\
@@ -55,15 +58,35 @@ A name that has been replaced [gives a warning](../releases.md#upgrading) with i
 def public_api() -> str:
     """Return the page of the names to import today."""
     plugins = {name: f"plugins.md#{plugin.lower()}" for name, plugin in plugin_classes().items()}
-    names = public_names(ROOT) - plugins.keys()
-    parts = (_PUBLIC_API, _table(names, reference_links(names)) + "\n", _PLUGINS, _table(plugins, plugins))
+    names = listed().keys() - plugins.keys()
+    parts = (
+        _PUBLIC_API,
+        _table(names, reference_links(names)) + "\n",
+        _runnable("current"),
+        _PLUGINS,
+        _table(plugins, plugins) + "\n",
+        _members("current"),
+    )
     return "\n".join(parts)
 
 
 def earlier_names() -> str:
     """Return the page of the names that only a release's promise keeps."""
-    names = released_names(ROOT) - public_names(ROOT)
-    return f"{_EARLIER_NAMES}\n{_table(names, {})}"
+    names = listed("earlier").keys() - listed().keys()
+    return "\n".join((_EARLIER_NAMES, _table(names, {}) + "\n", _runnable("earlier"), _members("earlier")))
+
+
+def _runnable(section: Section) -> str:
+    modules = ", ".join(f"`{module}`" for module in runnable_modules(section))
+    return f"These modules run with `python -m`: {modules}.\n"
+
+
+def _members(section: Section) -> str:
+    rows = []
+    for (module, name), members in sorted(listed(section).items()):
+        if members:
+            rows.append((f"`{module}.{name}`", ", ".join(f"`{member}`" for member in members)))
+    return f"{_MEMBERS}\n{markdown_table(('class', 'members'), rows)}"
 
 
 def reference_links(names: Iterable[Name]) -> dict[Name, str]:

@@ -18,6 +18,7 @@ from typing import Any
 import griffe
 from markup import Row, find_repeated, markdown_table, plain_docstring
 from model_keys import said
+from public_names import public_members
 
 OUTLINES = sorted(Path(__file__).with_name("api").glob("*.md.in"))
 _ENTRY = re.compile(r"^::: (\S+)\n+", re.MULTILINE)
@@ -136,9 +137,9 @@ def _is_described(cls: Any, field: str) -> bool:
 
 
 def _members(cls: type) -> Iterator[str]:
-    """Describe the public members, with those of the base classes that no other entry has described."""
+    """Describe the members in ``public_api.toml``, with those of the base classes that no other entry has described."""
     entries = {pkgutil.resolve_name(name): name for name in documented_names()}
-    seen: set[str] = set()
+    remaining = public_members(cls)
     for base in cls.__mro__:
         if not base.__module__.startswith(("ksched.", "ksched_plugins.")):
             continue
@@ -147,8 +148,8 @@ def _members(cls: type) -> Iterator[str]:
         if base is not cls and base in entries:
             yield f"It also has the members of {_link(entries[base])}."
             return
-        members = [member for member in _public_members(base) if member.name not in seen]
-        seen.update(member.name for member in members)
+        members = [member for name, member in _parsed(base).members.items() if name in remaining]
+        remaining -= {member.name for member in members}
         texts = {member.name: text for member in members if (text := _member(base, member))}
         sibling = next(entry for entry in entries if inspect.isclass(entry) and base in entry.__mro__)
         if base is cls or sibling is cls:
@@ -158,25 +159,12 @@ def _members(cls: type) -> Iterator[str]:
             yield f"- {names}: inherited, see {_link(entries[sibling])}."
 
 
-def _public_members(cls: type) -> Iterator[Any]:
-    for name, member in _parsed(cls).members.items():
-        is_public = name == "__call__" or not name.startswith("_")
-        if is_public and not member.is_alias:
-            yield member
-
-
 def _link(name: str) -> str:
     return f"[`{name.rpartition('.')[2]}`]({page_by_name()[name]}#{name})"
 
 
-_INTERNAL_MARKS = ("; internal.", "not part of the plugin contract.")
-"""The endings of the docstrings of members that the manual leaves out."""
-
-
 def _member(cls: type, member: Any) -> str:
     text = _docstring(member)
-    if text.endswith(_INTERNAL_MARKS):
-        return ""
     value = vars(cls).get(member.name)
     is_column = type(value).__module__.startswith("ksched.") and hasattr(value, "__get__")
     if is_column:

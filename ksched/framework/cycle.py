@@ -184,7 +184,7 @@ class Cycle:
         return (self.now - then) / SECOND
 
     def show_claims(self) -> None:
-        """Update ``nodes.devices`` after a plugin has changed the claims in ``objects``; internal."""
+        """Update ``nodes.devices`` after a plugin has changed the claims in ``objects``."""
         if self._table.claims is not None:
             self._table.claims.refresh()
 

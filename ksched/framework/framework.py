@@ -223,7 +223,7 @@ class Framework(BindingCycle):
 
         Call it within ``ignoring_division_by_zero``, as a run does. ``with_room`` replaces the comparison of the pod's
         requests with the free resources. Without ``checks_gang``, the caller vouches that the pod is in no gang, or in
-        one that may start; internal.
+        one that may start.
         """
         if not self.table.n:
             return self._without_nodes(pod, cycle)
@@ -287,7 +287,7 @@ class Framework(BindingCycle):
         return Status.error(f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}').by(error.plugin)
 
     def break_tie(self, rows: IntArray, cycle: Cycle, tied: Rows | None = None) -> int:
-        """Return one of the equally good ``rows[tied]`` (default: all ``rows``); internal."""
+        """Return one of the equally good ``rows[tied]`` (default: all ``rows``)."""
         if tied is None:
             tied = np.arange(len(rows))
         if len(tied) == 1:
@@ -300,7 +300,7 @@ class Framework(BindingCycle):
         return row
 
     def decision(self, choice: Placed | Rejected, top: int = 0) -> Decision:
-        """Return the record of a choice, with the ``top`` best nodes, and prepare PostFilter if it failed; internal."""
+        """Return the record of a choice, with the ``top`` best nodes, and prepare PostFilter if it failed."""
         evaluation = choice.evaluation
         cycle = evaluation.cycle
         decision = Decision(evaluation.pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)

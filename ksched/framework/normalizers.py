@@ -78,7 +78,7 @@ class BestOnlyNormalizer:
     """
 
     integers_are_bounded = True
-    """Integers from :meth:`apply` are within 0..100, and need no check. A subclass does not inherit this; internal."""
+    """Integers from :meth:`apply` are within 0..100, and need no check. A subclass does not inherit this."""
 
     def inputs(self, raw: Raw) -> Hashable:
         """Return the maximum of the feasible nodes."""

@@ -175,7 +175,7 @@ class NodeTable:
         self.served: Served | None = None
         """None: devices serve none, as before v1.36."""
         self.claims: Claims | None = None
-        """None until a framework uses the table; internal."""
+        """None until a framework uses the table."""
         self.metrics: Metrics | None = None
         """None: the cluster has no metrics server."""
         self._capacity = capacity
@@ -330,7 +330,7 @@ class NodeTable:
         return row
 
     def set_claimable_gpus(self, name: str, gpus: ClaimableGpus | None) -> None:
-        """Set the GPUs that a driver offers on a node, which need not be in the table yet; internal."""
+        """Set the GPUs that a driver offers on a node, which need not be in the table yet."""
         devices = self.devices
         before = devices.claimable.pop(name, None)
         if gpus is not None:
@@ -715,7 +715,7 @@ class NodeTable:
         return _Contribution(held, amounts, packed(held), info.priority, columns)
 
     def prepare(self, template: SpecInfo, infos: Sequence[SpecInfo], requests: Mapping[str, Int64Array]) -> None:
-        """Compute at once what pods of a ``template`` add to their nodes, from ``requests`` by spec; internal."""
+        """Compute at once what pods of a ``template`` add to their nodes, from ``requests`` by spec."""
         shared = self._contribution(template)
         held = np.tile(shared.held, (len(infos), 1))
         for resource, amounts in requests.items():

@@ -213,7 +213,7 @@ class PodView:
 
     @property
     def shared_labels(self) -> Mapping[str, str]:
-        """The labels, possibly without those that a Job adds, in a map that a job's pods may share; internal."""
+        """The labels, possibly without those that a Job adds, in a map that a job's pods may share."""
         return self.pod.metadata.labels
 
     @property
@@ -267,7 +267,7 @@ class PodView:
         return pod_cell(self, name)
 
     def origin(self, key: str, column: str | None = None) -> str | None:
-        """Return the full text of the label that holds a trace's ``column``; internal."""
+        """Return the full text of the label that holds a trace's ``column``."""
         value = self.plain_labels.get(key)
         if value is not None:
             if unknown_names.watches_pods and column is not None:
@@ -375,16 +375,16 @@ class PodView:
 
     @property
     def version(self) -> object:
-        """An object that is replaced whenever the pod changes; internal."""
+        """An object that is replaced whenever the pod changes."""
         return self.pod
 
     def start_ns(self, parse: Callable[[str], int]) -> int | None:
-        """Return status.startTime, given the function that reads timestamps; None if it has none. Internal."""
+        """Return status.startTime, given the function that reads timestamps; None if it has none."""
         text = self.pod.status.start_time
         return None if text is None else parse(text)
 
     def showing(self, pod: Pod) -> PodView:
-        """Return a view of another version of this pod, whose requests and constraints are the same; internal."""
+        """Return a view of another version of this pod, whose requests and constraints are the same."""
         view = PodView(self.pod)
         view.pod = pod
         view.info = self.info
@@ -392,7 +392,7 @@ class PodView:
         return view
 
     def assume(self, node_name: str) -> None:
-        """Show the node that the pod has reserved, until it is bound or :meth:`unassume` is called; internal.
+        """Show the node that the pod has reserved, until it is bound or :meth:`unassume` is called.
 
         The view itself changes, since a plugin may use it as a key from one hook to the next.
         """
@@ -403,25 +403,25 @@ class PodView:
         self._assumption = _Assumption(pending, self.pod)
 
     def unassume(self) -> None:
-        """Undo :meth:`assume`; internal."""
+        """Undo :meth:`assume`."""
         if self.is_assumed:
             self.pod = self.stored_object
         self._assumption = None
 
     @property
     def is_assumed(self) -> bool:
-        """Whether :attr:`node_name` is only reserved; internal."""
+        """Whether :attr:`node_name` is only reserved."""
         return self._assumption is not None and self._assumption.shown is self.pod
 
     @property
     def stored_object(self) -> Pod:
-        """The object without an assumed node; internal."""
+        """The object without an assumed node."""
         if self._assumption is not None and self.is_assumed:
             return self._assumption.pending
         return self.pod
 
     def show_claimed_gpus(self, gpu: GpuRequest | None) -> None:
-        """Set ``gpu`` to what the pod's claims are for; internal."""
+        """Set ``gpu`` to what the pod's claims are for."""
         if gpu == self.gpu:
             return
         # Results are cached by the identity of ``info``, so equal pods keep sharing one.
@@ -434,7 +434,7 @@ class PodView:
         self.gpu = gpu
 
     def on_node(self, node_name: str) -> PodView:
-        """Return the pod as it is on a node that it may not be bound to yet (upstream: the assumed pod); internal."""
+        """Return the pod as it is on a node that it may not be bound to yet (upstream: the assumed pod)."""
         if self.node_name == node_name:
             return self
         pod = self.pod

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
-import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -15,8 +13,6 @@ import typer
 import yaml
 from markup import markdown_table, plain_docstring
 from model_keys import said, sections
-from public_api import reference_links
-from public_names import plugin_classes, public_names, released_names, value_of
 from pydantic import BaseModel, Field
 from write_reference import API_FOLDER, COMMAND, FOLDER, MODELS, pages, python_pages, shipped_plugins
 
@@ -268,45 +264,3 @@ def test_every_page_is_in_the_navigation() -> None:
     written = {path.relative_to(docs).as_posix() for kind in ("md", "ipynb") for path in docs.rglob(f"*.{kind}")}
     assert set(nav) == written
     assert len(nav) == len(set(nav))
-
-
-@pytest.mark.slow
-def test_the_public_api_lists_what_is_offered_and_nothing_internal() -> None:
-    names = public_names(ROOT)
-    assert {("ksched.benchmark", "run_benchmark"), ("ksched.framework", "Reject")} <= names
-    assert not {("ksched.tables", "Interner"), ("ksched.report.export.published", "same")} & names
-    assert [module for module, _ in names if module.startswith(("ksched.runs", "ksched.cluster.scheduler"))] == []
-    assert [name for module, name in names if not hasattr(__import__(module, fromlist=[name]), name)] == []
-
-
-@pytest.mark.slow
-def test_every_public_class_and_function_is_in_the_python_reference() -> None:
-    names = public_names(ROOT) - plugin_classes().keys()
-    missing = {name: value_of(name) for name in names - reference_links(names).keys()}
-    assert [name for name, value in missing.items() if inspect.isclass(value) or inspect.isfunction(value)] == []
-
-
-def listed_names(page: str) -> set[tuple[str, str]]:
-    rows = [re.findall(r"`(.+?)`", line) for line in page.splitlines() if line.startswith("| `")]
-    return {(module, name) for module, *names in rows for name in names}
-
-
-@pytest.mark.slow
-def test_every_released_name_is_on_exactly_one_list(generated: dict[str, str]) -> None:
-    current = listed_names(generated["public-api.md"])
-    earlier = listed_names(generated["earlier-names.md"])
-    assert released_names(ROOT) <= current ^ earlier
-
-
-def test_an_import_by_a_shipped_plugin_or_experiment_does_not_make_a_name_public(tmp_path: Path) -> None:
-    files = {
-        "plugins/ksched_plugins/new.py": "from ksched.errors import nearest",
-        "experiments/new/run.py": "from ksched.errors import PluginError",
-        "experiments/other/README.md": "from ksched.errors import PluginWarning",
-        "docs/guide.md": "from ksched.errors import InputError",
-    }
-    for name, text in files.items():
-        (tmp_path / name).parent.mkdir(parents=True)
-        (tmp_path / name).write_text(text)
-    found = {name for module, name in public_names(tmp_path) if module == "ksched.errors"}
-    assert found == {"InputError"}

@@ -7,51 +7,43 @@ from __future__ import annotations
 
 import inspect
 import json
-import pkgutil
-import re
 import shutil
 import sys
 from pathlib import Path
 
 import ksched
-import ksched.experiments
-from docs.tools.public_names import by_module, manual, public_names, shipped_code
+from docs.tools.public_names import by_module, listed, public_members, runnable_modules, value_of
 from tests.released.archives import pack_results
 from tests.released.interface import interface
-from tests.released.signatures import signatures
+from tests.released.signatures import signature
 from tests.released.summary_columns import STUDIES, summary_columns
+
+
+def public_signatures() -> dict[str, str | None]:
+    """Map each current name and member in ``docs/tools/public_api.toml`` to its signature."""
+    found = {}
+    for name in listed():
+        value = value_of(name)
+        path = ":".join(name)
+        found[path] = signature(value)
+        if inspect.isclass(value):
+            # An attribute that only instances have cannot be looked up on the class.
+            members = [member for member in public_members(value) if hasattr(value, member)]
+            found |= {f"{path}.{member}": signature(getattr(value, member)) for member in members}
+    return found
 
 
 def freeze_interface(folder: Path) -> None:
     """Write the names, signatures and runnable modules of the release."""
-    text, names = manual(Path()), public_names(Path())
-    for module, name in names:
-        __import__(module, fromlist=[name])
-    # A member of a class is public if the manual or the shipped code mentions it, unless it says that it is not.
-    code = "\n".join(shipped_code(Path()))
-    mentioned = set(re.findall(r"[.`](\w+)", text + code))
-    found = signatures(map(":".join, names))
-    offered = {name: value for name, value in found.items() if _is_offered(name, mentioned)}
-    exported = signatures(f"ksched.experiments:{name}" for name in ksched.experiments.__all__)
     files = {
         "interface.json": json.dumps(interface(), indent=1, sort_keys=True),
-        "signatures.json": json.dumps(offered, indent=1, sort_keys=True),
-        "experiments_signatures.json": json.dumps(exported, indent=1, sort_keys=True),
-        "other_members.txt": "\n".join(sorted(found.keys() - offered.keys())),
+        "signatures.json": json.dumps(public_signatures(), indent=1, sort_keys=True),
         "summary_columns.json": json.dumps({study: summary_columns(study) for study in STUDIES}, indent=1),
-        "imports.txt": "\n".join(f"{module}: {', '.join(group)}" for module, group in by_module(names)),
-        "modules.txt": "\n".join(sorted(set(re.findall(r"python -m (ksched\.[\w.]+)", text)))),
+        "imports.txt": "\n".join(f"{module}: {', '.join(group)}" for module, group in by_module(listed())),
+        "modules.txt": "\n".join(sorted(runnable_modules())),
     }
     for file, content in files.items():
         (folder / file).write_text(content + "\n")
-
-
-def _is_offered(name: str, mentioned: set[str]) -> bool:
-    owner, _, member = name.rpartition(".")
-    if ":" not in owner:
-        return True
-    doc = inspect.getdoc(inspect.getattr_static(pkgutil.resolve_name(owner), member)) or ""
-    return member in mentioned and not doc.endswith("; internal.")
 
 
 def freeze_results(folder: Path) -> None:

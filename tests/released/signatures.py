@@ -3,24 +3,10 @@
 from __future__ import annotations
 
 import inspect
-import pkgutil
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 _STARS = {inspect.Parameter.VAR_POSITIONAL: "*", inspect.Parameter.VAR_KEYWORD: "**"}
-
-
-def signatures(names: Iterable[str]) -> dict[str, str | None]:
-    """Map each ``module:name``, and the public members of those that are classes, to its signature."""
-    found = {}
-    for name in names:
-        value = pkgutil.resolve_name(name)
-        found[name] = signature(value)
-        for base in value.__mro__ if inspect.isclass(value) else ():
-            if base.__module__.startswith("ksched"):
-                members = [member for member in vars(base) if not member.startswith(("_", "model_"))]
-                found |= {f"{name}.{member}": signature(getattr(value, member)) for member in members}
-    return found
 
 
 def signature(value: Any) -> str | None:

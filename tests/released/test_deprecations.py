@@ -122,13 +122,16 @@ def mentioned(text):
         yield from (".".join(parts[:end]) for end in range(2, len(parts) + 1))
 
 
+LISTS_OF_OLD_NAMES = ("earlier-names.md", "public_api.toml")
+
+
 def test_nothing_that_ksched_ships_uses_an_old_name():
     patterns = ("ksched/**/*.py", "plugins/**/*.py", "experiments/*/*.*", "docs/**/*.*", "README.md", "pyproject.toml")
     paths = [path for pattern in patterns for path in ROOT.glob(pattern)]
     found = {
         f"{path.relative_to(ROOT).as_posix()}: {name}"
         for path in paths
-        if path.suffix in (".py", ".md", ".yaml", ".ipynb", ".toml") and path.stem != "earlier-names"
+        if path.suffix in (".py", ".md", ".yaml", ".ipynb", ".toml") and path.name not in LISTS_OF_OLD_NAMES
         for name in (OLD_MODULES | OLD_NAMES).intersection(mentioned(path.read_text("utf-8")))
     }
     assert sorted(found) == ["ksched/traces/formats/openb.py: ksched.traces.openb"]  # a label in stored manifests

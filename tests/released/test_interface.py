@@ -20,6 +20,7 @@ from tests.released.signatures import incompatibilities, signature
 VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
 IMPORTS = sorted({line for version in VERSIONS for line in (version / "imports.txt").read_text().splitlines()})
 SIGNATURES = sorted(Path(__file__).parent.glob("*/*signatures.json"))
+OTHER_MEMBERS = sorted(Path(__file__).parent.glob("*/other_members.txt"))
 MODULES = sorted({name for path in Path(__file__).parent.glob("*/modules.txt") for name in path.read_text().split()})
 
 
@@ -66,10 +67,10 @@ def test_released_calls_still_bind(path: Path) -> None:
     assert broken == {}
 
 
-@pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
-def test_public_classes_keep_the_members_that_no_page_mentioned(version: Path) -> None:
+@pytest.mark.parametrize("path", OTHER_MEMBERS, ids=lambda path: path.parent.name)
+def test_public_classes_keep_the_members_that_no_page_mentioned(path: Path) -> None:
     gone = []
-    for name in (version / "other_members.txt").read_text().split():
+    for name in path.read_text().split():
         module, _, attribute = name.partition(":")
         __import__(module, fromlist=attribute.split(".")[:1])
         try:
@@ -77,10 +78,6 @@ def test_public_classes_keep_the_members_that_no_page_mentioned(version: Path) -
         except AttributeError:
             gone.append(name)
     assert gone == []
-
-
-def test_every_release_lists_what_the_experiments_package_exported() -> None:
-    assert [path.parent for path in SIGNATURES if path.stem == "experiments_signatures"] == VERSIONS
 
 
 def test_load_experiment_replicates_a_trace_but_not_a_file() -> None:

@@ -189,7 +189,7 @@ class PlanState:
         return np.where(self.capacity.eligible(shape), times, np.inf)
 
     def timeline(self) -> Timeline:
-        """Return the free amounts as the planned jobs end. It is not part of the plugin contract."""
+        """Return the free amounts as the planned jobs end."""
         ends = self.jobs.end_s.copy()
         for row, change in self.changes.items():
             if change.placement.rows:
@@ -203,7 +203,7 @@ class PlanState:
         return Timeline(self.now_s, self.free.T, nodes[exists], times[exists], amounts[exists])
 
     def priority_first(self, order: IntArray) -> IntArray:
-        """Sort a policy's order by pod priority, and record any change. It is not part of the plugin contract."""
+        """Sort a policy's order by pod priority, and record any change."""
         planner = self.planner
         if len(planner.store.priorities) == 1:
             return order

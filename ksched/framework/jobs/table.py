@@ -103,12 +103,12 @@ class JobTable:
         return values
 
     def count_submitted(self) -> int:
-        """Count the jobs up to the last row, even ended ones, but no daemons. It is not part of the plugin contract."""
+        """Count the jobs up to the last row, even ended ones, but no daemons."""
         last: int = self.id.item(-1)
         return last + 1 - bisect_right(self._store.daemon_ids, last)
 
     def record(self, row: Any) -> Job:
-        """Return the scheduler's own record of a job, which is not part of the plugin contract."""
+        """Return the scheduler's own record of a job."""
         job: Job = self._jobs[row]
         return job
 
@@ -275,11 +275,11 @@ class JobTable:
 
     @property
     def suspend_overhead_s(self) -> float:
-        """What a suspension adds to :attr:`left_s`. It is not part of the plugin contract."""
+        """What a suspension adds to :attr:`left_s`."""
         return self._store.suspend_overhead_s
 
     def time_for(self, rows: IntArray | int, work_s: FloatArray | float) -> FloatArray:
-        """Return :meth:`run_times` for any work, without noting an input. It is not part of the plugin contract."""
+        """Return :meth:`run_times` for any work, without noting an input."""
         work_s = np.asarray(work_s)[..., None]
         if not self.has_speeds:
             return work_s.repeat(self._store.capacity.table.n, -1)

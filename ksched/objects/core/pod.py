@@ -414,7 +414,7 @@ class PodStatus(KubeModel):
 
     @property
     def scheduled(self) -> Condition | None:
-        """The condition PodScheduled. The direct path has it only for autoscalers, while the pod waits; internal."""
+        """The condition PodScheduled. The direct path has it only for autoscalers, while the pod waits."""
         return condition_of(values_of(self)["conditions"], "PodScheduled")
 
     @property

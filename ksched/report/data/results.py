@@ -148,7 +148,7 @@ class Run:
 
     @property
     def deferred_tables(self) -> Sequence[str]:
-        """The tables with columns that are filled by a replay in the full model, when they are first read; internal."""
+        """The tables with columns that are filled by a replay in the full model, when they are first read."""
         return self.facts.get("deferred_tables") or ()
 
     def _complete(self, table: str, columns: Sequence[str] | None) -> pa.Table:
@@ -177,7 +177,7 @@ class Run:
         )
 
     def column_names(self, table: str) -> list[str]:
-        """List the columns of a stored table without reading its rows; internal."""
+        """List the columns of a stored table without reading its rows."""
         with self._open(table) as file:
             return list(file.schema_arrow.names)
 

@@ -1,0 +1,184 @@
+"""The list of the public API has all that the manual uses, and all that a release has offered."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import re
+from contextlib import suppress
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+from public_api import earlier_names, public_api, reference_links
+from public_names import listed, plugin_classes, public_members, runnable_modules, value_of
+
+from tests.released.freeze import public_signatures
+
+ROOT = Path(__file__).resolve().parents[2]
+RELEASED = ROOT / "tests" / "released"
+PACKAGE = r"ksched(?:_plugins)?"
+IMPORT = re.compile(rf"^(?:>>>)?\s*from ({PACKAGE}[\w.]*) import (\([^)]*\)|[\w, ]+)", re.MULTILINE)
+DOTTED = re.compile(rf"(?<![\w./-]){PACKAGE}(?:\.\w+)+(?::\w+)?")
+CODE = re.compile(r"^```(\w*)[^\n]*\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
+MEMBER = re.compile(r"(\w*)(?<=[\w)\]])(?<!\[\])\.(?=([a-z]\w*))")
+"""An attribute, with the name before it. A key such as ``pools[].taints`` is none."""
+MODULE_PATH = re.compile(rf"\b(?:{PACKAGE}|np|pd)(?:\.[a-z]\w*)*")
+VARIABLES = {"cycle": "Cycle", "jobs": "JobTable", "nodes": "NodeView", "plan": "JobPlan", "pod": "PodView"}
+"""The arguments of a plugin's methods, with their classes."""
+
+pytestmark = pytest.mark.slow
+
+
+@cache
+def manual() -> str:
+    """Return the text of all pages and notebooks. Of the Python reference, it has only the outlines."""
+    generated = {*ROOT.glob("docs/api/*.md"), ROOT / "docs/reference/earlier-names.md"}
+    patterns = ("README.md", "docs/**/*.md", "docs/tools/api/*.md.in")
+    paths = {path for pattern in patterns for path in ROOT.glob(pattern)} - generated
+    pages = [path.read_text("utf-8") for path in sorted(paths)]
+    for path in ROOT.glob("docs/notebooks/*.ipynb"):
+        for cell in json.loads(path.read_text("utf-8"))["cells"]:
+            source = "".join(cell["source"])
+            pages.append(f"```python\n{source}\n```" if cell["cell_type"] == "code" else source)
+    return "\n".join(pages)
+
+
+def split_after_module(dotted):
+    """Return the module and the name in a dotted path; None for a module, or for what is not Python, like a label."""
+    module, *rest = re.split("[.:]", dotted)
+    for part in rest:
+        if not isinstance(getattr(import_module(module), part, import_module(module)), ModuleType):
+            return module, part
+        try:
+            module = import_module(f"{module}.{part}").__name__
+        except ImportError:
+            break
+    return None
+
+
+def unlisted_names(text):
+    used = {split_after_module(dotted) for dotted in set(DOTTED.findall(text))} - {None}
+    for module, names in IMPORT.findall(text):
+        used |= {(module, name) for name in re.findall(r"\w+", re.sub(r" as \w+", "", names))}
+    return sorted(used - listed().keys())
+
+
+def own_members(cls):
+    """Return the methods and attributes that ksched's source gives to a class or its instances."""
+    members = set()
+    for base in cls.__mro__:
+        if base.__module__.startswith("ksched"):
+            members.update(vars(base), inspect.get_annotations(base))
+            with suppress(OSError):  # a generated class has no source
+                members.update(re.findall(r"\bself\.(\w+)(?::[^=\n]+)? = ", inspect.getsource(base)))
+    return members
+
+
+@cache
+def members_by_class():
+    """Map the name of each public class to its public members, and to its others."""
+    found = {}
+    for name in listed():
+        if inspect.isclass(cls := value_of(name)):
+            public, internal = found.setdefault(name[1], (set(), set()))
+            public |= public_members(cls)
+            internal |= own_members(cls)
+    return {name: (public, internal - public) for name, (public, internal) in found.items()}
+
+
+def unlisted_members(text):
+    """List the uses of internal members of public classes, in Python blocks and inline code.
+
+    After anything but a class or a plugin's argument, a member counts as public if it is so in any class.
+    """
+    classes = members_by_class()
+    public = set().union(*(public for public, _ in classes.values()))
+    internal = set().union(*(internal for _, internal in classes.values())) - public
+    code = [block or inline for language, block, inline in CODE.findall(text) if inline or language.startswith("py")]
+    found = set()
+    for owner, member in MEMBER.findall(MODULE_PATH.sub("", "\n".join(code))):
+        name = VARIABLES.get(owner, owner)
+        if member in (classes[name][1] if name in classes else internal):
+            found.add(f"{owner}.{member}")
+    return sorted(found)
+
+
+def test_the_manual_uses_only_listed_names() -> None:
+    assert unlisted_names(manual()) == []
+    assert set(re.findall(r"python -m (ksched\.[\w.]+)", manual())) <= set(runnable_modules())
+
+
+def test_the_manual_uses_only_listed_members() -> None:
+    assert unlisted_members(manual()) == []
+
+
+def test_an_unlisted_function_or_class_is_noticed() -> None:
+    page = "`ksched.runs.simulation.simulate` and `ksched.evaluate`\nfrom ksched.errors import InputError, nearest"
+    assert unlisted_names(page) == [("ksched.errors", "nearest"), ("ksched.runs.simulation", "simulate")]
+
+
+def test_an_unlisted_member_is_noticed() -> None:
+    page = "`Framework.break_tie`, `pod.version`, `pod.priority`\n```python\nmake().node_local_check.is_due\n```"
+    assert unlisted_members(page) == [".node_local_check", "Framework.break_tie", "pod.version"]
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_all_that_a_release_has_offered_is_listed() -> None:
+    names = listed().keys() | listed("earlier").keys()
+    offered = {name for path in RELEASED.glob("*/*signatures.json") for name in json.loads(path.read_text())}
+    for line in {line for path in RELEASED.glob("*/imports.txt") for line in path.read_text().splitlines()}:
+        module, _, imported = line.partition(": ")
+        offered |= {f"{module}:{name}" for name in imported.split(", ")}
+    missing = []
+    for entry in sorted(offered):
+        module, _, attribute = entry.partition(":")
+        name, _, member = attribute.partition(".")
+        if (module, name) not in names:
+            missing.append(entry)
+        elif member:
+            cls = value_of((module, name))
+            if member not in public_members(cls) | public_members(cls, "earlier"):
+                missing.append(entry)
+    assert missing == []
+
+    modules = {name for path in RELEASED.glob("*/modules.txt") for name in path.read_text().split()}
+    assert modules <= {*runnable_modules(), *runnable_modules("earlier")}
+
+
+def test_every_listed_name_and_member_exists() -> None:
+    missing = []
+    for name, members in listed().items():
+        value = value_of(name)
+        missing += [(name, member) for member in members if member not in own_members(value)]
+    assert missing == []
+
+
+def test_the_list_has_the_shipped_plugins_and_nothing_of_the_engine() -> None:
+    assert plugin_classes().keys() <= listed().keys()
+    assert [module for module, _ in listed() if module.startswith(("ksched.runs", "ksched.cluster.scheduler"))] == []
+
+
+def test_every_public_class_and_function_is_in_the_python_reference() -> None:
+    names = listed().keys() - plugin_classes().keys()
+    missing = {name: value_of(name) for name in names - reference_links(names).keys()}
+    assert [name for name, value in missing.items() if inspect.isclass(value) or inspect.isfunction(value)] == []
+
+
+def names_on(page):
+    rows = [re.findall(r"`(.+?)`", line) for line in page.partition("## Members")[0].splitlines() if line[:3] == "| `"]
+    return {(module, name) for module, *names in rows for name in names}
+
+
+def test_every_listed_name_is_on_exactly_one_page() -> None:
+    assert names_on(public_api()) == listed().keys()
+    assert names_on(earlier_names()) == listed("earlier").keys() - listed().keys()
+
+
+def test_a_release_freezes_the_listed_names_and_members() -> None:
+    frozen = public_signatures()
+    assert {tuple(name.partition(":")[::2]) for name in frozen if "." not in name.partition(":")[2]} == listed().keys()
+    assert frozen["ksched:Framework.schedule"] == "self pod cycle= ; top="
+    assert "ksched:Framework.choose" not in frozen
