@@ -23,7 +23,7 @@ from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod, PodDisruptionBudget
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.estimates import learned_estimates
-from ksched.runs.jobs.dependencies import Dependencies
+from ksched.runs.jobs.held_arrivals import HeldArrivals
 from ksched.runs.jobs.interruptions import PREEMPTION
 from ksched.runs.jobs.recovery import Recovery
 from ksched.runs.jobs.run_end import RunEnd
@@ -214,8 +214,8 @@ class Timestamp(TimedDriver):
         if self._scales is not None:
             ledger.on_closed.append(self._scales.closed)
         if self.replay.awaited:
-            ledger.on_closed.append(lambda arrival: self._dependencies.replica_ended(arrival.workload_id))
-        self._dependencies = Dependencies(self.replay, self.kernel, self._release, self._end, ledger.on_awaited_ended)
+            ledger.on_closed.append(lambda arrival: self._held_arrivals.replica_ended(arrival.workload_id))
+        self._held_arrivals = HeldArrivals(self.replay, self.kernel, self._release, self._end, ledger.on_awaited_ended)
         self._wait_for_next()
         self._wait_for_end_of_history()
         self._begin_samples()
@@ -264,7 +264,7 @@ class Timestamp(TimedDriver):
 
     def _arrive(self, arrival: Arrival) -> None:
         self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
-        if not (arrival.after and self._dependencies.hold(arrival)):
+        if not (arrival.after and self._held_arrivals.hold(arrival)):
             self._release(arrival, proceeds=True)
         else:
             for listener in self._ledger.on_held:
@@ -310,12 +310,12 @@ class Timestamp(TimedDriver):
 
     def finish(self) -> None:
         super().finish()
-        self._ledger.finish(self._dependencies.held())
+        self._ledger.finish(self._held_arrivals.held())
 
     def notes(self) -> tuple[str, ...]:
         counts = self._recovery.restarts + Counter({PREEMPTION.reason: self._ledger.suspensions})
         restarts = ", ".join(f"{count:,} {reason}" for reason, count in sorted(counts.items()))
-        held = len(self._dependencies.held())
+        held = len(self._held_arrivals.held())
         return (
             *((f"pods that were interrupted and restarted: {restarts}",) if restarts else ()),
             *((f"{held:,} workloads were never submitted: their dependencies did not finish",) if held else ()),

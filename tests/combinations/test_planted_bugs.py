@@ -103,12 +103,12 @@ BUGS = {
     ),
     "a broken gang runs on": Bug("gangs", "gangs node_churn", f"{RECOVERY}._restart_gang", do_nothing),
     "dependencies are ignored": Bug(
-        "submissions", "dependencies", "ksched.runs.jobs.dependencies.Dependencies.hold", do_nothing
+        "submissions", "dependencies", "ksched.runs.jobs.held_arrivals.HeldArrivals.hold", do_nothing
     ),
     "data takes no time": Bug(
         "transfers",
         "dependencies edges",
-        "ksched.features.workflows.inputs.Inputs.ready_ns",
+        "ksched.features.workflows.inputs.InputTimes.ready_ns",
         lambda *args: 0,
     ),
     # In place of the property, a method is always true.

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pyarrow as pa
 
 from ksched.common.accounting.audit import fail_audit
-from ksched.traces.replaying.dependencies import Dependencies
+from ksched.traces.replaying.dependencies import TraceJobGraph
 
 _ROUNDING_US = 1
 
@@ -22,7 +22,7 @@ class WorkStart(NamedTuple):
 
 
 def audit_inputs(
-    pods: pa.Table, starts: Iterable[WorkStart], workload_ids: Mapping[str, int], dependencies: Dependencies
+    pods: pa.Table, starts: Iterable[WorkStart], workload_ids: Mapping[str, int], graph: TraceJobGraph
 ) -> None:
     """Raise AccountingError if a pod got a node before its predecessors finished, or worked before their data arrived.
 
@@ -45,7 +45,7 @@ def audit_inputs(
         bindings.append(WorkStart(workload, node, scheduled_us))
 
     def require_inputs(start: WorkStart, *, with_transfers: bool) -> None:
-        for source, transfer_us in dependencies.edges_into(workload_ids.get(start.workload, -1)):
+        for source, transfer_us in graph.edges_into(workload_ids.get(start.workload, -1)):
             is_remote = with_transfers and start.node not in nodes.get(source, ())
             if source in ends_us and start.time_us + _ROUNDING_US < ends_us[source] + transfer_us * is_remote:
                 fail_audit([f"job {start.workload} began on {start.node} before its input was there"])

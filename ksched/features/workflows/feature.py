@@ -11,7 +11,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.work import Ran
 from ksched.common.accounting.arrays import US_PER_S
 from ksched.features.workflows.audit import WorkStart, audit_inputs
-from ksched.features.workflows.inputs import Inputs
+from ksched.features.workflows.inputs import InputTimes
 from ksched.objects import ObjectMeta, Pod
 from ksched.runs.feature import Feature
 from ksched.runs.jobs.least_times import earliest_ends_us
@@ -40,8 +40,8 @@ class WorkflowFeature(Feature[None]):
         return None
 
     def attach(self, cluster: Cluster) -> None:
-        self._dependencies = dependencies(self.setup.trace())
-        self._inputs = Inputs(self._dependencies)
+        self._graph = dependencies(self.setup.trace())
+        self._inputs = InputTimes(self._graph)
         self._arrivals_us: dict[str, int] = {}
         self._starts: list[WorkStart] = []
 
@@ -91,7 +91,7 @@ class WorkflowFeature(Feature[None]):
             annotations=template.metadata.annotations,
         )
         pod = PodView(Pod(metadata=metadata, spec=template.spec))
-        edges = self._dependencies.edges_into(arrival.workload_id)
+        edges = self._graph.edges_into(arrival.workload_id)
         transfers_s = {self._names[source]: transfer_us / US_PER_S for source, transfer_us in edges}
         for graph in self._graphs:
             graph.hold(self._names[arrival.workload_id], pod, len(arrival.run_ns), transfers_s)
@@ -113,7 +113,7 @@ class WorkflowFeature(Feature[None]):
         return {"workflow_jobs": pa.table(columns)}
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
-        audit_inputs(pods, self._starts, self._inputs.workload_ids, self._dependencies)
+        audit_inputs(pods, self._starts, self._inputs.workload_ids, self._graph)
         return {}
 
 

@@ -9,7 +9,7 @@ import numpy as np
 from ksched.cluster.kubelet.execution.work import Ran
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray
-from ksched.traces.replaying.dependencies import Dependencies
+from ksched.traces.replaying.dependencies import TraceJobGraph
 from ksched.units import SECOND
 
 
@@ -20,15 +20,15 @@ class _Output(NamedTuple):
     node: str | None
 
 
-class Inputs:
+class InputTimes:
     """Data is on its job's node when that job ends, and on any other node a fixed time later.
 
     Attributes:
         workload_ids: The trace's ID of each workload that has arrived, by the name that its pods have.
     """
 
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies = dependencies
+    def __init__(self, graph: TraceJobGraph) -> None:
+        self._graph = graph
         self.workload_ids: dict[str, int] = {}
         self._nodes: dict[int, dict[tuple[str, int | None], str]] = {}
         """For each workload, the node on which each of its replicas ran last."""
@@ -62,5 +62,5 @@ class Inputs:
 
     def _sources(self, pod: PodView) -> list[tuple[_Output, int]]:
         """List the output of each ended predecessor, with the time of its transfer (ns)."""
-        edges = self._dependencies.edges_into(self.workload_ids.get(pod.workload, -1))
+        edges = self._graph.edges_into(self.workload_ids.get(pod.workload, -1))
         return [(self._outputs[source], 1000 * us) for source, us in edges if source in self._outputs]

@@ -17,8 +17,8 @@ from ksched.traces.trace import Trace, column, per_trace
 _NAMED = 5
 
 
-class Dependencies(NamedTuple):
-    """``after`` maps a workload_id to the workloads that it waits for.
+class TraceJobGraph(NamedTuple):
+    """The job graph of a whole trace. ``after`` maps a workload_id to the workloads that it waits for.
 
     It omits the edges within ``loops`` (cycles), and the ``missing`` pairs, whose second workload does not exist.
     ``transfers_us`` has the time of the data on each such pair that carries any.
@@ -45,11 +45,11 @@ def has_transfers(trace: Trace) -> bool:
 
 
 @per_trace
-def dependencies(trace: Trace) -> Dependencies:
+def dependencies(trace: Trace) -> TraceJobGraph:
     """Resolve the dependencies of a trace."""
     lists = trace.workloads.column("deps")
     if lists.null_count == len(lists):
-        return Dependencies({})
+        return TraceJobGraph({})
     ids = column(trace.workloads, "workload_id")
     row_of = {workload: row for row, workload in enumerate(ids.tolist())}
     wanted = {workload: dict.fromkeys(deps) for workload, deps in zip(row_of, lists.to_pylist(), strict=True) if deps}
@@ -67,7 +67,7 @@ def dependencies(trace: Trace) -> Dependencies:
         if part[row_of[a]] != part[row_of[b]] and b in has_pods:
             awaited.setdefault(a, []).append(b)
     after = {workload: tuple(sources) for workload, sources in awaited.items()}
-    return Dependencies(after, tuple(tuple(sorted(loop)) for loop in loops.values()), missing, _transfers(trace))
+    return TraceJobGraph(after, tuple(tuple(sorted(loop)) for loop in loops.values()), missing, _transfers(trace))
 
 
 def _transfers(trace: Trace) -> dict[tuple[int, int], int]:

@@ -23,8 +23,8 @@ _SEVERAL = -1
 _NO_NODE = -2
 
 
-class Workflow:
-    """The jobs to be scheduled, numbered from 0, and the edges between them.
+class TimedJobGraph:
+    """The part of the job graph that is to be scheduled, numbered from 0, with its run times.
 
     Attributes:
         times: The run times, float64[jobs, nodes]; infinite where a job cannot run.
@@ -92,7 +92,7 @@ class ListScheduler:
         self._ends_s: FloatArray = np.empty(0)
         self._node_of: IntArray = np.empty(0, dtype=np.intp)
 
-    def prioritize(self, workflow: Workflow) -> tuple[FloatArray, FloatArray]:
+    def prioritize(self, workflow: TimedJobGraph) -> tuple[FloatArray, FloatArray]:
         """Return each job's rank, and what is added to its end on each node before the least is chosen."""
         raise NotImplementedError
 
@@ -176,7 +176,7 @@ class ListScheduler:
             if source in position
         ]
         times = np.array([np.max([pod.times for pod in pods[job]], axis=0) for job in job_of])
-        workflow = Workflow(times, self._arrivals_s[numbers], edges)
+        workflow = TimedJobGraph(times, self._arrivals_s[numbers], edges)
         ranks, penalties = self.prioritize(workflow)
         examples = [graph.pod(job) for job in job_of]
         priorities = np.array([0 if pod is None else pod.priority for pod in examples])
@@ -284,7 +284,7 @@ def _unfinished_inputs(graph: JobGraph, jobs: JobTable, numbers: IntArray) -> di
     return inputs
 
 
-def _by_rank(workflow: Workflow, priorities: IntArray, ranks: FloatArray) -> Iterator[int]:
+def _by_rank(workflow: TimedJobGraph, priorities: IntArray, ranks: FloatArray) -> Iterator[int]:
     """Yield the jobs, each time the most urgent of those whose predecessors have been yielded."""
     keys = list(zip((-priorities).tolist(), workflow.arrivals_s.tolist(), (-ranks).round(9).tolist(), strict=True))
     missing = list(map(len, workflow.parents))

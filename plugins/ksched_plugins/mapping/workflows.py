@@ -5,10 +5,10 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.tables.arrays import FloatArray
-from ksched_plugins.mapping.list_scheduling import ListScheduler, Workflow
+from ksched_plugins.mapping.list_scheduling import ListScheduler, TimedJobGraph
 
 
-def upward_ranks(workflow: Workflow) -> FloatArray:
+def upward_ranks(workflow: TimedJobGraph) -> FloatArray:
     """Return the longest path from each job's start to the end, in mean run times and transfers."""
     ranks = workflow.mean_s.copy()
     for job in reversed(workflow.order):
@@ -18,7 +18,7 @@ def upward_ranks(workflow: Workflow) -> FloatArray:
     return ranks
 
 
-def downward_ranks(workflow: Workflow) -> FloatArray:
+def downward_ranks(workflow: TimedJobGraph) -> FloatArray:
     """Return the longest path from the beginning to each job's start."""
     ranks = np.zeros(len(workflow.order))
     for job in workflow.order:
@@ -36,7 +36,7 @@ class HEFT(ListScheduler):
 
     name = "HEFT"
 
-    def prioritize(self, workflow: Workflow) -> tuple[FloatArray, FloatArray]:
+    def prioritize(self, workflow: TimedJobGraph) -> tuple[FloatArray, FloatArray]:
         return upward_ranks(workflow), np.zeros_like(workflow.times)
 
 
@@ -51,7 +51,7 @@ class CPOP(ListScheduler):
 
     name = "CPOP"
 
-    def prioritize(self, workflow: Workflow) -> tuple[FloatArray, FloatArray]:
+    def prioritize(self, workflow: TimedJobGraph) -> tuple[FloatArray, FloatArray]:
         upward = upward_ranks(workflow)
         ranks = upward + downward_ranks(workflow)
         entries = sorted((job for job in workflow.order if not workflow.parents[job]), key=lambda job: -ranks[job])
@@ -81,7 +81,7 @@ class PEFT(ListScheduler):
 
     name = "PEFT"
 
-    def prioritize(self, workflow: Workflow) -> tuple[FloatArray, FloatArray]:
+    def prioritize(self, workflow: TimedJobGraph) -> tuple[FloatArray, FloatArray]:
         optimistic = np.zeros_like(workflow.times)
         for job in reversed(workflow.order):
             for child, transfer_s in workflow.children[job].items():

@@ -6,7 +6,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.features.workflows.inputs import Inputs
+from ksched.features.workflows.inputs import InputTimes
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.replaying.dependencies import dependencies
 
@@ -62,7 +62,7 @@ def test_the_bound_of_a_makespan_is_the_critical_path():
 
 @pytest.mark.slow
 def test_the_audit_fails_a_run_that_works_before_its_input_is_there(monkeypatch):
-    monkeypatch.setattr(Inputs, "ready_ns", lambda self, pod, node: 0)
+    monkeypatch.setattr(InputTimes, "ready_ns", lambda self, pod, node: 0)
     with pytest.raises(InputError, match="job c began on q before its input was there"):
         replay(Pinned, workflow(FORK, FORK_EDGES), seed=7)
 

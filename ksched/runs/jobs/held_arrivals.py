@@ -10,7 +10,7 @@ from ksched.sim.kernel import Kernel
 from ksched.traces.replaying.replay import Arrival, Replay
 
 
-class Dependencies:
+class HeldArrivals:
     """Passes each held arrival to ``release`` once the workloads it waits for have ended and its think time is over."""
 
     def __init__(
