@@ -50,6 +50,8 @@ LINE_END = b"\n"
 END = "\x03"
 """A sentinel last line: a row that contains it has an unclosed quote."""
 
+_MAX_CELL_CHARACTERS = 2**31 - 1
+"""The most that Windows allows. Python's default is too small for a list of 15,000 jobs."""
 _NOT_A_TABLE = "if this is a log or a report rather than a table, convert it to CSV with a header"
 
 BIDDING_ZONE = "BZN|"
@@ -128,6 +130,7 @@ def read_text_pieces(path: Path, usual: Collection[str], max_cells: int) -> Iter
 @contextmanager
 def _decoded(path: Path) -> Iterator[Iterator[str]]:
     """Open the lines of a text file, and turn the errors of decoding and splitting them into InputError."""
+    csv.field_size_limit(_MAX_CELL_CHARACTERS)
     try:
         with opened(path) as file:
             start = file.read(4)
@@ -229,27 +232,24 @@ def _rows(
     """Yield the line on which each row begins, and its cells; none for a blank row. ``above`` lines precede them."""
     line, width = above + 1, len(keys)
     ends_with_zone = bool(keys) and keys[-1].startswith(column_key(BIDDING_ZONE))
-    try:
-        for row in reader:
-            if row == [END]:
-                return
-            if row and row[-1].endswith(END):
-                break
-            if not "".join(row).strip(" \t\xa0-`"):  # also a ruler, or the end of a Markdown code block
-                yield line, ()
-            elif len(row) == width:
-                yield line, row
-            elif len(row) == width - 1 and ends_with_zone:
-                yield line, [*row, ""]
-            elif len(row) > width and repair and len(joined := repair.cells(keys, row)) == width:
-                yield line, joined
-            elif len(row) > width and not "".join(row[width:]).strip():
-                yield line, row[:width]
-            else:
-                raise InputError(f"{len(row)} cells, the header has {width} columns", where=f"{path}:{line}", hint=hint)
-            line = above + reader.line_num + 1
-    except csv.Error:
-        pass  # the cell is larger than csv allows, because it goes on to the end of the file
+    for row in reader:
+        if row == [END]:
+            return
+        if row and row[-1].endswith(END):
+            break
+        if not "".join(row).strip(" \t\xa0-`"):  # also a ruler, or the end of a Markdown code block
+            yield line, ()
+        elif len(row) == width:
+            yield line, row
+        elif len(row) == width - 1 and ends_with_zone:
+            yield line, [*row, ""]
+        elif len(row) > width and repair and len(joined := repair.cells(keys, row)) == width:
+            yield line, joined
+        elif len(row) > width and not "".join(row[width:]).strip():
+            yield line, row[:width]
+        else:
+            raise InputError(f"{len(row)} cells, the header has {width} columns", where=f"{path}:{line}", hint=hint)
+        line = above + reader.line_num + 1
     raise InputError("a quote is opened and not closed", where=f"{path}:{line}")
 
 

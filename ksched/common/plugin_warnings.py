@@ -13,7 +13,6 @@ from contextvars import ContextVar
 from ksched.common.warning_record import Rank, WarningRecord
 
 PLUGIN_MISTAKE = "plugin-mistake"
-_LOST_DEPENDENCIES = ("unread-dependencies", "unmatched-dependencies")
 _printed: set[str] | None = None
 """None outside a command: a script or notebook is warned at every call."""
 _is_silenced: ContextVar[bool] = ContextVar("is_silenced", default=False)
@@ -68,11 +67,6 @@ def print_new(warnings: Iterable[WarningRecord], printed: set[str]) -> None:
 def any_printed() -> bool:
     """Return whether the command has printed a warning that its summary leaves out."""
     return bool(_printed)
-
-
-def for_summary(warnings: Iterable[WarningRecord]) -> list[WarningRecord]:
-    """Drop the warnings that the command has printed, except those of lost dependencies, which qualify any verdict."""
-    return [warning for warning in warnings if warning.kind in _LOST_DEPENDENCIES or not_printed([warning])]
 
 
 def not_printed(warnings: Iterable[WarningRecord]) -> list[WarningRecord]:

@@ -12,6 +12,8 @@ from typing import Literal
 PREFIX = "warning: "
 CALL_READING = "call-reading"
 """The kind of the notes on how calls and round trips were read. Even a short output has them."""
+LIKELY_SELECTOR = "likely-selector"
+"""The kind of the notes on a job column, their subject, that seems to select nodes."""
 _OPENINGS = {"": "", "cluster": "in the imported cluster, ", "pods": "in imported pods, "}
 _FIGURE = re.compile(r"(?<![\w/=-])\d+(?:[,.]\d+)*")
 """A number that is not part of a name."""

@@ -10,7 +10,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from ksched.common.nouns import count, first_of
-from ksched.common.plugin_warnings import for_summary
+from ksched.common.plugin_warnings import not_printed
 from ksched.common.stored_notes import import_records
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.analysis.comparison import Comparison
@@ -109,10 +109,10 @@ def _variants(comparison: Comparison) -> list[str]:
 
 
 def _warnings(comparison: Comparison) -> Iterator[str]:
-    warnings = validity.ranked_warnings(comparison, for_summary)
+    warnings = validity.ranked_warnings(comparison, not_printed)
     total = len(warnings)
     if is_of_dumps(comparison):
-        warnings = validity.ranked_warnings(comparison, lambda own: shortened(for_summary(own)))
+        warnings = validity.ranked_warnings(comparison, lambda own: shortened(not_printed(own)))
     if len(comparison.seeds) <= 1:  # the prose and the footnote say that there is no verdict
         total -= sum(warning.kind == "no-verdict" for warning in warnings)
         warnings = [warning for warning in warnings if warning.kind != "no-verdict"]

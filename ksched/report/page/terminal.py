@@ -9,7 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from ksched.common.plugin_warnings import for_summary
+from ksched.common.plugin_warnings import not_printed
 from ksched.errors import short_path
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
@@ -72,7 +72,7 @@ def full_summary(
     parts: list[RenderableType] = [*answer_lines(comparison)]
     parts += map(Text, explanation(comparison))
     parts += steps
-    warnings = [warning.text for warning in validity.ranked_warnings(comparison, for_summary)]
+    warnings = [warning.text for warning in validity.ranked_warnings(comparison, not_printed)]
     parts += [Text(f"! {text}", style="yellow") for text in (*warnings, *validity.import_notes(comparison))]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))

@@ -12,7 +12,7 @@ import pandas as pd
 from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
-from ksched.common.warning_record import Rank, WarningRecord, of_kind, unseen
+from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord, of_kind, unseen
 from ksched.question import FIRST_IF_AUTO, OF_SNAPSHOT, SNAPSHOT
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
@@ -218,10 +218,16 @@ def _chosen_primary(results: Results) -> tuple[str, ...]:
 
 
 def _of_imports(comparison: Comparison, select: Selection) -> Iterator[WarningRecord]:
-    """Repeat the warnings of each trace's import, except those that its runs repeat."""
-    repeated = {warning.note for run in comparison.results.finished for warning in run_warnings(run.facts)}
+    """Repeat the warnings of each trace's import, except those that its runs repeat. No decisive one is dropped."""
+    runs = comparison.results.finished
+    read = {header for run in runs for header in run.facts.get("columns_read", {}).get("job", ())}
+    repeated = {warning.note for run in runs for warning in run_warnings(run.facts)}
     for name, record in import_records(comparison.results.plan):
-        if record.rank > Rank.NOTE and record.note not in repeated and select([record]):
+        if record.kind == LIKELY_SELECTOR and record.subject not in read:
+            record = replace(record, rank=Rank.DECISIVE)
+        if record.rank is Rank.NOTE or record.note in repeated:
+            continue
+        if record.rank is Rank.DECISIVE or select([record]):
             yield WarningRecord(record.kind, f"Trace {name}: {record.message}.", record.subject, record.rank)
 
 

@@ -18,7 +18,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.rows import Array, Rows, matches
-from ksched.traces.table_reader.cells import Clock, amounts
+from ksched.traces.table_reader.cells import Clock, amounts, has_units
 from ksched.traces.table_reader.header_words import words_of
 from ksched.traces.table_reader.priorities import is_priority
 from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words, states_unit
@@ -186,7 +186,7 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     elif name == "priority":
         units = {rows.names[key]: "" for key in named if is_priority(rows, key)}
     elif name == "deadline":
-        units = {rows.names[key]: "" for key in named if is_time(rows, _as(rows, name, key), None)}
+        units = {rows.names[key]: "" for key in named if _has_deadlines(rows, key)}
     elif name == "price":
         units = {rows.names[key]: "" for key in named if matches(rows.text(key), r"^\W*\d").any()}
     elif name in ("pods", "count"):
@@ -203,6 +203,13 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
         text += f" --unit {option}={unit}"
     more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
     return text + (f" (also possible: {more})" if more else "")
+
+
+def _has_deadlines(rows: Rows, key: str) -> bool:
+    """Tell whether a column has times, or durations such as ``2m``."""
+    if is_time(rows, _as(rows, "deadline", key), None):
+        return True
+    return has_units(rows, key) and _suitable_unit(rows, "run", key) is not None
 
 
 def _describes_place(rows: Rows, key: str) -> bool:
@@ -323,7 +330,7 @@ def doubts(jobs: JobRows, units: Mapping[str, str], *, has_samples: bool) -> Ite
         is_named, median = re.search(r"sec|[_ (]s\)?$", run.column.casefold()), float(np.median(seconds))
         if not is_named and not 1 <= median <= 30 * 86_400:
             hint = run.unit_hint(*(("h", "min") if median < 1 else ("ms", "us")))
-            hint += "" if jobs.clock.dates else ", and likewise --unit submit="
+            hint += "" if jobs.clock.dates else ", and likewise --unit submit=UNIT"
             text = f"the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"
             yield WarningRecord("unit", text, run.column)
 

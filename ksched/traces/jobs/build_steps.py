@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -11,6 +12,7 @@ import pandas as pd
 import pyarrow as pa
 
 from ksched.common.warning_record import Rank, WarningRecord
+from ksched.errors import InputError
 from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.jobs.assumed_units import assumed_node_units, with_shared_unit
 from ksched.traces.jobs.column_notes import node_notes
@@ -31,6 +33,7 @@ from ksched.traces.jobs.usage_files import read_usage
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
 from ksched.traces.schema import Manifest, SourceFile
 from ksched.traces.table_reader.cells import Clock, resource_columns, with_unit_of_nodes
+from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.trace import Trace
 
@@ -42,6 +45,8 @@ class Measured(NamedTuple):
     columns: dict[str, str]
     notes: list[WarningRecord]
     sources: tuple[SourceFile, ...]
+    assumed: dict[Taken, str]
+    """The columns of usage whose unit is assumed, each with its file."""
 
 
 class BuiltNodes(NamedTuple):
@@ -107,10 +112,12 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
     columns = dict(table.read_as)
     notes: list[WarningRecord] = []
     sources: list[SourceFile] = []
+    assumed = {column: jobs.rows.where for column in jobs.taken.values() if column.has_assumed_unit}
     names = {name: cells.take(jobs.rows.origins()) for name, cells in matched.pod_names.items()}
     for other in matched.usage_tables:
         taken, samples = read_usage(other, jobs, names)
         parts.append(samples)
+        assumed |= {column: other.rows.where for column in taken.values() if column.has_assumed_unit}
         columns |= {column.option: str(column) for column in taken.values()}
         notes += [note for note in node_notes(other, taken, "usage") if jobs.clock.strict or note.rank > Rank.NOTE]
         sources += filter(None, [other.rows.source])
@@ -121,7 +128,7 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
         parts.append(joined_samples(jobs, own))
         table.samples = None
     every = pd.concat(parts, ignore_index=True) if parts else None
-    return Measured(every, columns, list(dict.fromkeys(notes)), tuple(sources))
+    return Measured(every, columns, list(dict.fromkeys(notes)), tuple(sources), assumed)
 
 
 def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, options: ImportOptions) -> BuiltNodes:
@@ -130,6 +137,7 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
     if listed is None:
         nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
     else:
+        _check_assumed_usage(jobs, measured, listed.largest)
         stated = dict(listed.taken)
         nodes, notes = listed_nodes(
             listed.table, listed.taken, jobs.clock, jobs.zero, listed.speeds, options.dropped_columns
@@ -145,6 +153,20 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
     if scale > 1:
         nodes = scale_cpu(jobs, nodes, scale)
     return BuiltNodes(nodes, notes, scale)
+
+
+def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str, float]) -> None:
+    """Refuse an assumed unit in which most pods use more than they request, and than any node has."""
+    for column, where in measured.assumed.items():
+        resource = USED[column.meaning.name]
+        if not largest.get(resource):
+            continue
+        used = peak_usage(jobs, measured.samples, resource)
+        bound = np.fmax(getattr(jobs, resource)[jobs.row], largest[resource])
+        if 2 * (used > bound).sum() > (used > 0).sum():
+            text = f"column {column.column}: read in {column.unit}, most pods use more than the largest node has"
+            others = ("%core", "millicores") if resource == "cpu" else ("MiB", "KiB", "bytes")
+            raise InputError(text, where=where, hint=f"{column.unit_hint(*others)}, or confirm {column.unit} that way")
 
 
 def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -> pa.Table:

@@ -155,7 +155,7 @@ def _workflow_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str
     if not workflows:
         return []
     finest = max(workflows, key=lambda key: len(table.rows.text(key).unique()))  # a name may be that of its kind
-    return [finest, *[key for key in _EXECUTIONS if key in unread][:1]]
+    return [finest, *[key for key in _EXECUTIONS if key in table.rows and key not in table.rows.conflicting][:1]]
 
 
 def _is_unique(rows: Rows, columns: Sequence[str]) -> bool:
@@ -253,8 +253,7 @@ def _may_be_amounts(rows: Rows, column: str) -> bool:
 
 def _shows_dependencies(reading: _Reading, column: str) -> bool:
     """Tell whether most filled cells of a column name other jobs. Single numbers that form a cycle do so by chance."""
-    edges = Edges(reading.rows, column, None, reading.scope)
-    links = list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
+    links = _first_links(reading, Edges(reading.rows, column, None, reading.scope))
     if matches(reading.rows.text(column).drop_null(), _NUMBER).all() and _cycle(_predecessors(links)):
         return False
     return 2 * len({link.row for link in links if link.joins_jobs}) > len({link.row for link in links})
@@ -303,17 +302,20 @@ def _with_other_scope(table: InputTable, taken: Mapping[str, Taken], listed: Edg
     return []
 
 
+def _first_links(reading: _Reading, edges: Edges) -> list[_Link]:
+    return list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
+
+
 def _names_other_rows(reading: _Reading, edges: Edges) -> bool:
     """Tell whether most references lead to other jobs, and these form no cycle."""
-    links = list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
+    links = _first_links(reading, edges)
     joining = [link for link in links if link.joins_jobs]
     return 2 * len(joining) > len(links) and _cycle(_predecessors(joining)) is None
 
 
 def _names_some_row(reading: _Reading, edges: Edges) -> bool:
     """Tell whether a reference leads to another job by a word, which unlike a number is hardly chance."""
-    links = islice(_links(edges, reading.jobs, reading.names), _SAMPLE)
-    return any(link.joins_jobs and any(map(str.isalpha, link.name)) for link in links)
+    return any(link.joins_jobs and any(map(str.isalpha, link.name)) for link in _first_links(reading, edges))
 
 
 def _offer(
@@ -337,6 +339,8 @@ def _offer(
         text = f"names other rows; if those jobs must {relation}, "
         if meaning in taken:
             text += f"add them to the lists in {taken[meaning].column}"
+        elif _cycle(_predecessors(_first_links(reading, edges))):
+            text += f"remove the cycle among them, and give {column_option(meaning, column)}"
         else:
             text += f"give {column_option(meaning, column)}"
     if text:

@@ -1,13 +1,15 @@
-"""Read an edge list: pairs of jobs, and the data that passes between them."""
+"""Read an edge list or a square matrix: pairs of jobs, and the data that passes between them."""
 
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
+import pyarrow as pa
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import ROW_NAMES, column_key, with_row_names
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.rows import Array, Rows, matches
@@ -66,14 +68,19 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
         if bandwidth is not None:
             raise InputError("there is a bandwidth, but no edge list", hint="give --edges FILE with a column bytes")
         return None
-    rows = rows_of(table, usual_names(_COLUMNS), called="edges", decimal=decimal, has_options=False)
+    usual = usual_names(_COLUMNS, [ROW_NAMES])
+    rows = rows_of(with_row_names(table), usual, called="edges", decimal=decimal, has_options=False)
+    if headers := _square_headers(rows):
+        rows = _listed_cells(rows, headers)
     taken = assign(rows, _COLUMNS, {}, {})
     is_list_of_pairs = {"source", "target"} <= taken.keys()
     source = _first(taken, "source", "parents") or _first(taken, "task", "job")
     target = _first(taken, "target", "children") or _first(taken, "task", "job")
     if source is None or target is None:
         text = f"expected the columns source and target, found {', '.join(rows.names.values())}"
-        raise InputError(text, where=rows.where, hint="name the job that ends first source, and the other one target")
+        hint = "name the job that ends first source, and the other one target"
+        hint += "; a square matrix needs the same jobs in its header and its first column"
+        raise InputError(text, where=rows.where, hint=hint)
     scope = _first(taken, "workflow", "job")
     if is_list_of_pairs:
         for column in (source, target):
@@ -86,7 +93,7 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
         if is_list_of_pairs:
             _warn_of_empty(rows, column, np.isnan(seconds), "and read as 0")
     for header in rows.names.values():
-        is_amount = matches(rows.text(header), r"^\d").any() and not header.startswith("Unnamed")
+        is_amount = matches(rows.text(header), r"^\d").any() and not header.startswith(("Unnamed", ROW_NAMES))
         is_name = bool(parts) and bool(ID_HEADER.search(column_key(header)))
         if header and is_amount and not is_name and header not in (source, target, scope, *parts):
             rows.warn(
@@ -95,6 +102,36 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
     if not parts:
         return Edges(rows, source, target, scope)
     return Edges(rows, source, target, scope, np.rint(np.nansum([*parts.values()], 0) * US_PER_S).astype(np.int64))
+
+
+def _square_headers(rows: Rows) -> list[str]:
+    """Return the header of each row's own column, if the table is a square matrix of jobs; otherwise none."""
+    headers = [header for key, header in rows.names.items() if key]
+    if len(headers) == len(rows) + 1 > 2:
+        keys = list(map(column_key, rows.text(headers[0]).fill_null("").to_pylist()))
+        if set(keys) == set(map(column_key, headers[1:])):
+            return [rows.names[key] for key in keys]
+    # A data frame with numbered columns has the same numbers as its index.
+    if len(headers) == len(rows) and all(map(str.isdecimal, headers)):
+        return headers
+    return []
+
+
+def _listed_cells(matrix: Rows, jobs: list[str]) -> Rows:
+    """Convert a matrix to a list with an edge from row to column for each cell above 0."""
+    cells = np.column_stack([matrix.numbers(job) for job in jobs])
+    is_apart = ~np.eye(len(jobs), dtype=bool)
+    if (cells[is_apart] == 0).any() and (cells[is_apart] < 0).any():
+        hint = "write a list with the columns source, target and weight"
+        raise InputError("in a matrix with negative cells, 0 may be an edge or none", where=matrix.where, hint=hint)
+    sources, targets = np.nonzero(cells > 0)
+    names = pa.array(jobs)
+    columns = {"source": names.take(sources), "target": names.take(targets)}
+    if (cells[sources, targets] != 1).any():  # ones only mark the edges
+        columns["weight"] = pa.array(cells[sources, targets])
+    matrix.notes["read as a matrix: the job of a column waits for that of a row, and 0 is no edge"] = []
+    lines = None if matrix.lines is None else matrix.lines[sources]
+    return replace(matrix, columns=columns, names={key: key for key in columns}, lines=lines)
 
 
 def _warn_of_empty(rows: Rows, column: str, is_empty: Array, consequence: str) -> None:

@@ -1,7 +1,8 @@
-"""Warn of the columns that are read, but cannot take effect with the rest of the tables."""
+"""Warn of the columns and options that are read, but cannot take effect with the rest of the tables."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 
 import pyarrow as pa
@@ -10,9 +11,10 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.read_steps import MatchedJobs, MatchedNodes
 from ksched.traces.rows import Rows, matches
-from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.usual_columns import Taken, column_option
 from ksched.traces.trace import column, valid
 
+_GANG_HEADER = re.compile(r"(gang|(pod_?)?group)_?(id|name)?")
 _NO_NODES = "the nodes are proposed: give --nodes FILE"
 
 
@@ -27,6 +29,24 @@ def idle_columns(
             reason = "no column counts their GPUs: give --column nodes.gpu=COLUMN"
             if name in listed.taken and listed.taken[name].column != listed.speeds.key:
                 yield from _warning("nodes", listed.table.rows, listed.taken[name], reason)
+
+
+def idle_gangs(jobs: JobRows) -> Iterator[WarningRecord]:
+    """Warn if the option ``gangs`` formed none, and offer a column that groups the rows."""
+    if (jobs.gang_min > 1).any():
+        return
+    rows = jobs.rows
+    remedy = "give the rows of a gang one name in a column job, or count its pods with --column pods=COLUMN"
+    if (jobs.n_pods > 1).any():  # but services or quorums of one
+        remedy = "a gang is a job, not a service, with several pods and a gang_min above 1"
+    else:
+        for key, header in rows.names.items():
+            if key in rows.conflicting or not _GANG_HEADER.fullmatch(key):
+                continue
+            names = rows.text(key).drop_null()
+            if len(names.unique()) < len(names):
+                remedy = f"if {header} names the gangs, give {column_option('job', header)}"
+    yield WarningRecord("idle-option", f"jobs: --gangs formed no gang; {remedy}", "gangs", Rank.DECISIVE)
 
 
 def _of_jobs(jobs: JobRows, listed: MatchedNodes | None, tables: Mapping[str, pa.Table]) -> Iterator[tuple[str, str]]:

@@ -16,12 +16,13 @@ from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
 from ksched.traces.jobs.column_notes import column_notes, reading_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.gpu_memory import gpu_memory_offers
-from ksched.traces.jobs.idle_columns import idle_columns
+from ksched.traces.jobs.idle_columns import idle_columns, idle_gangs
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.selector_columns import selector_notes
 from ksched.traces.jobs.slurm import SACCT_HINT
 from ksched.traces.jobs.wide_usage import panel_warnings
 from ksched.traces.table_reader.cells import resource_columns
@@ -63,6 +64,10 @@ def import_notes(
         notes += assumed_units(jobs, matched.taken)
         notes += idle_columns(jobs, matched, listed, built.tables)
         notes += gpu_memory_offers(table, jobs.taken, listed)
+    if matched.is_generic and listed is not None:
+        notes += selector_notes(jobs.rows, jobs.taken, ignored_columns(table, jobs.taken), nodes.table)
+    if options.infers and options.gangs:
+        notes += idle_gangs(jobs)
     if matched.is_generic and not matched.has_usage_table:
         ignored = ignored_columns(table, jobs.taken)
         notes += panel_warnings(matched.rows, jobs.taken, ignored)

@@ -21,9 +21,10 @@ from ksched.traces.jobs.task_counts import Tasks
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
-from ksched.traces.table_reader.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
+from ksched.traces.table_reader.cells import UNIX_S, Clock, amounts, duration_readings, may_be_repeated, per_unit
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes, is_alias
 from ksched.traces.table_reader.vocabulary import LIMITS, STATES, UNITS, VAGUE_PENDING, YES
+from ksched.units import US_PER_HOUR
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
 NO_START = "run time counted from submission, waits included: no start"
@@ -254,8 +255,12 @@ class JobRows:
         self.changed(never, "end 0 taken for not ended")
         since = np.where(started, start, submit)
         end = self._in_order("end", end, ended, since)
-        zones = "local times lack a zone where clocks change: give timezone (--timezone)"
-        self.refuse(ended & (end < since), "end", "is before the start", zones if self.clock.dates else None)
+        is_inverted = ended & (end < since)
+        if self.clock.dates and self.clock.timezone is None and is_inverted.any():
+            zones = "local times lack a zone where clocks change: give timezone (--timezone)"
+            is_repeated = may_be_repeated(end) & (since - end < US_PER_HOUR)
+            self.refuse(is_inverted & is_repeated, "end", "is before the start", zones)
+        self.refuse(is_inverted, "end", "is before the start")
         self.zero = int(submit.min())
         self.refuse(submit - self.zero > MAX_US, "submit", "is more than 290 years after the first")
         self.submit = self.submitted = submit - self.zero
@@ -440,13 +445,17 @@ def job_names(jobs: JobRows) -> pa.Array:
     names = jobs.texts("job")
     if "job" not in jobs.taken:
         return names
+    names_gangs = jobs.clock.strict and (jobs.gangs or "gang_min" in jobs.taken)
+    if names_gangs:
+        names = _with_lone_pods(jobs, names)
     jobs.refuse(names.is_null().to_numpy(zero_copy_only=False), "job", "is not a valid name")
     job = codes(names)
     first = np.unique(job, return_index=True)[1][job]
     repeated = first != np.arange(len(job))
     if not repeated.any():
         return names
-    if jobs.taken.keys().isdisjoint(("task", "attempt")):
+    # The members of a gang may arrive one by one.
+    if jobs.taken.keys().isdisjoint(("task", "attempt")) and not (names_gangs and "job" in jobs.chosen):
         other = (jobs.submitted != jobs.submitted[first]) & np.asarray(jobs.texts("service").is_null())
         text = f"occurs twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
         hint = "give --column job= to make each row a job, or --column task=COLUMN if one numbers the rows of a job"
@@ -473,6 +482,16 @@ def job_names(jobs: JobRows) -> pa.Array:
             f"{text}, read as further pods of the job; remove them if they are not; first: {place}",
         )
     return names
+
+
+def _with_lone_pods(jobs: JobRows, gangs: pa.Array) -> pa.Array:
+    """Make each row that names no gang a job of its own."""
+    is_alone = np.asarray(gangs.is_null()) | matches(gangs, "^-1$")
+    if not is_alone.any():
+        return gangs
+    jobs.rows.note(jobs.taken["job"].column, "each row without a gang is a job of its own, named row-N")
+    numbers = pa.array(jobs.rows.origins() + 1).cast(pa.utf8())
+    return pc.if_else(is_alone, pc.binary_join_element_wise("row", numbers, "-"), gangs)
 
 
 def _repeated(jobs: JobRows, among: Array) -> Array:

@@ -24,6 +24,7 @@ from ksched.traces.table_reader.header_words import has_term, split_header
 from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words
 from ksched.traces.table_reader.vocabulary import AT_ONCE, MEANINGS, UNITS, suggests
 
+_DURATION = r"^([\d.]+ ?(ms|s|sec|m|min|h|d) ?)+$"
 _MIN_ROWS_FOR_TREND = 6
 _SMALL_SHARE = 0.1
 """A run time below this share of a job's lifetime is doubtful, since the job would have waited for all the rest."""
@@ -42,6 +43,10 @@ def add_times(
             free.remove(column_key(column.column))
     if "deadline" in taken and "deadline" not in chosen:
         _settle_deadline(rows, taken, units)
+    elif "deadline" in taken:
+        header = taken["deadline"].column
+        hint = f"if it counts from each arrival, replace the option by {column_option('relative_deadline', header)}"
+        rows.refuse(matches(rows.text(header), _DURATION), header, "is a duration, not a time", hint)
 
 
 def _arrival(taken: Mapping[str, Taken]) -> Taken | None:
@@ -224,10 +229,10 @@ def endless_warning(jobs: JobRows, ignored: Collection[str]) -> WarningRecord | 
     varied = (key for key in ignored if key not in rows.conflicting and len(rows.text(key).unique()) > 1)
     candidates = (Taken(MEANINGS["end"], rows.names[key]) for key in varied if _may_be_end(jobs, key))
     later = next((end.column for end in candidates if _follows(rows, end, arrival)), None)
-    if later is None:  # one invalid cell hides a column's times, and reading it names that cell
-        later = next((end.column for end in _named(rows, "end", ignored, {})), None)
     if later is not None:
         remedy = f"if {later} has their ends, give {column_option('end', later)}"
+    elif invalid := next((end.column for end in _named(rows, "end", ignored, {})), None):
+        remedy = f"if {invalid} has their ends, write times in all its cells, and give {column_option('end', invalid)}"
     elif read := jobs.taken.get("run") or jobs.taken.get("end"):
         remedy = f"{read.column} has no value; name another column with --column end=COLUMN or --column run=COLUMN"
     elif limit := jobs.taken.get("time_limit"):

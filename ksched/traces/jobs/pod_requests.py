@@ -115,6 +115,7 @@ class PodRequests:
             kind = column.meaning.kind
             unit = column.unit if column.unit in UNITS[kind] else _PLAIN_UNITS[kind]
             joined.put(name, amount / UNITS[kind][unit], column.column, unit)
+            self._taken[name] = replace(self._taken[name], has_assumed_unit=column.has_assumed_unit)
             if name in REQUESTS:
                 self._note_changes(column, (values > by_container[name].min()).groupby(level=0).any().to_numpy())
 

@@ -31,7 +31,16 @@ from ksched.traces.table_reader.cells import Clock, resource_columns
 from ksched.traces.table_reader.header_words import has_term, match_phrases, split_header
 from ksched.traces.table_reader.usage_headers import find_usage
 from ksched.traces.table_reader.usual_columns import Taken, column_option, is_alias
-from ksched.traces.table_reader.vocabulary import AT_ONCE, ID_HEADER, MEANINGS, SCRAPE_LABELS, UNITS, USED, suggests
+from ksched.traces.table_reader.vocabulary import (
+    AT_ONCE,
+    ID_HEADER,
+    MEANINGS,
+    SCRAPE_LABELS,
+    UNITS,
+    USED,
+    WORKFLOW_HEADERS,
+    suggests,
+)
 
 _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster")
 _NO_RUN = "(one hour)"
@@ -246,9 +255,16 @@ def add_arrivals(table: InputTable, taken: dict[str, Taken], ignored: Collection
         return
 
     _submit_at_once(table, taken)
-    if key := next((key for key in ignored if _may_be_arrivals(table.rows, key)), None):
-        column = table.rows.names[key]
-        table.rows.warn(column, "missing-column", f"if these are arrival times, give {column_option('submit', column)}")
+
+
+def offer_arrivals(table: InputTable, taken: Mapping[str, Taken]) -> None:
+    """Offer an unread column that may have the arrivals, if the jobs are submitted at once for lack of any."""
+    rows = table.rows
+    if AT_ONCE not in rows or "submit" in table.columns:
+        return
+    if key := next((key for key in ignored_columns(table, taken) if _may_be_arrivals(rows, key)), None):
+        column = rows.names[key]
+        rows.warn(column, "missing-column", f"if these are arrival times, give {column_option('submit', column)}")
 
 
 def _submit_at_once(table: InputTable, taken: dict[str, Taken]) -> None:
@@ -276,7 +292,7 @@ def _sum_gaps(table: InputTable, taken: dict[str, Taken], ignored: Collection[st
 
 def _may_be_arrivals(rows: Rows, key: str) -> bool:
     """Tell whether a column has dates, a name like a time, or rising numbers that do not just count the rows."""
-    if key in rows.conflicting or ID_HEADER.search(key):
+    if key in rows.conflicting or key in WORKFLOW_HEADERS or ID_HEADER.search(key):
         return False
     if matches(rows.text(key), r"^\d+[-/.]\d\d?[-/.]\d+( |T|$)").all():
         return True

@@ -25,6 +25,7 @@ from ksched.traces.jobs.placement import (
     renamed,
     valid_node_name,
 )
+from ksched.traces.jobs.selector_columns import with_selectors
 from ksched.traces.replaying.nodes import valid_label
 from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.rows import matches, model_lists, translated
@@ -48,7 +49,10 @@ def tables_of(jobs: JobRows, nodes: pa.Table, edges: Edges | None, *, preempt: b
         jobs.changed(~is_in(queues, owned), "queues without nodes of their own: may run on any")
     tables = {"workloads": _workloads(jobs, states, edges), "pods": _pods(jobs, nodes, states, queues, owned)}
     orders_only = "priority" in jobs.taken and not (_preempts(jobs, states) if preempt is None else preempt)
-    if templates := pod_templates(jobs.rows, jobs.taken, nodes, {"preemptionPolicy": "Never"} if orders_only else {}):
+    rows = jobs.rows
+    if "node_selector" in jobs.taken:
+        rows = with_selectors(rows, jobs.taken["node_selector"], nodes)
+    if templates := pod_templates(rows, jobs.taken, nodes, {"preemptionPolicy": "Never"} if orders_only else {}):
         tables["templates"], references = templates
         tables["pods"] = tables["pods"].append_column("spec_ref", references.take(jobs.row))
     if owned:

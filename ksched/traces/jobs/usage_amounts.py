@@ -56,7 +56,7 @@ def read_measures(
             if "cpu_used" not in taken:  # the peak would be replayed in its place
                 del taken[name]
                 continue
-            if header_unit(column) == header_unit(taken["cpu_used"]):
+            if header_unit(column) == header_unit(taken["cpu_used"]) and (values["cpu_used"] > 0).any():
                 column = replace(column, unit=taken["cpu_used"].unit)
         measure = _Measure(rows, column, taken.get(resource), {**known, **values}, is_checked)
         try:
@@ -81,7 +81,6 @@ class _Measure:
         self._column = column
         self._is_checked = is_checked
         self._resource = column.meaning.kind
-        self._request_unit = request.unit if request and request.unit in UNITS[self._resource] else None
         self._has_signs = column.meaning.name in USED and self._remove_percent_signs()
         self._is_percent = self._has_signs or column.unit == SOME_PERCENT
         unknown = np.broadcast_to(np.nan, len(rows))
@@ -90,10 +89,15 @@ class _Measure:
             "limit": known.get(f"{self._resource}_limit", unknown),
             "core": np.broadcast_to(1000.0, len(rows)),
         }
+        self._request_unit = request.unit if request and request.unit in UNITS[self._resource] else None
+        if is_checked and not (self._bases["request"] > 0).any():  # a column without values is no evidence
+            self._request_unit = None
 
     def read(self) -> tuple[Array, Taken]:
         """Return the amounts, and the column with its unit."""
         column = self._column
+        if column.unit is None and not self._is_percent and not has_units(self._rows, column.column):
+            column = replace(column, has_assumed_unit=self._is_checked and column.meaning.name in USED)
         unit = self._unit()
         if unit in SHARES:
             values = self._shares(unit)
@@ -155,7 +159,9 @@ class _Measure:
             return self._doubted(fallback, "are shares, but the table has no requests")
         if (numbers > 120).sum() > (numbers > 0).sum() / 4:
             return self._doubted(fallback, "are often too large for percentages of the request")
-        others = ["%limit"]
+        others = []
+        if (self._bases["limit"] > 0).any():
+            others.append("%limit")
         if self._resource == "cpu":
             others.append("%core")
         self._warn(
@@ -203,9 +209,9 @@ class _Measure:
         """Refuse an ambiguous column. One of a job table that the user named keeps ``unit``, with a warning."""
         column = self._column
         units = ["cores", "millicores"] if self._resource == "cpu" else ["bytes", "KiB", "MiB", "GiB"]
-        if column.meaning.name in USED:
-            if self._resource == "cpu":
-                units.append("%core")
+        if column.meaning.name in USED and self._resource == "cpu":
+            units.append("%core")
+        if column.meaning.name in USED and (self._bases["request"] > 0).any():
             units += ["%request", "request (for fractions of it)"]
         largest = np.nanmax(self._rows.numbers(column.column), initial=0)
         text = f"the unit is ambiguous, since values up to {largest:,.6g} {problem}"

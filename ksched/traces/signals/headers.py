@@ -136,6 +136,12 @@ def unknown_in_brackets(header: str) -> str:
     return " ".join(word for word in words if not any(known.fullmatch(word) for known in (_START, _END, _ABOUT_TIME)))
 
 
+def unknown_words(header: str) -> set[str]:
+    """Return the words of a time's header that are not about times."""
+    words = set(re.findall(r"[^\W_]+", header)) - _BRACKETED_TIME_UNITS.keys() - {"valid", "delivery", "settlement"}
+    return {word for word in words if not any(known.fullmatch(word) for known in (_TIME, _START, _END, _ABOUT_TIME))}
+
+
 def _bracketed_words(header: str) -> list[str]:
     return re.findall(r"[^\W_]+", " ".join(re.findall(r"[(\[](.*?)[)\]]", units.split_camel_case(header))))
 

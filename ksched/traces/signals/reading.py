@@ -18,7 +18,7 @@ import numpy as np
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import count, first_of
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal
-from ksched.common.warning_record import WarningRecord, inference
+from ksched.common.warning_record import Rank, WarningRecord, inference
 from ksched.errors import InputError
 from ksched.traces.rows import Array
 from ksched.traces.schema import SourceFile
@@ -35,7 +35,7 @@ from ksched.traces.signals.places import (
 )
 from ksched.traces.signals.samples import Coded, Samples, read_samples
 from ksched.traces.signals.units import currencies_of
-from ksched.traces.table_reader.cells import Clock
+from ksched.traces.table_reader.cells import Clock, may_be_repeated
 from ksched.traces.table_reader.table_files import Table
 from ksched.units import US_PER_HOUR
 
@@ -460,9 +460,8 @@ def _series(parts: Sequence[_Part]) -> Series | None:
     is_repeated = np.diff(times_us[order]) == 0
     differs = is_repeated & (np.diff(values[order]) != 0)
     if differs.any():
-        at = int(differs.argmax())
-        raise _conflict(parts, int(order[at]), int(order[at + 1]))
-    order = order[np.append(True, ~is_repeated)]
+        _report_conflicts(parts, order, times_us[order], differs)
+    order = order[np.append(~is_repeated, True)]
     if parts[0].quantity.name == CARBON and (values[order] < 0).any():
         part, row = _origin(parts, int(order[(values[order] < 0).argmax()]))
         raise part.samples.rows.fault(row, part.header, "a carbon intensity is negative", "leave an unknown one empty")
@@ -485,17 +484,26 @@ def _origin(parts: Sequence[_Part], position: int) -> tuple[_Part, int]:
     return part, int(part.rows[position])
 
 
-def _conflict(parts: Sequence[_Part], first: int, second: int) -> InputError:
-    earlier, earlier_row = _origin(parts, first)
-    part, row = _origin(parts, second)
+def _report_conflicts(parts: Sequence[_Part], order: Array, times_us: Array, differs: Array) -> None:
+    """Warn of a file's revised values. Refuse times with several values that may have another cause."""
+    at = int(differs.argmax())
+    earlier, earlier_row = _origin(parts, int(order[at]))
+    part, row = _origin(parts, int(order[at + 1]))
     time = part.samples.time.cells[int(part.samples.time.codes[row])]
     problem = f"the time {time} has another value at {earlier.samples.rows.place(earlier_row)}"
-    hint = "name each row's place in a column such as zone; if daylight saving ends then, give --timezone"
+    repeated = np.unique(times_us[1:][differs])
+    hint = "name each row's place in a column such as zone, or keep one row for each time"
+    if part.samples.times.lacks_zone and may_be_repeated(repeated).all():
+        hint = "if daylight saving ends then, give --timezone; otherwise keep one row for each time"
+    elif earlier is part and 2 * len(repeated) < len(np.unique(times_us)):
+        text = f"{count(len(repeated), 'time', ',')} with several values, of which the last is used; first: {problem}"
+        part.samples.rows.warn(part.header, "revised-signal", text, Rank.DECISIVE)
+        return
     if numbered := [header for header in part.samples.values if headers.numbers_intervals(header)]:
         hint = f"{numbered[0]} is not read as a time; write the start of each interval as a date with its time"
     elif part.samples.ignored:
         hint += f"; if {first_of(part.samples.ignored, _MAX_NAMED)} tells the rows apart, keep one of its values"
-    return part.samples.rows.fault(row, part.header, problem, hint)
+    raise part.samples.rows.fault(row, part.header, problem, hint)
 
 
 def _warn_of_gaps(parts: Sequence[_Part], order: Array, steps_us: Array, usual_us: int) -> None:

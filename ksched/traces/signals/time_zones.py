@@ -9,6 +9,8 @@ from functools import cache
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
+from ksched.traces.signals.headers import unknown_words
+
 
 class _Region(NamedTuple):
     """A zone, the abbreviations of its standard and summer time, and the names of its clock whichever of them holds."""
@@ -20,15 +22,15 @@ class _Region(NamedTuple):
 
 
 _REGIONS = (
-    _Region("CET", "cet", "cest", ("cet", "central european time")),
+    _Region("CET", "cet", "cest", ("cet",)),
     _Region("CET", "mez", "mesz", ("mez",)),
-    _Region("EET", "eet", "eest", ("eet", "eastern european time")),
-    _Region("WET", "wet", "west", ("wet", "western european time")),
+    _Region("EET", "eet", "eest", ("eet",)),
+    _Region("WET", "wet", "west", ("wet",)),
     _Region("Europe/London", "gmt", "bst", ("uk time",)),
-    _Region("America/New_York", "est", "edt", ("et", "ept", "eastern")),
-    _Region("America/Chicago", "cst", "cdt", ("ct", "cpt", "central")),
-    _Region("America/Denver", "mst", "mdt", ("mt", "mpt", "mountain")),
-    _Region("America/Los_Angeles", "pst", "pdt", ("pt", "ppt", "pacific")),
+    _Region("America/New_York", "est", "edt", ("et", "ept")),
+    _Region("America/Chicago", "cst", "cdt", ("ct", "cpt")),
+    _Region("America/Denver", "mst", "mdt", ("mt", "mpt")),
+    _Region("America/Los_Angeles", "pst", "pdt", ("pt", "ppt")),
     _Region("Australia/Sydney", "aest", "aedt", ("aet",)),
     _Region("Pacific/Auckland", "nzst", "nzdt", ("nzt",)),
     _Region("Asia/Tokyo", "jst", "jst"),
@@ -36,7 +38,17 @@ _REGIONS = (
 )
 _AMBIGUOUS = ("cst", "ist")
 """China, Cuba and Chicago; India, Ireland and Israel. Only ``--timezone`` can tell."""
-_SPELLED_OUT = r"\b(eastern|central|mountain|pacific) (standard|daylight|prevailing)( time)?"
+_SPELLED_OUT = {
+    r"\b([cew])(?:entral|astern|estern) european (?:standard )?time": r"\1et",
+    r"\b([cew])(?:entral|astern|estern) european summer time": r"\1est",
+    r"\baustralian eastern ([sd])(?:tandard|aylight) time": r"ae\1t",
+    "british summer time": "bst",
+    "greenwich mean time|coordinated universal time": "utc",
+}
+_AMERICAN = re.compile(r"\b(eastern|central|mountain|pacific)\b(?: (standard|daylight|prevailing)( savings?)?)?")
+"""Other continents use these words too, so they count only in a text that has no unknown word."""
+_OF_AMERICA = {"us", "usa", "canada", "north", "america", "american"}
+_SEASON = re.compile(r"\b(?!local )[a-z]+ (standard|summer|winter|daylight|mean) time")
 _AREAS = "africa|america|antarctica|asia|atlantic|australia|europe|indian|pacific|etc|us|canada"
 _IANA = re.compile(rf"(?<![a-z])({_AREAS})(/[\w+-]+)+")
 _OFFSET = re.compile(r"(?:(?:utc|gmt) ?|(?<=[(\[]))([-+]) ?(\d\d?)(?::?([0-5]\d))?(?![\d.,:])(?: ?h\b)?")
@@ -64,7 +76,7 @@ def stated_zone(text: str, given: str | None = None) -> StatedZone:
     """Find the time zone in a header. The ``given`` zone decides what an abbreviation means, if it has that one.
 
     Raises:
-        ValueError: The text states an unknown zone, or several.
+        ValueError: The text states several zones or an unknown one. A name in words may be unknown if a zone is given.
     """
     text = unicodedata.normalize("NFKC", text).replace("\N{MINUS SIGN}", "-").replace("\N{EN DASH}", "-")
     text = re.sub(r"(?<=[a-z\d])(?=UTC|GMT|CET)", " ", text)
@@ -76,7 +88,9 @@ def stated_zone(text: str, given: str | None = None) -> StatedZone:
 
     offsets = {_offset_zone(_minutes(*offset)) for offset in _OFFSET.findall(lower)}
     rest = _OFFSET.sub(" ", lower).replace("_", " ")
-    rest = re.sub(_SPELLED_OUT, lambda match: f"{match[1][0]}{match[2][0]}t", rest)
+    for name, abbreviation in _SPELLED_OUT.items():
+        rest = re.sub(name, abbreviation, rest)
+    rest, american = _AMERICAN.subn(lambda name: f"{name[1][0]}{(name[2] or 'prevailing')[0]}t", rest)
     if re.search(r"\b(utc|gmt) ?[-+] ?\d", rest):
         raise ValueError("its offset from UTC is not hours and minutes")
     for region in _REGIONS:
@@ -90,9 +104,14 @@ def stated_zone(text: str, given: str | None = None) -> StatedZone:
     if offsets:
         return StatedZone(offsets.pop())
 
-    zones = _named_zones(text, rest, given)
+    zones = _named_zones(text, rest, "America/Chicago" if american else given)  # spelled out, CST is not ambiguous
     if len({zone.name for zone in zones}) > 1:
         raise ValueError("it states several time zones")
+    has_other_words = any(unknown_words(zone.rest) - _OF_AMERICA for zone in zones)
+    if _SEASON.search(rest) or (american and has_other_words):
+        if given is None:
+            raise ValueError("the name of its time zone is unknown, and no --timezone replaces it")
+        return StatedZone(None, lower)
     return zones[0] if zones else _zone_of_city(rest)
 
 

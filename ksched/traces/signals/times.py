@@ -76,12 +76,14 @@ class Times:
         first_us: Unix or relative time.
         repeated_us: The time of a second occurrence, which differs when daylight saving ends.
         are_ends: Whether each is the end of its row's interval.
+        lacks_zone: Whether they are local times of an unknown zone.
     """
 
     first_us: Array
     repeated_us: Array
     is_dated: bool
     are_ends: bool = False
+    lacks_zone: bool = False
 
 
 def find_time_columns(rows: Rows) -> TimeColumns:
@@ -181,7 +183,9 @@ def parse_times(distinct: Rows, columns: TimeColumns, clock: Clock) -> Times:
         times = _in_labelled_zone(rows, header, clock, times, label, labels == label)
     if columns.is_end:
         rows.note(header, "read as the end of each interval")
-    return Times(times.first_us + later_us, times.repeated_us + later_us, times.is_dated, columns.is_end)
+    has_zone = zone.name or clock.timezone or any(labels) or _has_own_zone(rows, header)
+    lacks_zone = has_dates(rows, header) and not has_zone
+    return Times(times.first_us + later_us, times.repeated_us + later_us, times.is_dated, columns.is_end, lacks_zone)
 
 
 def _split_labels(cells: pa.Array) -> tuple[pa.Array, Array]:

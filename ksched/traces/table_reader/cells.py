@@ -26,7 +26,7 @@ from ksched.traces.table_reader.disk_units import disk_unit
 from ksched.traces.table_reader.sacct_syntax import is_tres, tres_gpus
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import AT_ONCE, UNITS
-from ksched.units import SECOND
+from ksched.units import SECOND, US_PER_HOUR
 
 _WITH_UNIT = re.compile(r"([-+]?[\d.]+(?:e[-+]?\d+)?)\s*([a-zµ%]*)")
 _CLOCK = re.compile(r"(?:(\d+)(?:-| days? ?,? ?|d ))?(\d+):(\d\d(?:\.\d+)?)(?::(\d\d(?:\.\d+)?))?")
@@ -68,6 +68,9 @@ _GO_ZONE = r" ([+-]\d{4}) ([A-Z]{3,5}|[+-]\d+)( m=[-+][\d.]+)?$"
 """Go prints a zone's name after its offset, and sometimes a monotonic clock."""
 _COMPACT = {14: "%Y%m%d%H%M%S", 12: "%Y%m%d%H%M", 8: "%Y%m%d"}
 _EXCEL_1970, _EXCEL_2000, _EXCEL_2050 = 25569, 36526, 54789
+_FIRST_SUNDAY = 3
+"""In days since 1 January 1970."""
+_CLOCKS_CHANGE_BEFORE = 4
 _FORMAT_HINT = "give the format with time_format (--time-format), such as '%d/%m/%Y %H:%M'"
 
 
@@ -363,6 +366,12 @@ class Clock:
             stamps = stamps.dt.tz_convert("UTC").dt.tz_localize(None)
         present = stamps.notna().to_numpy()
         return np.where(present, stamps.to_numpy("datetime64[us]").astype(np.int64), 0), present
+
+
+def may_be_repeated(local_us: Array) -> Array:
+    """Mark the local times that may come twice, since clocks go back early on a Sunday."""
+    days, hours = np.divmod(local_us // US_PER_HOUR, 24)
+    return np.asarray((days % 7 == _FIRST_SUNDAY) & (hours < _CLOCKS_CHANGE_BEFORE))
 
 
 def _named_month(sample: str) -> str | None:

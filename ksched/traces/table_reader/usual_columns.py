@@ -59,6 +59,8 @@ class Taken:
     is_guess: bool = False
     """Whether only the words of its header suggested it, so that the import can do without it."""
     is_in_usage_table: bool = False
+    has_assumed_unit: bool = False
+    """Whether it is usage whose unit neither its header, its cells nor an option states."""
 
     @property
     def per(self) -> str | None:

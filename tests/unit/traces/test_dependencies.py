@@ -358,3 +358,35 @@ def test_a_latency_adds_to_the_time_of_the_bytes():
 def test_parts_of_an_edge_list_in_a_job_table_get_a_warning():
     assert warnings_of(imported(job=list("abcc"), after=[None, None, "a", "b"]), "repeated-rows")
     assert warnings_of(imported(job=list("ab"), after=[None, "a"], transfer_s=[None, 3]), "missing-column")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "task,source,b,c\nsource,0,4,2\nb,0,0,3\nc,0,0,0\n",
+        ",c,b,source\nsource,2,4,\nb,3,,\nc,,,\n",
+        "from/to,source,b,c\nc,-1,-1,0\nsource,0,4,2\nb,-1,0,3\n",
+    ],
+)
+def test_a_square_matrix_has_edges_from_row_to_column(text, tmp_path):
+    (tmp_path / "graph.csv").write_text(text)
+    trace = from_jobs({"job": ["source", "b", "c"], "run": 10, "cpu": 1}, edges=tmp_path / "graph.csv")
+    assert dependencies(trace).transfers_us == {(1, 0): 4e6, (2, 0): 2e6, (2, 1): 3e6}
+
+
+def test_a_matrix_of_ones_or_zeros_carries_no_data():
+    trace = imported(job=[0, 1, 2], edges={0: [0, 0, 0], 1: [1, 0, 0], 2: [1, 1, 0]})
+    assert (graph(trace), transfers_s(trace)) == ({"0": [], "1": ["0"], "2": ["0", "1"]}, [])
+    assert graph(imported(job=["a", "b"], edges={"job": ["a", "b"], "a": 0, "b": 0})) == {"a": [], "b": []}
+
+
+def test_a_matrix_with_two_ways_to_write_no_edge_is_refused():
+    with pytest.raises(InputError, match="0 may be an edge or none"):
+        imported(job=["a", "b"], edges={"job": ["a", "b"], "a": [-1, -1], "b": [0, -1]})
+
+
+def test_a_list_may_be_longer_than_pythons_limit_for_a_cell(tmp_path):
+    names = [f"{number:060}-map" for number in range(2200)]
+    jobs = pd.DataFrame({"job": [*names, "last"], "run": 1, "cpu": 1, "after": [""] * len(names) + [names]})
+    jobs.to_csv(tmp_path / "jobs.csv", index=False)
+    assert len(graph(from_jobs(tmp_path / "jobs.csv"))["last"]) == len(names)

@@ -218,11 +218,45 @@ def test_a_header_names_its_time_zone(read, header, utc):
         ("EST/EDT", "16:00", []),
         ("EST", "17:00", ["time-zone"]),
         ("ship", "12:00", ["time-zone"]),
+        ("Central European Summer Time", "10:00", []),
+        ("Eastern European Time", "09:00", []),
+        ("Australian Eastern Standard Time", "02:00", []),
+        ("British Summer Time", "11:00", []),
+        ("Greenwich Mean Time", "12:00", []),
+        ("US Central", "17:00", []),
+        ("Central Daylight Saving Time", "17:00", []),
+        ("Central Standard Time", "18:00", ["time-zone"]),
     ],
 )
 def test_abbreviations_in_summer(read, zone, utc, kinds):
     result = read(f"time ({zone}),carbon\n2026-07-10 12:00,80\n2026-07-10 13:00,90\n")
     assert (bounds(result)[0], warnings(result)) == (f"10 {utc}", kinds)
+
+
+@pytest.mark.parametrize(
+    "zone", ["Central Africa Time", "Australian Central Standard Time", "Eastern Europe", "GMT Standard Time"]
+)
+def test_a_name_that_is_known_only_in_part_needs_the_option(read, zone):
+    text = f"time ({zone}),carbon\n@12:00,80\n@13:00,90\n"
+    with pytest.raises(InputError, match="name of its time zone is unknown"):
+        read(text)
+    result = read(text, timezone="Asia/Shanghai")
+    assert (bounds(result)[0], warnings(result)) == ("10 04:00", ["time-zone"])
+
+
+def test_the_last_of_a_revised_value_is_used(read):
+    result = read("time,carbon\n@12:00,80\n@12:00,85\n@13:00,90\n@14:00,70\n")
+    assert (values(result), warnings(result)) == ({"": 85}, ["revised-signal"])
+
+
+def test_only_the_night_in_which_clocks_go_back_asks_for_a_time_zone(read):
+    autumn = "time,carbon\n" + "".join(f"2026-10-25 0{hour}:00,{80 + n}\n" for n, hour in enumerate((1, 2, 2, 3, 4)))
+    with pytest.raises(InputError, match="give --timezone"):
+        read(autumn)
+    assert not warnings(read(autumn, timezone="Europe/Berlin"))
+    with pytest.raises(InputError, match="name each row's place") as caught:
+        read("time,carbon\n@12:00,80\n@12:00,300\n@13:00,90\n@13:00,310\n")
+    assert "--timezone" not in str(caught.value)
 
 
 @pytest.mark.parametrize("zone", ["IST", "CST", "XYZT", "Europe/Atlantis", "UTC+25", "UTC+5.5", "EST or PST"])

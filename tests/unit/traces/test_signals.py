@@ -112,8 +112,10 @@ def test_a_file_in_pieces_keeps_its_values_and_lines(imported, monkeypatch):
     monkeypatch.setattr(table_files, "_PIECE_CELLS", 1)
     text = "hour,site,carbon\n" + "".join(f"{hour},{site},{hour}\n" for site in ("DE", "FR") for hour in range(2100))
     assert hourly(imported(text))[1] == {site: {hour: hour for hour in range(2100)} for site in ("DE", "FR")}
-    with pytest.raises(InputError, match=r"signals\.csv:4202: .* 7 has another value at .*:2109"):
-        imported(text + "7,FR,8\n")
+    with pytest.raises(InputError, match=r"signals\.csv:4202: .* is negative"):
+        imported(text + "2100,FR,-8\n")
+    revised = imported(text + "7,FR,8\n")
+    assert any(re.search(r" 7 has another value at .*:2109", note) for note in revised.manifest.notes)
 
 
 @pytest.mark.parametrize(
