@@ -1,8 +1,8 @@
-"""Durations in nanoseconds, the unit of virtual time."""
+"""Durations in nanoseconds, the unit of virtual time, and the units in which people read resources."""
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 NANOSECOND: Final = 1
 MICROSECOND: Final = 1_000
@@ -13,3 +13,19 @@ HOUR: Final = 60 * MINUTE
 
 US_PER_HOUR: Final = HOUR // MICROSECOND
 """Traces and result tables store microseconds."""
+
+
+class ResourceUnit(NamedTuple):
+    """A unit. Its ``size`` is in the steps in which amounts are stored: millicores, bytes or thousandths of a GPU."""
+
+    size: int
+    name: str
+
+
+RESOURCE_UNITS: Final = {
+    "cpu": ResourceUnit(1000, "cores"),
+    "memory": ResourceUnit(2**30, "GiB"),
+    "disk": ResourceUnit(2**30, "GiB"),
+    "gpu": ResourceUnit(1000, "GPUs"),
+    "pods": ResourceUnit(1, "pods"),
+}

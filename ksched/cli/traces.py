@@ -16,6 +16,7 @@ from ksched.cli.trace_import import Output, contents, convert, import_trace, pri
 from ksched.common.files import replacing
 from ksched.common.terminal import Console
 from ksched.errors import InputError
+from ksched.units import RESOURCE_UNITS
 
 if TYPE_CHECKING:
     from ksched.traces.download.data_sets import DataSet
@@ -294,7 +295,7 @@ def info(trace: TraceName, data: RawData = None) -> None:
     }
     capacity, demand = capacities(loaded), requests(loaded)
     for resource in RESOURCES:
-        scale, unit = {"cpu": (1000, "cores"), "memory": (1 << 30, "GiB"), "gpu": (1000, "GPUs")}[resource]
+        scale, unit = RESOURCE_UNITS[resource]
         have, asked = capacity[resource] / scale, float(demand[resource].sum()) / scale
         rows[resource] = f"capacity {have:,.0f} {unit}, total requests {asked:,.0f}"
     if disk := column(loaded.pods, "disk_b").sum(dtype=float):

@@ -34,12 +34,12 @@ from ksched.report.metrics.interruptions import is_interrupted
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import Guardrail, metric
 from ksched.report.page.tables import Cell, Matrix, Section, file_name
+from ksched.units import RESOURCE_UNITS
 
 _IDENTITY = ["namespace", "kind", "name", "container"]
 _MAX_ROWS = 30
 _MAX_NAMED = 5
 _MIB = 1 << 20
-_SCALES = {CPU: 1000, MEMORY: 1 << 30}
 _US_PER_DAY = 86_400e6
 _UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
 """The objections that show new requests to be unsafe. The table, which people copy from, then keeps today's."""
@@ -82,7 +82,7 @@ def _requested(run: RunTables, resource: str) -> float:
     pods = run.replay.pods[run.replay.held_node]
     stays = (pods[name].to_numpy(np.int64, na_value=run.run.t_end_us) for name in ("t_scheduled_us", "t_end_us"))
     total = measured_us(run, *stays) @ pods[UNITS[resource]].to_numpy(np.float64)
-    return float(total / _US_PER_DAY / measured_days(run) / _SCALES[resource])
+    return float(total / _US_PER_DAY / measured_days(run) / RESOURCE_UNITS[resource].size)
 
 
 @metric("requested_cores", title="Requested cores", unit="", better="none", needs=(TIMED,))

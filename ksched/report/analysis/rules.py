@@ -18,7 +18,7 @@ from ksched.common.accounting.names import ADMISSION, CONSTRAINTS, GANGS, GPU_DE
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
-from ksched.units import SECOND
+from ksched.units import RESOURCE_UNITS, SECOND
 
 Floats = npt.NDArray[np.float64]
 
@@ -48,7 +48,6 @@ _MISPLACED = {
     GPU_DEVICES: "without a fitting GPU device",
     TOPOLOGY: "outside a required topology domain",
 }
-_UNITS = {"cpu_milli": (1000, "CPUs"), "memory_b": (2**30, "GiB"), "gpu_milli": (1000, "GPUs"), "pods": (1, "pods")}
 
 
 class Violation(NamedTuple):
@@ -368,7 +367,7 @@ def _exceeded_quota(run: RunTables, quotas: Quotas) -> Iterator[Violation]:
         peak = int(np.cumsum(changes[order]).max(initial=0))
         limit = int(rows["limit"].iloc[0])
         if peak > limit:
-            size, unit = _UNITS[str(resource)]
+            size, unit = RESOURCE_UNITS[str(resource).partition("_")[0]]  # a column such as cpu_milli
             text = f"{owner} held {peak / size:g} {unit}, {(peak - limit) / size:g} above its quota of {limit / size:g}"
             excesses.append((limit / peak, text))
     if excesses:

@@ -11,8 +11,9 @@ from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.nodes_in_use import Steps, busy_intervals, sum_steps
 from ksched.report.data.occupancy import knows_daemons
 from ksched.report.data.results import RunTables, once_a_run
+from ksched.units import RESOURCE_UNITS
 
-WEIGHTS = {"nodes": 1, "cpu": 1000, "memory": 2**30, "gpu": 1, "price": 10**9}
+WEIGHTS = {"nodes": 1, "gpu": 1, "price": 10**9} | {name: RESOURCE_UNITS[name].size for name in ("cpu", "memory")}
 """What a node can count for, and the integer steps in one unit of that: sums must not accumulate rounding errors."""
 _COLUMNS = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_count"}
 _PROPERTIES = ["pool", *_COLUMNS.values(), "price"]

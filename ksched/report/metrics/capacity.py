@@ -24,8 +24,9 @@ from ksched.report.data.weighed_nodes import (
 from ksched.report.metrics import bounds
 from ksched.report.metrics.needs import NODE_GROUPS, Need
 from ksched.report.metrics.registry import Function, Metric
+from ksched.units import RESOURCE_UNITS
 
-_UNITS = {"cpu": "cores", "memory": "GiB", "gpu": "GPUs"}
+_UNITS = {name: RESOURCE_UNITS[name].name for name in ("cpu", "memory", "gpu")}
 _PRICES = Need(
     "a price for every node",
     "give --price, the key `prices`, or a column `price` in the node table",

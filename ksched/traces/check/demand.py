@@ -19,12 +19,12 @@ from ksched.traces.named.named_workloads import named_workload_of
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes, node_changes
 from ksched.traces.replaying.specs import priority_classes
 from ksched.traces.trace import Trace, column
+from ksched.units import RESOURCE_UNITS
 
 ENOUGH = 0.9
 """The peak load that the advice to raise the load aims at."""
 UNEVEN = 1.2
 """The factor by which the load on some nodes must exceed the cluster's to be reported."""
-UNITS = {"cpu": (1000, "cores"), "memory": (1 << 30, "GiB"), "gpu": (1000, "GPUs"), "pods": (1, "pods")}
 Scheduler = Callable[[Sequence[PodSpec], Sequence[Node]], Sequence[bool]]
 """Decides whether each pod fits any of the empty nodes."""
 
@@ -46,7 +46,7 @@ def offered(trace: Trace) -> Iterator[Finding]:
     if not peaks:
         return
     scarce = max(peaks, key=lambda r: peaks[r])
-    numbers = {f"peak_{r}": float(curves[r].peak) / UNITS[r][0] for r in (*RESOURCES, "pods")}
+    numbers = {f"peak_{r}": float(curves[r].peak) / RESOURCE_UNITS[r].size for r in (*RESOURCES, "pods")}
     numbers |= {f"peak_{r}_fraction": x for r, x in peaks.items()}
     levels = ", ".join(f"{_amount(r, curves[r].peak)} ({peaks[r]:.1%})" for r in RESOURCES if r in peaks)
     text = f"replayed by timestamp at most {_amount('pods', curves['pods'].peak)} run at once, requesting {levels}"
@@ -115,7 +115,7 @@ def _fractions(trace: Trace, amounts: Mapping[str, float]) -> dict[str, float]:
 
 
 def _amount(resource: str, value: float) -> str:
-    scale, unit = UNITS[resource]
+    scale, unit = RESOURCE_UNITS[resource]
     return f"{value / scale:,.0f} {unit}"
 
 

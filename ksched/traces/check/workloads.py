@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
-
-import numpy as np
-import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.traces.check.finding import Finding
+from ksched.traces.cycles import find_cycle
+from ksched.traces.replaying.dependencies import dependencies as resolve_dependencies
 from ksched.traces.replaying.remarks import left_out
 from ksched.traces.trace import Trace, column, logical_pods, workload_rows
-
-if TYPE_CHECKING:
-    from scipy.sparse import csr_array
 
 MOST_NAMED = 8
 
@@ -47,47 +42,28 @@ def counts(trace: Trace) -> Iterator[Finding]:
 
 def dependencies(trace: Trace) -> Iterator[Finding]:
     """Find missing and cyclic dependencies."""
-    deps = trace.workloads.column("deps").combine_chunks()
-    if deps.null_count == len(deps):
+    graph = resolve_dependencies(trace)
+    if not graph.missing and not graph.loops:
         return
-    from scipy.sparse import csr_array  # slow to import, and every replay loads this package
-    from scipy.sparse.csgraph import connected_components
+    ids = column(trace.workloads, "workload_id").tolist()
+    names = dict(zip(ids, trace.workloads["name"].to_pylist(), strict=True))
 
-    ids = column(trace.workloads, "workload_id")
-    waiting = np.asarray(pc.list_parent_indices(deps))
-    wanted = np.asarray(pc.list_flatten(deps))
-    at = np.asarray(pc.index_in(wanted, trace.workloads["workload_id"]).fill_null(-1))
-    there = at >= 0
-    if not there.all():
-        first = int(np.argmin(there))
-        text = (
-            f"{int((~there).sum())} dependencies are on workloads that the trace lacks; the first is "
-            f"{_workload(trace, waiting[first])} on workload {wanted[first]}"
-        )
-        yield Finding("missing-dependency", "warning", text, {"dependencies": int((~there).sum())})
-    edges = csr_array((np.ones(there.sum()), (waiting[there], at[there])), shape=(len(ids), len(ids)))
-    _, part = connected_components(edges, connection="strong")
-    circular = np.flatnonzero((np.bincount(part)[part] > 1) | (edges.diagonal() > 0))
-    if len(circular):
-        text = f"{len(circular)} workloads form a dependency cycle: {_circle(trace, edges, circular[0])}"
-        yield Finding("dependency-loop", "error", text, {"workloads": len(circular)})
+    def name(workload: int) -> str:
+        return names[workload] or f"workload {workload}"
 
-
-def _circle(trace: Trace, edges: csr_array, first: int) -> str:
-    """Describe the shortest dependency cycle through a workload."""
-    from scipy.sparse.csgraph import breadth_first_order
-
-    reached, predecessors = breadth_first_order(edges, first)
-    way = [first, next(int(workload) for workload in reached if edges[workload, first])]
-    while way[-1] != first:
-        way.append(predecessors[way[-1]])
-    names = [_workload(trace, workload) for workload in reversed(way)]
-    return " waits for ".join([*names[:MOST_NAMED], *(["..."] if len(names) > MOST_NAMED else [])])
-
-
-def _workload(trace: Trace, row: int) -> str:
-    one = trace.workloads.select(["name", "workload_id"]).slice(int(row), 1).to_pylist()[0]
-    return one["name"] or f"workload {one['workload_id']}"
+    if graph.missing:
+        waiting, wanted = graph.missing[0]
+        text = f"{len(graph.missing)} dependencies are on workloads that the trace lacks"
+        text += f"; the first is {name(waiting)} on workload {wanted}"
+        yield Finding("missing-dependency", "warning", text, {"dependencies": len(graph.missing)})
+    lists = zip(ids, trace.workloads["deps"].to_pylist(), strict=True)
+    if cycle := find_cycle({workload: sources or () for workload, sources in lists}):
+        members = [name(workload) for workload in reversed(cycle)]
+        if len(members) > MOST_NAMED:
+            members[MOST_NAMED:] = ["..."]
+        count = sum(map(len, graph.loops))
+        text = f"{count} workloads form a dependency cycle: {' waits for '.join(members)}"
+        yield Finding("dependency-loop", "error", text, {"workloads": count})
 
 
 def ignored(trace: Trace) -> Iterator[Finding]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from graphlib import CycleError, TopologicalSorter
 from itertools import islice, product
 from typing import Any, NamedTuple
 
@@ -17,6 +16,7 @@ from ksched.common.nouns import first_of
 from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.traces.build import masked
+from ksched.traces.cycles import find_cycle
 from ksched.traces.jobs.edges import Edges
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.references import JobNames, qualified
@@ -115,17 +115,26 @@ class _Reading(NamedTuple):
         """List the tables of dependencies that are read."""
         return [*_own_edges(self.rows, taken, self.scope), *([listed] if listed else [])]
 
+    def only_tasks(self) -> _Reading:
+        """Return this reading by tasks, without the names of whole workflows."""
+        return self._replace(names=JobNames(self.jobs, _task_names(self.rows)))
+
+
+def _task_names(rows: Rows) -> list[pa.Array]:
+    """List the columns that name tasks: with their workflow, and without it if that is unambiguous."""
+    full_names = rows.text(_FULL_NAME)
+    tasks = rows.text(_TASK)
+    return [full_names, tasks] if len(tasks.unique()) == len(full_names.unique()) else [full_names]
+
 
 def _job_names(rows: Rows, taken: Mapping[str, Taken], jobs: Array, names: pa.Array) -> JobNames:
     """Collect the names by which references may call the jobs."""
     if _TASK not in rows:
         tasks = rows.text(taken["task"].column) if "task" in taken and "job" not in taken else None
         return JobNames(jobs, [names if tasks is None or len(tasks.unique()) < len(tasks) else tasks])
-    workflows, tasks, full_names = (rows.text(column) for column in (_WORKFLOW, _TASK, _FULL_NAME))
-    columns = [full_names]
-    if len(tasks.unique()) == len(full_names.unique()):
-        columns.append(tasks)
-    if not pc.any(pc.is_in(workflows, value_set=tasks)).as_py():  # a whole job ends with its last task
+    workflows = rows.text(_WORKFLOW)
+    columns = _task_names(rows)
+    if not pc.any(pc.is_in(workflows, value_set=rows.text(_TASK))).as_py():  # a whole job ends with its last task
         columns.append(workflows)
     return JobNames(jobs, columns)
 
@@ -254,7 +263,7 @@ def _may_be_amounts(rows: Rows, column: str) -> bool:
 def _shows_dependencies(reading: _Reading, column: str) -> bool:
     """Tell whether most filled cells of a column name other jobs. Single numbers that form a cycle do so by chance."""
     links = _first_links(reading, Edges(reading.rows, column, None, reading.scope))
-    if matches(reading.rows.text(column).drop_null(), _NUMBER).all() and _cycle(_predecessors(links)):
+    if matches(reading.rows.text(column).drop_null(), _NUMBER).all() and find_cycle(_predecessors(links)):
         return False
     return 2 * len({link.row for link in links if link.joins_jobs}) > len({link.row for link in links})
 
@@ -296,7 +305,7 @@ def _with_other_scope(table: InputTable, taken: Mapping[str, Taken], listed: Edg
             continue
         for scope, name in ((key, naming.column), (naming.column, key)):
             reading = _by_task(rows, taken, [scope], name)
-            of_tasks = reading._replace(names=JobNames(reading.jobs, [reading.rows.text(_FULL_NAME)]))
+            of_tasks = reading.only_tasks()
             if any(_names_other_rows(of_tasks, edges) for edges in reading.sources(taken, listed)):
                 return [reading]
     return []
@@ -310,7 +319,7 @@ def _names_other_rows(reading: _Reading, edges: Edges) -> bool:
     """Tell whether most references lead to other jobs, and these form no cycle."""
     links = _first_links(reading, edges)
     joining = [link for link in links if link.joins_jobs]
-    return 2 * len(joining) > len(links) and _cycle(_predecessors(joining)) is None
+    return 2 * len(joining) > len(links) and find_cycle(_predecessors(joining)) is None
 
 
 def _names_some_row(reading: _Reading, edges: Edges) -> bool:
@@ -339,7 +348,7 @@ def _offer(
         text = f"names other rows; if those jobs must {relation}, "
         if meaning in taken:
             text += f"add them to the lists in {taken[meaning].column}"
-        elif _cycle(_predecessors(_first_links(reading, edges))):
+        elif find_cycle(_predecessors(_first_links(reading, edges))):
             text += f"remove the cycle among them, and give {column_option(meaning, column)}"
         else:
             text += f"give {column_option(meaning, column)}"
@@ -352,11 +361,8 @@ def _offer(
 def _names_tasks(by_job: _Reading, by_task: _Reading, taken: Mapping[str, Taken], listed: Edges | None) -> bool:
     """Tell whether more references are valid between tasks than between jobs."""
     job_edges, task_edges = by_job.sources(taken, listed), by_task.sources(taken, listed)
-    only_tasks = [by_task.rows.text(_FULL_NAME)]
-    if len(by_task.rows.text(_TASK).unique()) == by_task.jobs.max() + 1:
-        only_tasks.append(by_task.rows.text(_TASK))
     of_jobs = len(by_job.pairs(job_edges))
-    of_tasks = len(by_task._replace(names=JobNames(by_task.jobs, only_tasks)).pairs(task_edges))
+    of_tasks = len(by_task.only_tasks().pairs(task_edges))
     if of_tasks and listed is not None and listed.scope:  # each edge names its job
         return True
     if of_tasks and of_tasks == of_jobs and by_task.jobs.max() > by_job.jobs.max():
@@ -418,7 +424,7 @@ def dependency_columns(jobs: JobRows, listed: Edges | None) -> dict[str, Any]:
     jobs.changes["dependencies left out: there is no such job"] = unmatched
 
     predecessors = _predecessors(links)
-    if jobs.clock.strict and (cycle := _cycle(predecessors)):
+    if jobs.clock.strict and (cycle := find_cycle(predecessors)):
         link = next(link for link in links if cycle[0] in link.sources and cycle[1] in link.targets)
         members = [str(jobs.names[jobs.first[job]].as_py() or rows.place(jobs.first[job])) for job in cycle[1:]]
         hint = f"remove one of its dependencies{_way_to_ignore(link, rows)}"
@@ -471,12 +477,3 @@ def _predecessors(links: Sequence[_Link]) -> dict[int, dict[int, int]]:
             inputs = predecessors.setdefault(target, {})
             inputs[source] = inputs.get(source, 0) + transfer_us
     return predecessors
-
-
-def _cycle(predecessors: Mapping[int, Mapping[int, int]]) -> list[int] | None:
-    """Find jobs of which each precedes the next, and the last is the first."""
-    try:
-        TopologicalSorter(predecessors).prepare()
-    except CycleError as error:
-        return list(error.args[1])
-    return None

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
 
-import numpy as np
 import pyarrow.compute as pc
 
 from ksched.common.nouns import first_of
 from ksched.errors import InputError
+from ksched.traces.cycles import cycle_groups
 from ksched.traces.trace import Trace, column, per_trace
 
 _NAMED = 5
@@ -55,7 +53,8 @@ def dependencies(trace: Trace) -> TraceJobGraph:
     wanted = {workload: dict.fromkeys(deps) for workload, deps in zip(row_of, lists.to_pylist(), strict=True) if deps}
     missing = tuple((workload, dep) for workload, deps in wanted.items() for dep in deps if dep not in row_of)
     pairs = [(workload, dep) for workload, deps in wanted.items() for dep in deps if dep in row_of]
-    part = _loops(np.array([(row_of[a], row_of[b]) for a, b in pairs], dtype=np.intp).reshape(-1, 2), len(ids))
+    graph = {row_of[workload]: [row_of[dep] for dep in deps if dep in row_of] for workload, deps in wanted.items()}
+    part = cycle_groups(graph, len(ids))
     # An edge within a strongly connected part lies on a loop; a part of one workload has one only to itself.
     looped = [(a, b) for a, b in pairs if part[row_of[a]] == part[row_of[b]]]
     loops: dict[int, dict[int, None]] = {}
@@ -96,19 +95,3 @@ def dependency_warnings(trace: Trace) -> Iterator[str]:
     if found.missing:
         pairs = first_of([f"{names[workload]} for {dep}" for workload, dep in found.missing], _NAMED)
         yield f"{len(dict(found.missing))} workloads depend on a missing workload ({pairs}): {ignored}"
-
-
-def _loops(edges: np.ndarray[tuple[int, int], np.dtype[np.intp]], count: int) -> list[int]:
-    """Label the strongly connected component of each of ``count`` workloads."""
-    graph: TopologicalSorter[int] = TopologicalSorter()
-    for waiting, awaited in edges.tolist():
-        graph.add(waiting, awaited)
-    with suppress(CycleError):  # most traces have no cycle, and SciPy is slow to import
-        graph.prepare()
-        return list(range(count))
-    from scipy.sparse import coo_array
-    from scipy.sparse.csgraph import connected_components
-
-    matrix = coo_array((np.ones(len(edges), dtype=np.int8), (edges[:, 0], edges[:, 1])), shape=(count, count))
-    parts: list[int] = connected_components(matrix, connection="strong")[1].tolist()
-    return parts

@@ -272,13 +272,7 @@ def _read(rows: Rows, header: str, time_format: str | None, zone: str | None) ->
     if len(units) > 1 and not matches(rows.text(header), rf"{_DATE}|{_CLOCK}").any():
         raise InputError(f"column {header} states several units", where=rows.where, hint=taken.unit_hint(*units))
     clock = Clock(time_format, zone)
-    try:
-        first_us, is_present = clock.read(rows, taken)
-    except InputError:
-        if time_format is None:
-            raise
-        clock = Clock(None, zone)  # the format may be that of the jobs only
-        first_us, is_present = clock.read(rows, taken)
+    first_us, is_present = clock.read(rows, taken)
     if not is_present.all():
         raise rows.fault(int(is_present.argmin()), header, "is empty", "give each row its time")
     repeated_us = first_us if zone in (None, "UTC") else clock.read(rows, taken, second=True)[0]

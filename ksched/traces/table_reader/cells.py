@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -68,6 +69,7 @@ _GO_ZONE = r" ([+-]\d{4}) ([A-Z]{3,5}|[+-]\d+)( m=[-+][\d.]+)?$"
 """Go prints a zone's name after its offset, and sometimes a monotonic clock."""
 _COMPACT = {14: "%Y%m%d%H%M%S", 12: "%Y%m%d%H%M", 8: "%Y%m%d"}
 _EXCEL_1970, _EXCEL_2000, _EXCEL_2050 = 25569, 36526, 54789
+_FORMAT_SAMPLE = 1000
 _FIRST_SUNDAY = 3
 """In days since 1 January 1970."""
 _CLOCKS_CHANGE_BEFORE = 4
@@ -270,7 +272,18 @@ class Clock:
         """Return (microseconds int64[n], present bool[n]).
 
         ``second`` selects the later of the two instants that share a local time when daylight saving ends.
+        One format serves all tables of an import, so a column whose cells mostly do not fit it is read without it.
         """
+        share = _fitting_share(rows, taken.column, self.time_format) if self.time_format else 1
+        if share < 0.5:
+            with suppress(InputError):  # then the format is at fault, which is reported below
+                times = self._read(rows, taken, None, second)
+                if share:
+                    rows.warn(taken.column, "time-format", f"most cells do not fit {self.time_format}, so it is unused")
+                return times
+        return self._read(rows, taken, self.time_format, second)
+
+    def _read(self, rows: Rows, taken: Taken, form: str | None, second: bool) -> tuple[Array, Array]:
         column = taken.column
         cells = rows.columns[column_key(column)]
         if pa.types.is_duration(cells.type):
@@ -280,19 +293,16 @@ class Clock:
             return self._microseconds(pd.to_datetime(cells.to_pandas()), second)
         if rows.is_text(column):
             text = pc.if_else(matches(cells, "(?i)^unknown$"), None, rows.text(column))
-            form = self.time_format
-            if form and form.startswith(("%d", "%m")) and matches(text.drop_null(), r"^\d{4}-\d\d-\d\d").all():
-                form = None  # it is meant for another table, such as that of a signal
             if form is None:
                 text = pc.replace_substring_regex(text, _GO_ZONE, r"\1")
-            if self.time_format is not None or matches(text, _DATE).any():
+            if form is not None or matches(text, _DATE).any():
                 return self._dates(rows, column, text, form, second)
             rows = rows.with_columns({column: text})
         values = rows.numbers(column)
         present = ~np.isnan(values)
         unit, nonzero = taken.unit, values[present & (values != 0)]
         if unit is None and self.strict and len(nonzero):
-            if form := self._compact_format(rows, taken, nonzero):
+            if form := self._compact_format(rows, taken, nonzero, form):
                 return self._dates(rows, column, rows.text(column), form, second)
             unit = self._serial_unit(rows, taken, values)
         largest = float(np.abs(nonzero).max(initial=0))
@@ -312,14 +322,14 @@ class Clock:
             rows.note(column, f"{'Unix' if is_unix else 'relative'} times in {unit}")
         return np.rint(np.where(present, seconds, 0) * US_PER_S).astype(np.int64), present
 
-    def _compact_format(self, rows: Rows, taken: Taken, values: Array) -> str | None:
+    def _compact_format(self, rows: Rows, taken: Taken, values: Array, given: str | None) -> str | None:
         """Return the format if all values are dates without separators, such as 20260302095900."""
         for digits, form in _COMPACT.items():
             if 1990 <= values.min() / 10 ** (digits - 4) <= values.max() / 10 ** (digits - 4) < 2100:
                 if pd.to_datetime(values.astype(np.int64).astype(str), format=form, errors="coerce").isna().any():
                     return None
-                if digits > 8 or self.time_format:
-                    return self.time_format or form
+                if digits > 8 or given:
+                    return given or form
                 if self.unit is None:
                     text = f"column {taken.column}: {values[0]:.0f} may be a date or seconds"
                     raise InputError(text, where=rows.where, hint=f"{taken.unit_hint('s')}, or --time-format {form}")
@@ -366,6 +376,18 @@ class Clock:
             stamps = stamps.dt.tz_convert("UTC").dt.tz_localize(None)
         present = stamps.notna().to_numpy()
         return np.where(present, stamps.to_numpy("datetime64[us]").astype(np.int64), 0), present
+
+
+def _fitting_share(rows: Rows, column: str, form: str) -> float:
+    """Return the share of a column's times that fit a format. It is 1 for an invalid format, whose use reports it."""
+    cells = rows.text(column)
+    cells = cells.filter(matches(cells, "[1-9]"))
+    sample = cells[:: len(cells) // _FORMAT_SAMPLE + 1].to_pandas()
+    try:
+        fits = pd.to_datetime(sample, format=form, errors="coerce", utc=True).notna()
+    except (ValueError, re.error):
+        return 1
+    return float(fits.mean()) if len(fits) else 0
 
 
 def may_be_repeated(local_us: Array) -> Array:

@@ -14,11 +14,11 @@ from ksched.framework.protocols import has_method
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import NodeView, PodView
-from ksched.units import SECOND
+from ksched.units import RESOURCE_UNITS, SECOND
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of
 
-_UNITS = {"cpu": 1000, "memory": 1 << 30, GPU_MILLI: 1000}
+_UNITS = {name: RESOURCE_UNITS[name].size for name in ("cpu", "memory")} | {GPU_MILLI: RESOURCE_UNITS["gpu"].size}
 
 
 class BillingWeights(PluginArgs):

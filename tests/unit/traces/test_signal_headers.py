@@ -403,6 +403,20 @@ def test_values_that_may_be_another_zones_get_a_warning(read, name, text, column
     assert (values(result), warnings(result)) == ({"": 80}, ["signal-zone"] * is_doubtful)
 
 
+@pytest.mark.parametrize("submit", [0, "2026-02-11 00:00"])
+def test_jobs_and_signals_alike_do_without_a_format_that_they_do_not_fit(submit, tmp_path):
+    (tmp_path / "jobs.csv").write_text(f"submit,run,cpu\n{submit},60,1\n")
+    prices = pd.DataFrame({"time": [f"{day}/02/2026 00:00" for day in range(11, 16)], "price": 0.1})
+    trace = from_jobs(tmp_path / "jobs.csv", signals=prices, time_format="%m/%d/%Y %H:%M")
+    assert trace.table("signals")["times"][0].as_py() == [day * 86_400_000_000 for day in range(5)]
+    assert "time-format" in [record.kind for record in trace.manifest.records]
+
+
+def test_a_format_that_a_column_needs_but_does_not_fit_is_reported():
+    with pytest.raises(InputError, match="is not a time in the format %d/%m/%Y"):
+        from_jobs({"submit": ["01/02/2026 10:00"], "run": 60, "cpu": 1}, time_format="%d/%m/%Y")
+
+
 def test_the_time_format_of_a_signal_leaves_the_iso_dates_of_the_jobs_alone():
     jobs = pd.DataFrame({"submit": ["2026-02-01 00:00"], "run": 60, "cpu": 1})
     prices = pd.DataFrame({"time": ["01/02/2026 00:00", "01/02/2026 01:00"], "price": [0.1, 0.3]})
