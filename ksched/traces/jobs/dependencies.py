@@ -17,7 +17,7 @@ from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.traces.build import masked
 from ksched.traces.cycles import find_cycle
-from ksched.traces.jobs.edges import Edges
+from ksched.traces.jobs.edges import EdgeColumns
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.references import JobNames, qualified
 from ksched.traces.jobs.row_kinds import ignored_columns
@@ -48,7 +48,7 @@ _SAMPLE = 2000
 class _Link(NamedTuple):
     """A reference in a table's cell. One end has no jobs if ``name`` is unknown."""
 
-    edges: Edges
+    edges: EdgeColumns
     row: int
     column: str
     name: str
@@ -64,7 +64,7 @@ class _Link(NamedTuple):
         return bool(self.sources and self.targets) and {*self.sources}.isdisjoint(self.targets)
 
 
-def _links(edges: Edges, jobs: Array, names: JobNames) -> Iterator[_Link]:
+def _links(edges: EdgeColumns, jobs: Array, names: JobNames) -> Iterator[_Link]:
     """Resolve the references of a table. ``jobs`` numbers the job of each row of the job table."""
     rows = edges.rows
     columns = [column for column in (edges.source, edges.target) if column is not None]
@@ -85,13 +85,13 @@ def _links(edges: Edges, jobs: Array, names: JobNames) -> Iterator[_Link]:
             yield _Link(edges, row, column, name, earlier, later)
 
 
-def _own_edges(rows: Rows, taken: Mapping[str, Taken], scope: str | None) -> list[Edges]:
+def _own_edges(rows: Rows, taken: Mapping[str, Taken], scope: str | None) -> list[EdgeColumns]:
     """Describe the job table's columns of dependencies as edge lists."""
     own = []
     if "after" in taken:
-        own.append(Edges(rows, taken["after"].column, None, scope))
+        own.append(EdgeColumns(rows, taken["after"].column, None, scope))
     if "successors" in taken:
-        own.append(Edges(rows, None, taken["successors"].column, scope))
+        own.append(EdgeColumns(rows, None, taken["successors"].column, scope))
     return own
 
 
@@ -106,12 +106,12 @@ class _Reading(NamedTuple):
     names: JobNames
     scope: str | None = None
 
-    def pairs(self, edges: Sequence[Edges]) -> list[tuple[int, int]]:
+    def pairs(self, edges: Sequence[EdgeColumns]) -> list[tuple[int, int]]:
         """List the references that lead from one job to another, each by its first pair of jobs."""
         links = (link for one in edges for link in _links(one, self.jobs, self.names))
         return [(link.sources[0], link.targets[0]) for link in links if link.joins_jobs]
 
-    def sources(self, taken: Mapping[str, Taken], listed: Edges | None) -> list[Edges]:
+    def sources(self, taken: Mapping[str, Taken], listed: EdgeColumns | None) -> list[EdgeColumns]:
         """List the tables of dependencies that are read."""
         return [*_own_edges(self.rows, taken, self.scope), *([listed] if listed else [])]
 
@@ -190,7 +190,7 @@ def _readings(table: InputTable, taken: Mapping[str, Taken]) -> list[_Reading]:
     return [_by_job(rows, taken)]
 
 
-def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> None:
+def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: EdgeColumns | None) -> None:
     """Find the columns that name other rows, and what they name. Updates ``table`` and ``taken``.
 
     Raises:
@@ -262,13 +262,13 @@ def _may_be_amounts(rows: Rows, column: str) -> bool:
 
 def _shows_dependencies(reading: _Reading, column: str) -> bool:
     """Tell whether most filled cells of a column name other jobs. Single numbers that form a cycle do so by chance."""
-    links = _first_links(reading, Edges(reading.rows, column, None, reading.scope))
+    links = _first_links(reading, EdgeColumns(reading.rows, column, None, reading.scope))
     if matches(reading.rows.text(column).drop_null(), _NUMBER).all() and find_cycle(_predecessors(links)):
         return False
     return 2 * len({link.row for link in links if link.joins_jobs}) > len({link.row for link in links})
 
 
-def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: Edges | None) -> list[_Reading]:
+def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: EdgeColumns | None) -> list[_Reading]:
     """Name the jobs after another column, such as ``id`` beside ``name``, if that is what the references use."""
     rows = table.rows
     has_several_pods = "job" in taken and not _is_unique(rows, [*_workflow_columns(table, taken), taken["job"].column])
@@ -293,7 +293,7 @@ def _with_other_names(table: InputTable, taken: dict[str, Taken], listed: Edges 
     return []
 
 
-def _with_other_scope(table: InputTable, taken: Mapping[str, Taken], listed: Edges | None) -> list[_Reading]:
+def _with_other_scope(table: InputTable, taken: Mapping[str, Taken], listed: EdgeColumns | None) -> list[_Reading]:
     """Tell repeated names apart by a further column, as tasks by ``project_id`` or a job's stages by ``stage_id``."""
     rows = table.rows
     naming = taken.get("task") or taken.get("job")
@@ -311,24 +311,29 @@ def _with_other_scope(table: InputTable, taken: Mapping[str, Taken], listed: Edg
     return []
 
 
-def _first_links(reading: _Reading, edges: Edges) -> list[_Link]:
+def _first_links(reading: _Reading, edges: EdgeColumns) -> list[_Link]:
     return list(islice(_links(edges, reading.jobs, reading.names), _SAMPLE))
 
 
-def _names_other_rows(reading: _Reading, edges: Edges) -> bool:
+def _names_other_rows(reading: _Reading, edges: EdgeColumns) -> bool:
     """Tell whether most references lead to other jobs, and these form no cycle."""
     links = _first_links(reading, edges)
     joining = [link for link in links if link.joins_jobs]
     return 2 * len(joining) > len(links) and find_cycle(_predecessors(joining)) is None
 
 
-def _names_some_row(reading: _Reading, edges: Edges) -> bool:
+def _names_some_row(reading: _Reading, edges: EdgeColumns) -> bool:
     """Tell whether a reference leads to another job by a word, which unlike a number is hardly chance."""
     return any(link.joins_jobs and any(map(str.isalpha, link.name)) for link in _first_links(reading, edges))
 
 
 def _offer(
-    readings: Sequence[_Reading], taken: Mapping[str, Taken], listed: Edges | None, column: str, *, is_certain: bool
+    readings: Sequence[_Reading],
+    taken: Mapping[str, Taken],
+    listed: EdgeColumns | None,
+    column: str,
+    *,
+    is_certain: bool,
 ) -> None:
     """Warn of an unread column that has, or seems to have, further dependencies."""
     is_later = bool(_LATER.search(column_key(column)))
@@ -358,7 +363,7 @@ def _offer(
         rows.warn(column, "unread-dependencies", text, Rank.DECISIVE)
 
 
-def _names_tasks(by_job: _Reading, by_task: _Reading, taken: Mapping[str, Taken], listed: Edges | None) -> bool:
+def _names_tasks(by_job: _Reading, by_task: _Reading, taken: Mapping[str, Taken], listed: EdgeColumns | None) -> bool:
     """Tell whether more references are valid between tasks than between jobs."""
     job_edges, task_edges = by_job.sources(taken, listed), by_task.sources(taken, listed)
     of_jobs = len(by_job.pairs(job_edges))
@@ -401,7 +406,7 @@ def _warn_of_other_layouts(table: InputTable, taken: Mapping[str, Taken]) -> Non
 # ---------------------------------------------------------------------------------------- the columns of the trace
 
 
-def dependency_columns(jobs: JobRows, listed: Edges | None) -> dict[str, Any]:
+def dependency_columns(jobs: JobRows, listed: EdgeColumns | None) -> dict[str, Any]:
     """Build the columns ``deps``, ``transfer_us`` and ``parent_id`` of the workloads, as far as they have data.
 
     Raises:

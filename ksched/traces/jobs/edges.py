@@ -46,7 +46,7 @@ _COLUMNS = (
 """A row may also name one job, with its parents or its children."""
 
 
-class Edges(NamedTuple):
+class EdgeColumns(NamedTuple):
     """The columns of a table that name the two ends of edges, and the workflow in which those names are valid.
 
     Attributes:
@@ -62,7 +62,7 @@ class Edges(NamedTuple):
     transfer_us: Array | None = None
 
 
-def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str | None) -> Edges | None:
+def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str | None) -> EdgeColumns | None:
     """Read an edge list, if there is one. Raise InputError if its columns or the bandwidth cannot be used."""
     if table is None:
         if bandwidth is not None:
@@ -100,8 +100,10 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
                 header, "missing-column", "is not read; the data of an edge is transfer_s, or bytes with --bandwidth"
             )
     if not parts:
-        return Edges(rows, source, target, scope)
-    return Edges(rows, source, target, scope, np.rint(np.nansum([*parts.values()], 0) * US_PER_S).astype(np.int64))
+        return EdgeColumns(rows, source, target, scope)
+    return EdgeColumns(
+        rows, source, target, scope, np.rint(np.nansum([*parts.values()], 0) * US_PER_S).astype(np.int64)
+    )
 
 
 def _square_headers(rows: Rows) -> list[str]:

@@ -14,7 +14,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.advice import missing_submission
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.dependencies import settle_dependencies
-from ksched.traces.jobs.edges import Edges
+from ksched.traces.jobs.edges import EdgeColumns
 from ksched.traces.jobs.kept_columns import EVERY_COLUMN
 from ksched.traces.jobs.node_list import largest_node, read_nodes
 from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
@@ -98,7 +98,7 @@ class MatchedJobs(NamedTuple):
     has_usage_table: bool
     usage_tables: Iterable[InputTable]
     pod_names: Mapping[str, pa.Array]
-    edges: Edges | None
+    edges: EdgeColumns | None
 
 
 class MatchedNodes(NamedTuple):
@@ -151,7 +151,11 @@ def _lists_tasks(rows: Rows) -> bool:
 
 
 def match_columns(
-    read: JobTable, usage: Table | Sequence[Table] | None, edges: Edges | None, clock: Clock, options: ImportOptions
+    read: JobTable,
+    usage: Table | Sequence[Table] | None,
+    edges: EdgeColumns | None,
+    clock: Clock,
+    options: ImportOptions,
 ) -> MatchedJobs:
     """Give the columns their meanings, and join the rows that describe one pod.
 

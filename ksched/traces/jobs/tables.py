@@ -15,7 +15,7 @@ from ksched.common.warning_record import Rank
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.jobs.dependencies import dependency_columns
-from ksched.traces.jobs.edges import Edges
+from ksched.traces.jobs.edges import EdgeColumns
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.placement import (
     gpu_resource,
@@ -36,7 +36,9 @@ from ksched.traces.trace import Array
 from ksched.traces.usage_windows import REUSED_NAME
 
 
-def tables_of(jobs: JobRows, nodes: pa.Table, edges: Edges | None, *, preempt: bool | None) -> dict[str, pa.Table]:
+def tables_of(
+    jobs: JobRows, nodes: pa.Table, edges: EdgeColumns | None, *, preempt: bool | None
+) -> dict[str, pa.Table]:
     """Build ``workloads`` and ``pods``, and the optional tables for which the jobs have data.
 
     ``preempt`` is whether priorities preempt; None lets the table decide.
@@ -77,7 +79,7 @@ def _preempts(jobs: JobRows, states: pa.Array) -> bool:
     return False
 
 
-def _workloads(jobs: JobRows, states: pa.Array, edges: Edges | None) -> pa.Table:
+def _workloads(jobs: JobRows, states: pa.Array, edges: EdgeColumns | None) -> pa.Table:
     first = pa.array(jobs.first)
     submit = np.full(len(jobs.first), np.iinfo(np.int64).max)
     np.minimum.at(submit, jobs.job, jobs.submit)
