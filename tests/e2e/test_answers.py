@@ -1,6 +1,5 @@
 """An answer is short, names its costs and assumptions, and is the same in the terminal, on the page and in LaTeX."""
 
-import re
 from pathlib import Path
 
 import numpy as np
@@ -105,7 +104,8 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
     moves = sum((nodes.to_numpy()[1:] != nodes.to_numpy()[:-1]).sum() for _, nodes in pods.groupby("job")["node"])
     cost = f"more moved pods ({moves} against 0)"
     assert moves > 5
-    for text in (done.out, Path("out/report/index.html").read_text(), Path("out/report/tables/main.tex").read_text()):
+    latex = Path("out/report/tables/main.tex").read_text().replace(r"}\\{", " ")  # headings are wrapped
+    for text in (done.out, Path("out/report/index.html").read_text(), latex):
         assert cost in " ".join(text.split()) and "Moved pods" in text
 
 
@@ -157,9 +157,9 @@ def test_a_baseline_that_finishes_later_has_not_done_less_work():
 def test_a_tables_note_describes_what_was_replayed():
     keys = {"edit": {"to": "6h", "nodes": 7}, "replay": {"estimates": "run-time"}, "primary": ["nodes_in_use_mean"]}
     result = ksched.evaluate(["FirstFit", "AlignedEndTimes"], bursts(), nodes=NODES, **keys, **QUIET)
-    (note, *_) = re.findall(r"\\footnotesize.*", main_table(result.comparison))
-    assert "on 7 nodes of 8 cores and 32 GiB, submitted over 5.00 h" in note
-    assert "AlignedEndTimes read the exact run times" in note
+    comments, _, table = main_table(result.comparison).partition(r"\caption")
+    assert "on 7 nodes of 8 cores and 32 GiB, submitted over 5.00 h" in table.splitlines()[0]
+    assert "AlignedEndTimes read the exact run times" in comments
 
 
 def test_a_metric_in_one_file_chooses_its_baseline_and_may_take_a_shipped_name(cli):

@@ -1,26 +1,33 @@
-"""Export the summary table as LaTeX. Any text is escaped, without packages and for every engine."""
+"""Export the summary table for a paper, as LaTeX. Any text is escaped, without packages and for every engine."""
 
 from __future__ import annotations
 
 import re
+import textwrap
 import unicodedata
-from collections.abc import Iterable
-from dataclasses import replace
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.differences import from_baseline
+from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
-from ksched.report.page.overview import describe_workloads, metric_notes, notation, scope
-from ksched.report.page.summary_table import select_columns, split_columns, summary_table
-from ksched.report.page.tables import Cell, Matrix, legends
+from ksched.report.page.numbers import NOTHING, listed, range_text
+from ksched.report.page.overview import describe_workload, metric_notes, scope
+from ksched.report.page.summary_table import all_rows, split_columns, summary_table
+from ksched.report.page.tables import UNEQUAL_WORK, Cell, column_scale, file_name, legends
 
-_MAX_ROWS = 32
-_LINE = 100
-"""The characters in ``\\small`` that fit across two columns."""
-_CELL_GAP = 3
-_HEADING = 16
-"""Longer policy names are wrapped."""
-_TITLE = 36
-"""Longer titles of rows are wrapped."""
+_LINE = 88
+_MAX_LINES = 48
+"""The characters and lines in ``\\scriptsize`` that fit the class ``article``, which has the smallest usual page."""
+_SHORT_LINE = 80
+_FEW_LINES = 32
+"""Those that fit in ``\\footnotesize``."""
+_GAP = 2
+_MAX_NAME = 28
+"""Longer names are wrapped."""
+_MIN_HEADING = 6
+_MAX_POLICY_COLUMNS = 3
 UNICODE_MACRO = r"""% Print a character if XeLaTeX or LuaLaTeX has a font for it, and otherwise its code point.
 \providecommand{\kschedchar}[2]{\ifnum0\ifdefined\Umathcode\iffontchar\font"#1 1\fi
   \ifdefined\setCJKmainfont1\fi\ifdefined\ltjsetparameter1\fi\fi>0 #2\else{\tiny[#1]}\allowbreak\fi}"""
@@ -57,91 +64,196 @@ _ACCENTS = dict(
 """The combining characters that LaTeX's default font encoding can draw."""
 
 
+class _Column(NamedTuple):
+    """A column of plain texts. Its heading is wrapped at the width of its cells."""
+
+    heading: str
+    cells: Sequence[str]
+
+    @property
+    def width(self) -> int:
+        return min(max(_MIN_HEADING, *map(_width, [*self.cells, *self.heading.split()])), _MAX_NAME)
+
+
+_Group = list[_Column]
+"""Columns that stay together. A table's first group names its rows."""
+
+
 def main_table(comparison: Comparison) -> str:
-    """Format the summary table as a ``table*`` with a caption, and further ones for what does not fit.
+    """Format the summary table as a ``table*``, which needs the package booktabs. The summary is a comment above it.
 
-    They need the package booktabs.
+    Columns that do not fit the line continue below. Only rows that do not fit a page get a further table.
     """
+    comments = [r"Requires \usepackage{booktabs}.", *map(_prose, str(headline(comparison.answer)).splitlines())]
+    groups = _metrics_as_rows(comparison) or _policies_as_rows(comparison)
+    rows = len(groups[0][0].cells)
+    title_width, *widths = map(_group_width, groups)
+    blocks = [[groups[position] for position in block] for block in split_columns([0, *widths], _LINE - title_width)]
+    fitting = max(1, _MAX_LINES // (rows + 3))
+    if omitted := [group[0].heading for block in blocks[fitting:] for group in block[1:]]:
+        comments.append(_prose(f"There is no space for {listed(omitted)}; see comparison.csv."))
+    pages = [slice(first, first + _MAX_LINES) for first in range(0, rows, _MAX_LINES)]
+    tables = [_table(comparison, blocks[:fitting], page) for page in pages]
+    text = "\n".join([*(f"% {comment}" for comment in comments), *tables]) + "\n"
+    return f"{UNICODE_MACRO}\n{text}" if r"\kschedchar" in text else text
+
+
+def _has_intervals(comparison: Comparison, column: MetricColumn) -> bool:
+    """Return whether a metric is the headline's, or one that the experiment declares as primary."""
+    is_declared = bool(comparison.declared) and (column.metric, column.part) in comparison.primary
+    return is_declared or column == comparison.answer.column
+
+
+def _interval(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> str:
+    if policy not in comparison.policies or not _has_intervals(comparison, column):
+        return ""
+    difference = from_baseline(comparison, policy, workload, column)
+    if difference is None or difference.evidence.typical is None:
+        return ""
+    return range_text(difference.evidence.typical, difference.unit)
+
+
+def _change(cell: Cell) -> str:
+    return f"{cell.small}*" if cell.is_significant else cell.small
+
+
+def _metrics_as_rows(comparison: Comparison) -> list[_Group] | None:
+    """Lay out a few policies side by side, with a row for each interval; None if they do not fit the line."""
+    if len(comparison.workloads) > 1 or len(comparison.policies) > _MAX_POLICY_COLUMNS:
+        return None
     table = summary_table(comparison)
-    title_width = min(max((_width(title) for title, _ in table.rows), default=0), _TITLE)
-    widths = [_column_width(table, position) for position in range(len(table.columns))]
-    texts: list[str] = []
-    for first in range(0, len(table.rows), _MAX_ROWS):
-        page = replace(table, rows=table.rows[first : first + _MAX_ROWS])
-        for positions in split_columns(widths, _LINE - title_width):
-            texts.append(_table(comparison, select_columns(page, positions), is_first=not texts))
-    macro = [UNICODE_MACRO] if any(r"\kschedchar" in text for text in texts) else []
-    return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *texts]) + "\n"
+    rows = []
+    for row, (title, cells) in zip(all_rows(comparison, comparison.workloads), table.rows, strict=True):
+        rows.append((title, cells))
+        intervals = [Cell("", _interval(comparison, policy, *row)) for policy in table.columns]
+        if any(cell.small for cell in intervals):
+            rows.append(("\N{NO-BREAK SPACE}" * 3 + "95% CI", intervals))
+    groups = [[_Column("Metric", [title for title, _ in rows])]]
+    for position, policy in enumerate(table.columns):
+        values = _Column(policy, [cells[position].text for _, cells in rows])
+        changes = _Column("Change", [_change(cells[position]) for _, cells in rows])
+        groups.append([values, changes] if any(changes.cells) else [values])
+    return groups if sum(map(_group_width, groups)) <= _LINE else None
 
 
-def _column_width(table: Matrix, position: int) -> int:
-    cells = [row[position] for _, row in table.rows]
-    name_width = min(_width(table.columns[position]), _HEADING)
-    value_width = max((len(cell.text) for cell in cells), default=0)
-    change_width = max((len(cell.small) for cell in cells), default=0)
-    return max(name_width, value_width) + change_width + _CELL_GAP
+def _policies_as_rows(comparison: Comparison) -> list[_Group]:
+    """Lay out a row for each workload and policy. Only the primary metrics have columns for their changes."""
+    answer = comparison.answer
+    by_metric: dict[MetricColumn, dict[tuple[str, str], Cell]] = {}
+    for workload, column in all_rows(comparison, comparison.workloads):
+        table = summary_table(comparison, [(workload, column)])
+        for policy, cell in zip(table.columns, table.rows[0][1], strict=True):
+            by_metric.setdefault(column, {})[workload, policy] = cell
+    rows = list(dict.fromkeys(row for cells in by_metric.values() for row in cells))
+    rows.sort(key=lambda row: comparison.workloads.index(row[0]))
+    groups = [[_Column("Policy", [policy for _, policy in rows])]]
+    if len(comparison.workloads) > 1:
+        names = [answer.workloads[workload] for workload, _ in rows]
+        groups[0].insert(0, _Column(answer.workload_noun.capitalize(), names))
+
+    for column, by_row in by_metric.items():
+        cells = [by_row.get(row, Cell(NOTHING)) for row in rows]
+        if not _has_intervals(comparison, column):
+            marked = [cell.text + "".join(filter(_change(cell).__contains__, f"{UNEQUAL_WORK}*")) for cell in cells]
+            groups.append([_values(comparison, column, marked)])
+            continue
+        changes = _Column("Change", list(map(_change, cells)))
+        intervals = _Column("95% CI", [_interval(comparison, policy, workload, column) for workload, policy in rows])
+        values = _values(comparison, column, [cell.text for cell in cells])
+        groups.append([values, *(one for one in (changes, intervals) if any(one.cells))])
+    return groups
 
 
-def _table(comparison: Comparison, matrix: Matrix, *, is_first: bool) -> str:
-    words = headline(comparison.answer, with_advice=False)
-    caption = "The previous table, continued."
-    notes = [words.limits]
-    if is_first:
-        caption = words.lead
-        workloads = describe_workloads(comparison, with_load=False)
-        notes = [notation(comparison, has_intervals=False), *workloads, words.limits]
-        # The caption's interval is then not that of a mean over replicates.
-        if comparison.of_whole_replays:
-            notes.append(scope(comparison))
-    notes += metric_notes(comparison, comparison.answer.columns)
-    printed = "".join(cell.text + cell.small for _, cells in matrix.rows for cell in cells)
-    notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
+def _values(comparison: Comparison, column: MetricColumn, texts: Sequence[str]) -> _Column:
+    """Move a metric's unit into its heading, if all workloads have the same."""
+    unit, *others = {column_scale(comparison, [column], [workload]).suffix for workload in comparison.workloads}
+    if others or not unit:
+        return _Column(column.title, texts)
+    return _Column(f"{column.title} ({unit.strip()})", [text.replace(unit, "") for text in texts])
+
+
+def _group_width(group: _Group) -> int:
+    return sum(column.width + _GAP for column in group)
+
+
+def _width(name: str) -> int:
+    """Estimate a name's width in characters. Capitals are wider, and a code point takes the space of five."""
+    return len(name) + sum(map(str.isupper, name)) // 2 + 4 * escape(name).count(r"\kschedchar")
+
+
+def _table(comparison: Comparison, blocks: Sequence[Sequence[_Group]], page: slice) -> str:
+    printed = [column for block in blocks for group in block for column in group]
+    caption = _prose(_caption(comparison))
+    caption += rf"\label{{tab:{file_name(comparison.results.name)}}}" if not page.start else " Continued."
+    is_wide = any(sum(map(_group_width, block)) > _SHORT_LINE for block in blocks)
+    is_tall = len(blocks) * (len(printed[0].cells) + 3) > _FEW_LINES
+    size = r"\scriptsize" if is_wide or is_tall else r"\footnotesize"
     lines = [
         r"\begin{table*}",
-        r"\centering\small\setlength{\tabcolsep}{4pt}",
-        rf"\caption[Comparison of policies]{{{_prose([caption])}}}",
-        r"\smallskip",
-        rf"\begin{{tabular}}{{l{'r@{~}l' * len(matrix.columns)}}}",
-        r"\toprule",
-        _headings(matrix),
-        r"\midrule",
-        *(_row(title, cells) for title, cells in matrix.rows),
-        r"\bottomrule",
-        r"\end{tabular}",
-        rf"\par\smallskip\parbox{{\linewidth}}{{\footnotesize {_prose(notes)}}}",
+        rf"\caption[{escape(comparison.answer.column.title)} by policy]{{{caption}}}",
+        rf"\smallskip\centering{size}\setlength{{\tabcolsep}}{{3.5pt}}",
+        *(line for block in blocks for line in _tabular(block, page, block is blocks[0], len(blocks) > 1)),
+        rf"\parbox{{\linewidth}}{{{_prose(' '.join(_notes(comparison, printed)))}}}",
         r"\end{table*}",
     ]
     return "\n".join(lines)
 
 
-def _prose(sentences: Iterable[str]) -> str:
-    return escape(" ".join(filter(None, sentences)).replace("`", ""))
+def _caption(comparison: Comparison) -> str:
+    answer = comparison.answer
+    first, *others = comparison.workloads
+    workload = describe_workload(comparison, first, with_load=False)
+    if others:
+        traces = {str(run.trace.get("name")) for run in comparison.results.finished}
+        source = f" of the workload “{traces.pop()}”" if len(traces) == 1 else ""
+        workload = f"There are {len(comparison.workloads)} {answer.workload_noun}s{source}."
+    return f"{answer.column.title} by policy. {workload} {scope(comparison)}"
 
 
-def _headings(matrix: Matrix) -> str:
-    texts = [f"{{{escape(matrix.corner)}}}"]
-    for name in matrix.columns:
-        if _width(name) > _HEADING:
-            texts.append(rf"\multicolumn{{2}}{{c}}{{\parbox[b]{{11em}}{{\centering {escape(name)}}}}}")
-        else:
-            texts += [f"{{{escape(name)}}}", ""]
-    return " & ".join(texts) + r" \\"
+def _notes(comparison: Comparison, columns: Sequence[_Column]) -> list[str]:
+    """Explain the notation that some columns use."""
+    printed = " ".join(text for column in columns for text in (column.heading, *column.cells))
+    interval = "change" if comparison.is_resampled else f"typical change in one {comparison.replicate_name}"
+    notes = {
+        "Change": f"Changes are from {comparison.baseline}.",
+        " pp": "pp: percentage points.",
+        "95% CI": f"CI: confidence interval of the {interval}, unadjusted.",
+        "*": "*: significant; only primary metrics are tested.",
+        **{text[0]: f"{text}." for text in legends(comparison)},
+    }
+    used = [note for mark, note in notes.items() if mark in printed]
+    return [*used, *metric_notes(comparison, [one for one in comparison.answer.columns if one.title in printed])]
 
 
-def _width(name: str) -> int:
-    """Estimate a name's width in characters. A code point in brackets takes the space of five."""
-    return len(name) + 4 * escape(name).count(r"\kschedchar")
+def _tabular(groups: Sequence[_Group], page: slice, is_first: bool, is_stretched: bool) -> list[str]:
+    """Format one block of columns. Several blocks are stretched to the same width, and share their rules."""
+    columns = [column for group in groups for column in group]
+    sides = ("l" * len(groups[0])).ljust(len(columns), "r")
+    headings = [_wrapped(column.heading, column.width, "b", side) for column, side in zip(columns, sides, strict=True)]
+    layout = rf"{{tabular*}}{{\linewidth}}{{@{{\extracolsep{{\fill}}}}{sides}}}"
+    lines = [rf"\begin{layout}" if is_stretched else rf"\begin{{tabular}}{{{sides}}}"]
+    lines += [r"\toprule" if is_first else "", " & ".join(headings) + r" \\", r"\midrule"]
+    rows = list(zip(*(column.cells[page] for column in columns), strict=True))
+    for above, row in zip([*rows[:1], *rows], rows, strict=False):
+        if len(groups[0]) > 1 and row[0] != above[0]:  # the next workload
+            lines.append(r"\addlinespace[2pt]")
+        cells = [_wrapped(cell, _MAX_NAME, "t", side) for cell, side in zip(row, sides, strict=True)]
+        lines.append(" & ".join(cells) + r" \\")
+    lines += [r"\bottomrule", r"\end{tabular*}" if is_stretched else r"\end{tabular}", r"\par\smallskip"]
+    return list(filter(None, lines))
 
 
-def _row(title: str, cells: Iterable[Cell]) -> str:
-    # Braces keep a leading [ or * from being read as an argument of the previous line break.
-    box = r"\parbox[t]{17em}{\raggedright " if _width(title) > _TITLE else "{"
-    texts = [f"{box}{escape(title)}}}"]
-    for cell in cells:
-        change = f"{cell.small}*" if cell.is_significant else cell.small
-        texts.append(f"{{{escape(cell.text)}}}")
-        texts.append(rf"{{\scriptsize {escape(change)}}}" if change else "")
-    return " & ".join(texts) + r" \\"
+def _wrapped(text: str, width: int, baseline: str, side: str) -> str:
+    if _width(text) <= width:
+        # Braces keep a leading [ or * from being read as an argument of the previous line break.
+        return f"{{{escape(text)}}}"
+    lines = textwrap.wrap(text, max(1, width * len(text) // _width(text)), break_long_words=width >= _MAX_NAME)
+    stacked = r"\\".join(f"{{{escape(line)}}}" for line in lines)
+    return rf"\begin{{tabular}}[{baseline}]{{@{{}}{side}@{{}}}}{stacked}\end{{tabular}}"
+
+
+def _prose(text: str) -> str:
+    return escape(text.replace("`", "").strip())
 
 
 def escape(text: str) -> str:

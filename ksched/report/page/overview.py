@@ -20,7 +20,6 @@ from ksched.report.views.series import empty_fragmentation
 
 MOST_NAMED = 3
 """Workloads that are described on the first screen."""
-_ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
 _DAY_US = 86_400_000_000
 _VARIED = {
     SEPARATE_PERIOD: "separate periods of the trace",
@@ -32,9 +31,9 @@ _VARIED = {
 }
 
 
-def describe_workloads(comparison: Comparison, *, with_load: bool = True) -> list[str]:
+def describe_workloads(comparison: Comparison) -> list[str]:
     """Describe the first few workloads, one paragraph each."""
-    described = [describe_workload(comparison, name, with_load=with_load) for name in comparison.workloads[:MOST_NAMED]]
+    described = [describe_workload(comparison, name) for name in comparison.workloads[:MOST_NAMED]]
     more = len(comparison.workloads) - MOST_NAMED
     return [*described, f"The report describes {more} more."] if more > 0 else described
 
@@ -42,7 +41,11 @@ def describe_workloads(comparison: Comparison, *, with_load: bool = True) -> lis
 def describe_workload(comparison: Comparison, workload: str, *, with_load: bool = True) -> str:
     """State a workload's size, load and origin as they were replayed, averaged over the baseline's runs."""
     run = next(iter(comparison.runs[workload].values()))[0]
-    text = f"Workload {comparison.answer.workloads[workload]} ({_ORIGINS[is_synthetic(comparison.results, run)]})"
+    text = f"Workload {comparison.answer.workloads[workload]}"
+    if run.replicate_kind == TABLE:  # the name is only what those of the files have in common
+        text = "Job tables" if len(comparison.workloads) == 1 else text
+    elif is_synthetic(comparison.results, run):
+        text += " (synthetic)"
     profiles = comparison.profiles.get(workload)
     if not profiles:
         return f"{text}."

@@ -8,7 +8,6 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 
 from rich.text import Text
 
@@ -184,9 +183,3 @@ def _padded(texts: Sequence[Text], *, is_left: bool = False) -> TextColumn:
     if is_left:
         return [Text.assemble(text, " " * (width - text.cell_len)) for text in texts]
     return [Text.assemble(" " * (width - text.cell_len), text) for text in texts]
-
-
-def select_columns(table: Matrix, positions: Sequence[int]) -> Matrix:
-    """Return a table with only some of its columns."""
-    rows = [(title, [cells[position] for position in positions]) for title, cells in table.rows]
-    return replace(table, columns=[table.columns[position] for position in positions], rows=rows)
