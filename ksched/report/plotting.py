@@ -23,8 +23,8 @@ def plot(source: Comparison | Results | Path | str, name: str, *, workload: str 
     Args:
         source: A comparison, opened results or a result directory.
         name: ``change``, ``trade_off``, ``jct_cdf``, ``wait_cdf``, ``queue_length``, ``utilisation``, ``imbalance``,
-            ``fragmentation``, ``sweep-AXIS`` for the curves against an axis, or the name of any other file
-            in a report's ``figures`` folder.
+            ``fragmentation``, ``cpu_by_node``, ``latency_cdf``, ``power``, ``sweep-AXIS`` for the curves against an
+            axis, or the name of any other file in a report's ``figures`` folder.
         workload: Required if there are several, except for figures that span all workloads.
 
     Returns:

@@ -17,12 +17,13 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import Assumptions
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
-from ksched.report.charts.spec import category, chart, mapped, mark, number, tooltip
+from ksched.report.charts.spec import category, chart, mapped, mark, number, policy_lines, tooltip
+from ksched.report.data.measurements import kept
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import Guardrail, Metric, metric
 from ksched.report.page.tables import Section, metric_table
-from ksched.report.views.series import Floats, over_time, ratio
+from ksched.report.views.series import Floats, over_time, points, ratio
 
 GIB = 1 << 30
 _NEED = feature_need("traffic", "requests to Services", "set the key `traffic` in an experiment file")
@@ -258,11 +259,46 @@ def _calls(calls: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 def section(comparison: Comparison, workload: str) -> Section:
     """Compare lost requests, latency and cross-zone traffic."""
     frame = time_series(comparison, workload) if comparison.timed else pd.DataFrame()
+    over_run = time_figures(comparison, workload, frame, "traffic", "Requests between workloads")
     return Section(
         "Traffic",
         tables=metric_table(comparison, workload, ("lost_requests", "request_latency_p99", "traffic_between_zones")),
-        figures=time_figures(comparison, workload, frame, "traffic", "Requests between workloads"),
+        figures=[*_latency_cdf(comparison, workload), *over_run],
     )
+
+
+def _latency_cdf(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw the share of the requests that are answered within each latency."""
+    by_policy = {
+        policy: [kept(run, "latencies", partial(_latency_steps, comparison.tables(run))) for run in runs]
+        for policy, runs in comparison.runs[workload].items()
+    }
+    longest_ms = max((ms[-1] for steps in by_policy.values() for ms, _ in steps if len(ms)), default=0)
+    if not longest_ms:
+        return []
+    grid_ms = np.linspace(0, 1.05 * longest_ms, 2 * points(comparison, 1))
+    parts = []
+    for policy, steps in by_policy.items():
+        curves = [shares[np.searchsorted(ms, grid_ms, side="right")] for ms, shares in steps if len(shares)]
+        if curves:
+            summary = {"share": np.mean(curves, axis=0), "lo": np.min(curves, axis=0), "hi": np.max(curves, axis=0)}
+            parts.append(pd.DataFrame({"policy": policy, "latency": grid_ms, **summary}))
+    frame = pd.concat(parts, ignore_index=True)
+    x = number("latency", "Latency (ms)", scale={"nice": False})
+    layers = policy_lines(comparison, frame, x, number("share", "Requests (%)", scale={"domain": [0, 100]}))
+    caption = "Lost requests and the slowest 0.1% are beyond the axis. Band: range over replicates."
+    return [Figure("latency_cdf", "CDF of call latency", caption, chart(frame, layers, 230))]
+
+
+def _latency_steps(run: RunTables) -> tuple[Floats, Floats]:
+    """Return the latencies (ms) of answered requests, and the percentage of all requests below and up to each."""
+    rows = _measured(run)
+    if rows is None or not rows["requests"].sum():
+        return np.zeros(0), np.zeros(0)
+    answered = rows[rows["reached"].notna()].groupby("latency_us")["requests"].sum().cumsum()
+    # A few retries after a timeout would squeeze all other requests into a corner.
+    answered = answered[answered.shift(fill_value=0) < 0.999 * answered.max()]
+    return answered.index.to_numpy() / 1e3, np.append(0, 100 * answered / rows["requests"].sum())
 
 
 _DISTANCES = {"same node": "#0072b2", "same zone": "#56b4e9", "other zone": "#e69f00", "lost": "#d64545"}

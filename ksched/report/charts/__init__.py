@@ -58,7 +58,7 @@ def workload_figures(comparison: Comparison, workload: str) -> list[Figure]:
         figures += answers.in_use(comparison, workload)
     figures += answers.node_count(comparison, workload)
     figures += answers.idle(comparison, lines)
-    figures += heat_maps.nodes(comparison, workload, faults)
+    figures += heat_maps.nodes(comparison, workload)
     for module in features.modules("report"):
         if hasattr(module, "figures"):
             figures += module.figures(comparison, workload)

@@ -24,9 +24,11 @@ FONT_SIZE = 8
 _LEAST_FONT_SIZE = 7.2
 _WIDTHS = (2.5, 20.0)
 _PANEL = 160
+_MAX_WORD = 26
 _CHARACTER = 4.4
 """Mean width of a character in points."""
 _ROOT_SIZE = re.compile(r'width="([\d.]+)" height="([\d.]+)" viewBox="[^"]*"')
+_BACKGROUND = re.compile(r'<rect width="[\d.]+"')
 
 
 def check_width(inches: float) -> None:
@@ -45,7 +47,7 @@ def render_for_print(spec: dict[str, Any], inches: float, render: Callable[[dict
     width = 72 * inches
     widest = width * FONT_SIZE / _LEAST_FONT_SIZE
     panels = len(spec.get("concat") or spec.get("facet", {}).get("sort") or [spec])
-    columns = max(1, min(panels, int(width // _PANEL)))
+    columns = max(1, min(panels, int(width // spec.get("usermeta", {}).get("min_panel_points", _PANEL))))
     labels = min(_row_label_width(spec), width / 2)
     # A viewer without Helvetica or Arial substitutes a wider font, in which row labels extend further left.
     config = _config(width, columns) | {"padding": {"left": 3 + round(labels / 6), "top": 3, "right": 4, "bottom": 3}}
@@ -60,6 +62,7 @@ def render_for_print(spec: dict[str, Any], inches: float, render: Callable[[dict
         panel = max(40, panel - (drawn - width) / columns)
     scale = width / min(drawn, widest)
     root = f'width="{drawn * scale:.2f}pt" height="{height * scale:.2f}pt" viewBox="0 0 {drawn:g} {height:g}"'
+    svg = _BACKGROUND.sub(f'<rect width="{drawn:g}"', svg, count=1)
     return _ROOT_SIZE.sub(root, svg, count=1)
 
 
@@ -78,7 +81,7 @@ def _resized(spec: dict[str, Any], width: float, panel: float, columns: int) -> 
     if "columns" in spec:
         spec["columns"] = columns
     if "sort" in spec.get("facet", {}):
-        lines = {name: textwrap.wrap(name, int(panel / _CHARACTER) + 4) for name in spec["facet"]["sort"]}
+        lines = {name: _header_lines(name, panel) for name in spec["facet"]["sort"]}
         position = f"indexof({json.dumps(list(lines))}, datum.value)"
         spec["facet"] = spec["facet"] | {"header": {"labelExpr": f"{json.dumps(list(lines.values()))}[{position}]"}}
     if "spec" in spec:
@@ -92,6 +95,12 @@ def _resized(spec: dict[str, Any], width: float, panel: float, columns: int) -> 
         channels = spec["encoding"].items()
         spec["encoding"] = {name: _wrap_legend(channel, width) for name, channel in channels if name != "tooltip"}
     return spec
+
+
+def _header_lines(name: str, panel: float) -> list[str]:
+    """Wrap the title of a panel. A word of usual length stays whole, even if it is wider."""
+    longest = max(map(len, name.split()), default=0)
+    return textwrap.wrap(name, max(int(panel / _CHARACTER) + 4, min(longest, _MAX_WORD)))
 
 
 def _wrap_legend(channel: dict[str, Any], width: float) -> dict[str, Any]:
@@ -243,9 +252,10 @@ def theme(*, dark: bool, background: str | None = None) -> dict[str, Any]:
 
 
 def csv_data(frame: pd.DataFrame) -> Spec:
-    """Encode a frame as inline CSV (half the size of JSON), keeping numeric-looking text as text."""
+    """Encode a frame as inline CSV (half the size of JSON). Text stays text, even if it is empty or a number."""
     text = frame.to_csv(index=False, float_format="%.5g", lineterminator="\n")
-    kinds = {str(c): "number" if pd.api.types.is_numeric_dtype(frame[c]) else "string" for c in frame.columns}
+    # Other columns get no parser, since even "string" would turn an empty text into null.
+    kinds = {str(c): "number" for c in frame.columns if pd.api.types.is_numeric_dtype(frame[c])}
     return {"values": text, "format": {"type": "csv", "parse": kinds}}
 
 

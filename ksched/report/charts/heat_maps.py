@@ -1,85 +1,132 @@
-"""Heat maps: nodes over time, and policies over workloads."""
+"""Heat maps of nodes over time, or their curves if they are few, and of policies over workloads."""
 
 from __future__ import annotations
 
 import json
 import math
 
-import pandas as pd
-
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import rows_of
 from ksched.report.answer.differences import VERDICTS
-from ksched.report.charts.curves import DEMAND, time_unit, with_faults
+from ksched.report.charts.curves import DEMAND, collect_marks, time_unit, with_faults
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
     category,
     change_name,
     chart,
+    line_styles,
     mark,
     number,
     tooltip,
 )
+from ksched.report.data.occupancy import node_intervals
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import MINUS, Change, capitalised, change, has_typical, size_text
 from ksched.report.views.node_use import NodeUse, node_use
 
-_MOST_HEIGHT = 240
+_MOST_HEIGHT = 200
+_MAX_CURVES = 6
+_MAX_NAMES = 12
+_MAX_TALL_PANELS = 4
+_ROW_HEIGHT = 16
+"""The pixels that a row needs for its name, also in print."""
 _SHADES = {"domain": [0, 25, 100], "range": ["#f6c445", "#7fbf9e", "#1f3f9e"], "clamp": True}
 """Nearly empty nodes stand out against both the full ones and the page."""
 _INK = "#23272f"
 """Ink on the matrix's pale cells, on a light page and a dark one."""
 
 
-def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[Figure]:
-    """Draw the most contended resource's allocation per node over time, a panel per policy, marking ``faults``."""
-    use = node_use(comparison, workload, comparison.resources[0]) if comparison.resources else None
+def nodes(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw each node's allocation over time: of the resource whose balance is asked for, or else the most contended."""
+    if not comparison.resources:
+        return []
+    column = comparison.answer.column
+    if column.metric.startswith("imbalance_") and column.part:
+        use = node_use(comparison, workload, column.part, node_intervals)
+    else:
+        use = node_use(comparison, workload, comparison.resources[0])
+    return node_figures(comparison, workload, use, "nodes", "allocation")
+
+
+def node_figures(comparison: Comparison, workload: str, use: NodeUse | None, name: str, load: str) -> list[Figure]:
+    """Draw the nodes' ``load``, such as "usage", with a panel per policy. Faults are marked."""
     if use is None:
         return []
     last = use.width * (int(use.cells["bin"].max()) + 1)
     factor, unit = time_unit(last) if use.timed else (1.0, "")
-    width = use.width / factor
-    title = f"Time ({unit})" if use.timed else DEMAND
+    extent = {"domain": [0, last / factor], "nice": False}
+    x = number("x", f"Time ({unit})" if use.timed else DEMAND, axis={"grid": False, "tickCount": 5}, scale=extent)
+    subject = f"{capitalised(RESOURCE_NAMES.get(use.resource, use.resource))} {load}"
+    draw = _node_map
+    if use.is_balance and not use.is_merged and len(use.labels) <= _MAX_CURVES:
+        draw = _node_curves
+    spec, caption = draw(use, x, use.width / factor, f"{subject} (%)")
+    # Rows of two keep the panels wide enough for a time axis.
+    spec |= {"columns": 2, "spec": spec["spec"] | {"width": 400}}
+    faults = collect_marks(comparison, workload)
+    if use.timed and len(faults):
+        spec = with_faults(spec, faults, last / factor, factor)
+        caption += " Outlines: faults."
+    return [Figure(name, f"{subject} by node", caption, spec)]
+
+
+def _node_curves(use: NodeUse, x: Spec, bin_width: float, title: str) -> tuple[Spec, str]:
+    frame = use.cells[["policy", "allocated"]].assign(x=(use.cells["bin"] + 0.5) * bin_width)
+    frame["node"] = [use.labels[row] for row in use.cells["row"]]
+    y = number("allocated", title, axis={"tickCount": 3})
+    styles = line_styles("node", use.labels, use.labels[0], use.labels)
+    details = tooltip("policy", "node", x=x["title"], allocated=title)
+    lines = mark("line", {"strokeWidth": 1.6}, x=x, y=y, tooltip=details, **styles)
+    caption = f"One line per node ({use.replicate}). The closer they are, the better the balance."
+    height = 160 if frame["policy"].nunique() <= _MAX_TALL_PANELS else 75
+    return chart(frame, [lines], height, panels="policy"), caption
+
+
+def _node_map(use: NodeUse, x: Spec, bin_width: float, title: str) -> tuple[Spec, str]:
     rows = len(use.labels)
     cells = mark(
         "rect",
         {"x2Offset": 0.5, "y2Offset": 0.5},  # overlap, or viewers show seams
-        x=number("x", title, axis={"grid": False, "tickCount": 5}, scale={"domain": [0, last / factor], "nice": False}),
+        x=x,
         x2={"field": "end"},
         y=number("row", scale={"domain": [rows, 0], "nice": False}, axis=_row_axis(use)),
         y2={"field": "below"},
-        color=number("allocated", "Allocated (%)", scale=_SHADES, legend={"orient": "top", "gradientLength": 120}),
-        tooltip=tooltip("policy", "nodes", x=title, allocated="allocated, at most (%)"),
+        color=number("allocated", title, scale=_SHADES, legend={"orient": "top", "gradientLength": 120}),
+        tooltip=tooltip("policy", "nodes", x=x["title"], allocated=f"{title}, at most"),
     )
     fields = {
-        "x": f"datum.bin * {width!r}",
-        "end": f"datum.until * {width!r}",
+        "x": f"datum.bin * {bin_width!r}",
+        "end": f"datum.until * {bin_width!r}",
         "below": "datum.row + 1",
         "nodes": f"{json.dumps(use.labels)}[datum.row]",
     }
-    spec = chart(use.stretches(), [cells], min(max(80, 9 * rows), _MOST_HEIGHT), panels="policy")
+    spec = chart(use.stretches(), [cells], min(max(80, _ROW_HEIGHT * rows), _MOST_HEIGHT), panels="policy")
     spec["transform"] = [{"calculate": expression, "as": name} for name, expression in fields.items()]
-    name = RESOURCE_NAMES.get(use.resource, use.resource)
+    if len(spec["facet"]["sort"]) * spec["spec"]["height"] > _MAX_TALL_PANELS * _MOST_HEIGHT:  # taller than a page
+        spec["usermeta"] = {"min_panel_points": 110}
     caption = f"One row per node ({use.replicate}); blank is empty."
     if use.is_merged:
-        caption = f"A row is the mean of one or more nodes, the fullest first ({use.replicate}); blank is empty."
+        order = "the fullest at each time first" if use.is_balance else "the fullest first"
+        caption = f"A row is the mean of one or more nodes, {order} ({use.replicate}); blank is empty."
     if use.groups:
         caption += " Nodes are grouped by pool, and by the labels that pods prefer."
-    if use.timed and len(faults):
-        caption += " Outlines: faults."
-    drawn = with_faults(spec, faults, last / factor, factor) if use.timed else spec
-    return [Figure("nodes", f"{capitalised(name)} allocation by node", caption, drawn)]
+    return spec, caption
 
 
 def _row_axis(use: NodeUse) -> Spec:
-    """Name the groups of rows, with a line above each; or else some of the rows."""
-    names = {row: name for name, row in use.groups.items()}
-    if not names and use.is_merged:
-        names = {0: "fullest"}
-    elif not names:
-        names = {row: use.labels[row] for row in range(0, len(use.labels), math.ceil(len(use.labels) / 12))}
-    lines = {"grid": bool(use.groups), "gridColor": NEUTRAL, "zindex": 1}
-    return {"values": list(names), "labelExpr": f"{json.dumps(names)}[datum.value]", "labelBaseline": "top", **lines}
+    """Name the nodes or, if they are many, their groups, with a line above each."""
+    if not use.is_merged and (len(use.labels) <= _MAX_NAMES or not use.groups):
+        step = math.ceil(len(use.labels) / _MAX_NAMES)
+        return _named_rows({row + 0.5: use.labels[row] for row in range(0, len(use.labels), step)})
+    if not use.groups:
+        return _named_rows({0.5: "fullest", len(use.labels) - 0.5: "emptiest"})
+    lines = {"grid": True, "gridColor": NEUTRAL, "zindex": 1, "labelBaseline": "top"}
+    return _named_rows({row: name for name, row in use.groups.items()}) | lines
+
+
+def _named_rows(names: dict[float, str]) -> Spec:
+    text = f"{json.dumps(names)}[datum.value]"
+    return {"values": list(names), "labelExpr": text, "grid": False, "labelOverlap": "greedy", "labelSeparation": 0}
 
 
 def matrix(comparison: Comparison) -> list[Figure]:

@@ -20,7 +20,7 @@ from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.answer.building import cannot_separate
-from ksched.report.answer.columns import differs, other_primary_columns
+from ksched.report.answer.columns import other_primary_columns
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
@@ -28,6 +28,7 @@ from ksched.report.cache import chart_library
 from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
 from ksched.report.page import validity
+from ksched.report.page.first_page import first_figures
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import (
     describe_workload,
@@ -64,6 +65,7 @@ SPEC_BUDGET = 2_500_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MOST_CARDS = 12
 """Maximum number of policies described individually."""
+_MAX_UNBROKEN = 16
 STATISTICS_PAGE = "docs/background/statistics.md"
 _CODE = re.compile(r"(?<![\w`])(?::[a-z]+:(?=`))?(?P<marks>``?)(?P<code>[^`\n]+)(?P=marks)(?![\w`])")
 """Text in one or two backticks, after a Sphinx role if there is one. A backtick within a word is not a mark."""
@@ -92,10 +94,13 @@ def render(
     detailed = [workload for workload in comparison.workloads if workload in figures or not multiple]
     figures = _within_budget(figures, sections)
     overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
-    own: Sequence[charts.Figure] = () if multiple else figures.get(comparison.workloads[0], ())
-    own_figures = [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own]
     leading = _leading(overview)
-    picture = _first_screen(comparison, leading, own_figures)
+    picture = leading
+    if not multiple:
+        (only,) = comparison.workloads
+        own = [*figures.get(only, ()), *(figure for part in sections.get(only, ()) for figure in part.figures)]
+        chosen = first_figures(comparison, own if only in figures else (), has_sweep=bool(leading))
+        picture = [*((_figure_id(comparison, only, figure), figure) for figure in chosen), *leading]
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
     specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
     return _template("report.html.j2").render(
@@ -160,21 +165,6 @@ def _details_options(comparison: Comparison, detailed: Sequence[str]) -> str:
     return ""
 
 
-def _first_screen(
-    comparison: Comparison, overview: list[tuple[str, charts.Figure]], own: Sequence[tuple[str, charts.Figure]]
-) -> list[tuple[str, charts.Figure]]:
-    """Choose the figures that are not folded away: the change, what it costs, and what explains it."""
-    answer = comparison.answer
-    names = ["change"]
-    if any(finding.named_costs or finding.rival_costs or finding.chosen_from > 1 for finding in answer.findings):
-        names.append("trade_off")
-    is_alone = len(comparison.policies) == 1
-    # A sweep says more than the runs at one of its points.
-    if not overview and (is_alone or differs(comparison, answer.column)):
-        names += comparison.question.topic.figures
-    return [*(one for name in names for one in own if one[1].name == name), *overview]
-
-
 def _within_budget(
     figures: Mapping[str, Sequence[charts.Figure]], sections: Mapping[str, Sequence[Section]]
 ) -> dict[str, Sequence[charts.Figure]]:
@@ -193,6 +183,13 @@ def _unbroken(text: str) -> str:
     """Prevent line breaks between numbers and their units or intervals."""
     text = re.sub(r"\[[^\]]*\]|\(p = [^)]*\)", lambda match: match[0].replace(" ", "\u00a0"), text)
     return re.sub(r"(?<=[0-9]) (?=(pp|pods|ms|s|min|h|d)\b)", "\u00a0", text)
+
+
+def _breakable(text: str) -> Markup:
+    """Let a long name break between its words, and a pair of values between the two."""
+    if len(text) <= _MAX_UNBROKEN:
+        return Markup(with_code(text))
+    return Markup(re.sub(r"(?<=[a-z]{2})(?=[A-Z])|(?<=_)|(?<= vs )", "<wbr>", str(with_code(text))))
 
 
 @cache
@@ -266,7 +263,12 @@ def _workload(
 ) -> dict[str, Any]:
     position = comparison.workloads.index(workload)
     missed = unscheduled_table(comparison, workload)
-    drawn = [(_figure_id(comparison, workload, f), f) for f in figures or ()]
+
+    def remaining(group: Sequence[charts.Figure]) -> list[tuple[str, charts.Figure]]:
+        named = [(_figure_id(comparison, workload, figure), figure) for figure in group]
+        return [one for one in named if figures is not None and one not in on_first_screen]
+
+    parts = [(part, remaining(part.figures)) for part in sections]
     return {
         "id": f"workload-{position + 1}",
         "name": workload,
@@ -274,11 +276,8 @@ def _workload(
         "gantt": gantt(comparison, workload),
         "tied": cannot_separate(comparison, workload),
         "metrics": metric_rows(comparison, workload),
-        "figures": [one for one in drawn if one not in on_first_screen],
-        "sections": [
-            (part, [(_figure_id(comparison, workload, f), f) for f in part.figures if figures is not None])
-            for part in sections
-        ],
+        "figures": remaining(figures or ()),
+        "sections": [(part, drawn) for part, drawn in parts if drawn or part.sentences or part.tables],
         "undrawn": figures is None,
         "divergences": [(one.sentence, _score_tables(one)) for one in divergences if one.workload == workload],
         "missed_columns": [str(c) for c in missed.columns],
@@ -376,7 +375,7 @@ def _template(name: str) -> Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"unbroken": _unbroken, "plain": plain}
+    environment.filters |= {"unbroken": _unbroken, "plain": plain, "breakable": _breakable}
     return environment.get_template(name)
 
 

@@ -10,6 +10,7 @@ import base64
 import json
 import re
 import zlib
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -21,6 +22,7 @@ from ksched.common import nouns
 from ksched.common.accounting import states
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.averaging import window_end_us
+from ksched.report.data.column_arrays import Arrays
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
@@ -43,10 +45,12 @@ class NodeUse:
     Attributes:
         replicate: The name of the run that is shown.
         width: The length of a bin: seconds, or percent of arrived demand. Bins start at 0.
-        labels: The name of each row.
+        labels: The name of each row: that of its node, with the labels that pods prefer, or its number of nodes.
         groups: The first row of each group of nodes, by pool and preferred labels; empty without groups.
         is_merged: Whether a row has several nodes. Each policy then sorts a group's nodes by their mean allocation.
+        is_balance: Whether it shows the load whose balance is the primary metric.
         cells: The columns policy, row, bin, allocated (percent of the row's capacity, mean over the bin).
+            It may also count the evictions.
     """
 
     replicate: str
@@ -56,25 +60,34 @@ class NodeUse:
     labels: tuple[str, ...]
     groups: dict[str, int]
     is_merged: bool
+    is_balance: bool
     cells: pd.DataFrame
 
     def stretches(self) -> pd.DataFrame:
         """Join the cells of a row that have one shade, up to the bin ``until``. Empty cells are left out."""
         shade = np.ceil(self.cells["allocated"].round(6) / _SHADE_STEP) * _SHADE_STEP
-        begins = (shade != shade.shift()) | (self.cells["bin"] == 0)
+        # A panel without any cell would be dropped, and an eviction needs its place.
+        is_needed = ((self.cells["row"] == 0) & (self.cells["bin"] == 0)) | (self.cells.get("evictions", 0) > 0)
+        begins = (shade != shade.shift()) | (self.cells["bin"] == 0) | is_needed
         lengths = np.bincount(begins.cumsum())[1:]
         joined = self.cells.assign(allocated=shade)[begins]
         joined = joined.assign(until=joined["bin"] + lengths)
-        # A policy without any cell would lose its panel.
-        shown: pd.DataFrame = joined[(joined["allocated"] > 0) | ((joined["row"] == 0) & (joined["bin"] == 0))]
+        shown: pd.DataFrame = joined[(joined["allocated"] > 0) | is_needed[begins]]
         return shown
 
 
-def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | None:
+Intervals = Callable[[RunTables], Arrays]
+"""Returns what a run's nodes hold, in the columns of :func:`node_intervals`."""
+
+
+def node_use(comparison: Comparison, workload: str, resource: str, balanced: Intervals | None = None) -> NodeUse | None:
     """Compute the allocation per row of nodes and time of one seed, the first that all policies share.
 
     The nodes of a group are adjacent, and within these those of one kind. None when there are more maps
     than the budget allows, or nothing to show.
+
+    For a balance, ``balanced`` gives the load that its metric measures. Nodes that share rows are then sorted at each
+    time, so that their means keep the spread.
     """
     size = map_size(len(comparison.policies) * len(comparison.workloads))
     runs = first_replicate(comparison.runs[workload])
@@ -87,7 +100,9 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
         return None
     timed = first.run.pending_time_meaningful
     end = min(_end(one, resource, timed) for one in tables.values())
-    if "nodes" in comparison.question.topic.figures:
+    if balanced and timed:
+        end = max(_end(one, resource, timed) for one in tables.values())
+    elif "nodes" in comparison.question.topic.figures:
         end = window_end_us(first.replay) / 1e6 or end
     if not end > 0:
         return None
@@ -99,32 +114,41 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     edges = np.linspace(0, end, bins + 1)
     frames = []
     for policy, one in tables.items():
-        held = held_by_node(one, resource, timed, pd.Index(nodes["node"]), edges)
-        capacity = nodes["capacity"].to_numpy()
+        held = held_by_node(one, resource, timed, pd.Index(nodes["node"]), edges, balanced or _in_use)
+        capacity = np.broadcast_to(nodes["capacity"].to_numpy()[:, None], held.shape)
         if is_merged:  # a mean of full and empty nodes would look like half-full ones
-            order = np.lexsort((-held.sum(axis=1) / capacity, pd.factorize(nodes["group"])[0]))
-            held = held[order]
-            capacity = capacity[order]
+            fullness = held / capacity if balanced else held.sum(axis=1, keepdims=True) / capacity
+            group = np.broadcast_to(pd.factorize(nodes["group"])[0][:, None], held.shape)
+            order = np.lexsort((-fullness, group), axis=0)
+            held = np.take_along_axis(held, order, axis=0)
+            capacity = np.take_along_axis(capacity, order, axis=0)
         firsts = np.flatnonzero(np.diff(row_of, prepend=-1))
-        share = 100 * np.add.reduceat(held, firsts) / np.add.reduceat(capacity, firsts)[:, None]
+        share = 100 * np.add.reduceat(held, firsts) / np.add.reduceat(capacity, firsts)
         cells = {"row": np.repeat(np.arange(rows), bins), "bin": np.tile(np.arange(bins), rows)}
         frames.append(pd.DataFrame({"policy": policy, **cells, "allocated": share.ravel()}))
 
     is_first = ~nodes["group"].duplicated().to_numpy()
     groups = dict(zip(nodes["group"][is_first].astype(str), row_of[is_first].tolist(), strict=True))
     counts = np.bincount(row_of)
-    labels = [nouns.count(int(size), "node") for size in counts] if is_merged else nodes["node"].astype(str).tolist()
-    replicate = "whole replay" if workload in comparison.of_whole_replays else f"seed {first.run.axes.get('seed', '')}"
+    labels = [nouns.count(int(size), "node") for size in counts] if is_merged else nodes["label"].tolist()
     return NodeUse(
-        replicate,
+        replicate_title(comparison, workload, first.run),
         resource,
         timed,
         float(edges[1] - edges[0]),
         tuple(labels),
         groups if len(groups) > 1 else {},
         is_merged,
+        balanced is not None,
         pd.concat(frames, ignore_index=True),
     )
+
+
+def replicate_title(comparison: Comparison, workload: str, run: Run) -> str:
+    """Name the run that a figure shows."""
+    if workload in comparison.of_whole_replays:
+        return "whole replay"
+    return run.replicate_label or f"seed {run.axes.get('seed', '')}"
 
 
 def map_size(maps: int) -> tuple[int, int] | None:
@@ -153,7 +177,7 @@ def first_replicate(runs: dict[str, list[Run]]) -> dict[str, Run]:
 
 
 def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
-    """Return the columns node, group and capacity of the nodes that have the resource, in the order of the rows."""
+    """Return the columns node, label, group and capacity of the nodes that have the resource, in the rows' order."""
     kind = [c for c in ("gpu_model", "gpu_count", "cpu_milli", "memory_b") if c in nodes.columns]
     kept = nodes.loc[node_capacity(nodes, resource) > 0].drop_duplicates("node", keep="last").copy()
     kept["group"] = _groups(kept)
@@ -161,18 +185,32 @@ def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
     kept["natural"] = [node_sort_key(str(name)) for name in kept["node"]]
     kept = kept.sort_values(["is_other", "group", *kind, "natural"], kind="stable")
     kept["capacity"] = node_capacity(kept, resource).astype("float64")
-    return kept[["node", "group", "capacity"]].reset_index(drop=True)
+    preferred = _distinguishing(kept, "preferred_labels")
+    kept["label"] = kept["node"].astype(str) + (" (" + preferred + ")").where(preferred != "", "")
+    return kept[["node", "label", "group", "capacity"]].reset_index(drop=True)
 
 
 def _groups(nodes: pd.DataFrame) -> pd.Series[str]:
     """Name the group of each node: its pool and the labels that pods prefer, or one of these if that makes too many."""
-    pools, labels = (_distinguishing(nodes, column) for column in ("pool", "preferred_labels"))
+    pools = _pool_names(nodes)
+    labels = _distinguishing(nodes, "preferred_labels")
     divides_a_pool = bool((labels.groupby(pools).nunique() > 1).any())
     both = (pools + " " + labels).str.strip() if divides_a_pool else pools
     for names in (both, pools, labels):
         if 1 < names.nunique() <= MOST_GROUPS:
             return names.replace("", "other")
     return pd.Series("other", nodes.index)
+
+
+def _pool_names(nodes: pd.DataFrame) -> pd.Series[str]:
+    """Name the pools. Names that were guessed from the nodes' get their digits back: "t4" for t4-0, instead of "t"."""
+    pools = _distinguishing(nodes, "pool")
+    stems = nodes["node"].astype(str).str.replace(r"[-_.]\d+$", "", regex=True)
+    pairs = set(zip(pools, stems, strict=True))
+    is_guessed = all(pool and stem.startswith(pool.partition(" (")[0]) for pool, stem in pairs)
+    if is_guessed and len(pairs) == pools.nunique() == stems.nunique():
+        return stems
+    return pools
 
 
 def _distinguishing(nodes: pd.DataFrame, column: str) -> pd.Series[str]:
@@ -200,12 +238,20 @@ def _arrived(tables: RunTables, resource: str) -> Floats:
     return np.asarray(100 * demand / float(_nodes(tables.nodes, resource)["capacity"].sum()))
 
 
-def held_by_node(tables: RunTables, resource: str, timed: bool, nodes: pd.Index[str], edges: Floats) -> Floats:
+def _in_use(run: RunTables) -> Arrays:
+    """Return :func:`node_intervals` without DaemonSets that are alone, which put no node in use."""
+    intervals = node_intervals(run)
+    return intervals | {name: np.where(intervals["workload_pods"] > 0, intervals[name], 0) for name in REQUEST}
+
+
+def held_by_node(
+    tables: RunTables, resource: str, timed: bool, nodes: pd.Index[str], edges: Floats, intervals: Intervals = _in_use
+) -> Floats:
     """Compute the mean amount held per node and bin, float64[nodes, bins]."""
     if timed:
-        held_by = pd.DataFrame(node_intervals(tables.with_warm_up))
+        held_by = pd.DataFrame(intervals(tables.replay))
         rows = nodes.get_indexer(pd.Index(tables.nodes["node"]))[held_by["row"].to_numpy()]
-        amounts = held_by[resource].where(held_by["workload_pods"] > 0, 0)  # DaemonSets alone put no node in use
+        amounts = held_by[resource]
         start, stop = (held_by[name].to_numpy() / 1e6 for name in ("begin", "end"))
     else:
         rows = nodes.get_indexer(pd.Index(tables.pods["node"]))

@@ -39,7 +39,8 @@ def test_parts_of_one_sign_are_not_called_opposite():
     parts = pd.DataFrame({"group": ["small jobs", "medium jobs", "large jobs"], "part_s": [-8.0, -7.0, 5.0]})
     parts = parts.assign(metric="job_wait_mean", by="size", job_share=1 / 3, largest_job_s=-1.0)
     parts["difference_s"] = 3 * parts["part_s"]
-    with patch("ksched.report.page.sections.explanation.explained", return_value=("mine", "job_wait_mean")):
+    choices = {"explained": Mock(return_value=("mine", "job_wait_mean")), "_explains_answer": Mock()}
+    with patch.multiple("ksched.report.page.sections.explanation", **choices):
         text = cause(Mock(causes=lambda policy, workload: parts, metrics=all_metrics()), "")
     assert "make 80% of the gain" in text and "Large jobs (33%) lose 15.0 s" in text
 

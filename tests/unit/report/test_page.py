@@ -163,7 +163,7 @@ def test_a_policy_named_like_a_number_stays_a_name(tmp_path: Path) -> None:
     fabricate(tmp_path, Plan({"1": Effect(), "25": Effect(fail=0.1)}, pods=60, seeds=(1,)))
     comparison = compare(open_results(tmp_path))
     for figure in charts.workload_figures(comparison, "demo"):
-        assert '"policy": "string"' in (spec := json.dumps(figure.spec)) and '"policy": "number"' not in spec
+        assert '"parse": {' in (spec := json.dumps(figure.spec)) and '"policy": "number"' not in spec
 
 
 def data_of(figure: charts.Figure) -> pd.DataFrame:

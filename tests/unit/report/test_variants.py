@@ -219,7 +219,8 @@ def test_a_sweep_reads_the_same_in_every_form():
 
     table = main_table(comparison)
     assert len(re.search(r"\\caption.*", table)[0].split()) < 50
-    assert "--autoscale" in str(result.answer) and "autoscale" not in table and "Empty nodes count" in table
+    comments, _, printed = table.partition(r"\begin{table*}")
+    assert "--autoscale" in str(result.answer) and "autoscale" not in printed and "Empty nodes count" in comments
 
 
 @pytest.mark.parametrize(("factor", "expected"), [(1 + 1e-8, "have equal"), (1.1, "is best with weight 1 (")])
@@ -229,6 +230,17 @@ def test_variants_that_differ_negligibly_have_no_best(factor, expected):
     cells = {(policy, "demo"): values for policy, values in axes.items()}
     (sentence,) = best_variants(replace(comparison, cells=cells, variants=("weight",)))
     assert expected in sentence
+
+
+def test_the_best_variant_is_that_of_the_answer():
+    """The lower mean comes from one replicate, and is not significant."""
+    comparison = compared({"base": BASE, "steady": 0.95 * BASE, "erratic": BASE * np.append(np.full(7, 1.01), 0.1)})
+    cells = {(name, "demo"): {"policy": "a", "mode": name} for name in ("steady", "erratic")}
+    comparison = replace(comparison, cells=cells, variants=("mode",))
+    assert comparison.mean("erratic", "demo", NODES) < comparison.mean("steady", "demo", NODES)
+    assert comparison.answer.policies == ["steady"]
+    (sentence,) = best_variants(comparison)
+    assert "is best with mode steady (" in sentence
 
 
 def test_a_shortened_list_of_best_variants_counts_the_others():

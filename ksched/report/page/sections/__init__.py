@@ -83,5 +83,5 @@ def workload_sections(comparison: Comparison, workload: str, *, is_shown: bool =
     for build in (*SECTIONS, *(module.section for module in features.modules("report"))):
         if not is_shown and build in _ONLY_ON_PAGE:
             continue
-        if (section := build(comparison, workload)) is not None and section.has_content:
+        if (section := build(comparison, workload)) is not None and (section.has_content or section.data):
             yield section

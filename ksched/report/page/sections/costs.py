@@ -8,7 +8,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.work import harmed_services
 from ksched.report.answer.service_sentences import harm_text
-from ksched.report.charts.intensity import load_and_intensity
+from ksched.report.charts.intensity import power_over_time
 from ksched.report.data.occupancy import has_served_usage
 from ksched.report.data.power import energy_options
 from ksched.report.metrics.energy import ENERGY
@@ -47,9 +47,10 @@ def energy_section(comparison: Comparison, workload: str) -> Section | None:
     if any("usage" in run.run.counts and not has_served_usage(run) for run in runs):
         sentences.append("Power is computed from requests: these runs had no kubelets, or are older than ksched 0.13.")
     names = [metric.name for metric in ENERGY]
-    figures = load_and_intensity(comparison, workload, options)
+    figures = power_over_time(comparison, workload, options)
     tables = metric_table(comparison, workload, names)
-    return Section("Energy", sentences, tables, figures=figures, is_open=bool(figures))
+    has_signal = any(figure.name == "intensity" for figure in figures)
+    return Section("Energy", sentences, tables, figures=figures, is_open=has_signal)
 
 
 def harms_section(comparison: Comparison, workload: str) -> Section | None:

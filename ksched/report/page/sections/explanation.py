@@ -8,20 +8,22 @@ from collections.abc import Iterator, Sequence
 import pandas as pd
 
 from ksched.common import features, nouns
+from ksched.question import MEAN_JCT
 from ksched.report.analysis.causes import SPLIT, TIME_ON_NODES
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import column_name, columns_of
-from ksched.report.answer.differences import between, bound_of, gap_closed
+from ksched.report.answer.differences import between, bound_of, from_baseline, gap_closed
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import MAX_NAMED_REGRESSIONS
-from ksched.report.answer.selection import best_of, costs_against
+from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
-from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
+from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.numbers import NOTHING, capitalised, scale
 from ksched.report.page.overview import MOST_NAMED
 from ksched.report.page.record_check import record_sentences
+from ksched.report.page.sections.times import is_side_effect
 from ksched.report.page.tables import Cell, Matrix, Section, column_scale
 
 MOST_SPLIT = 12
@@ -48,13 +50,27 @@ def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     return None
 
 
+def _explains_answer(comparison: Comparison, workload: str, policy: str, metric: str) -> bool:
+    """Return whether a difference in a mean time is more than noise, and is either the question or a side effect."""
+    if not comparison.question.topic.is_about_times:
+        return False
+    (column,) = columns_of(comparison, [(metric, "")])
+    difference = from_baseline(comparison, policy, workload, column)
+    if difference is None or difference.is_noise:
+        return False
+    if comparison.metrics[comparison.answer.column.metric].unit == "s":
+        return True
+    return is_side_effect(difference, comparison.mean(comparison.baseline, workload, MEAN_JCT))
+
+
 def _has_speeds(comparison: Comparison, workload: str) -> bool:
     return any("run_times" in run.counts for runs in comparison.runs[workload].values() for run in runs)
 
 
 def cause(comparison: Comparison, workload: str) -> str:
     """Say which jobs a difference comes from and, where their speeds vary, how much of it is run time."""
-    if not comparison.question.topic.is_about_times or (chosen := explained(comparison, workload)) is None:
+    chosen = explained(comparison, workload)
+    if chosen is None or not _explains_answer(comparison, workload, *chosen):
         return ""
     policy, metric = chosen
     text = _groups_cause(comparison, workload, policy, metric)
@@ -70,6 +86,8 @@ def _run_time_cause(parts: pd.DataFrame) -> str:
     wait_s = float(totals["job_completion_mean"]) - run_s
     if abs(run_s) <= _LEAST_LOSS * abs(wait_s):
         return ""
+    if abs(wait_s) <= _LEAST_LOSS * abs(run_s):
+        return " It comes from run times."
     return f" Run times {_effect(run_s, 'the mean')}, and waits {_effect(wait_s, 'it')}."
 
 
@@ -101,8 +119,7 @@ def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: st
     kinds = parts[parts["by"] != "period"]
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
     if least["share"] > -_LEAST_LOSS:
-        *first, last = kinds["by"].unique()
-        return f"{text} No {', '.join(first)} or {last} {'loses' if total < 0 else 'gains'}."
+        return text
     amount = _time(least["difference_s"])
     other = f"{capitalised(least['group'])} ({_percent(least['job_share'])}) {'lose' if total < 0 else 'gain'} {amount}"
     return f"{text} {other} each on average."
@@ -130,6 +147,19 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     parts = comparison.causes(policy, workload).query("metric == @metric")
     if not len(parts):
         return None
+    columns = ["policy", *(name for name in data.columns if name != "policy")]
+    tables = {"causes": data[columns]}
+    # A single group would only repeat the whole difference.
+    parts = parts[parts.duplicated("by", keep=False)]
+    title = f"Parts of the difference in {comparison.metrics[metric].noun()}: {policy} against {comparison.baseline}"
+    figures = [Figure("causes", title, _CAUSE_CAPTION, _parts_chart(parts))] if len(parts) else []
+    if not _explains_answer(comparison, workload, policy, metric):
+        return Section("Which jobs wait more or less", [], (), figures, tables)
+    sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
+    return Section("Where the difference comes from", sentences, (), figures, tables, is_open=True)
+
+
+def _parts_chart(parts: pd.DataFrame) -> Spec:
     shown = scale("s", float(parts["part_s"].abs().max()))
     frame = pd.DataFrame(
         {
@@ -148,14 +178,7 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
     height = max(110, 15 * int(frame["panel"].value_counts().max()))
     spec = chart(frame, [bars], height, panels="panel", independent="xy")
-    spec |= {"columns": 2, "spec": spec["spec"] | {"width": 380}}
-    title = f"Parts of the difference in {comparison.metrics[metric].noun()}: {policy} against {comparison.baseline}"
-    figure = Figure("causes", title, _CAUSE_CAPTION, spec)
-    columns = ["policy", *(name for name in data.columns if name != "policy")]
-    sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
-    if not comparison.question.topic.is_about_times:
-        return Section("Which jobs wait more or less", [], (), [figure], {"causes": data[columns]})
-    return Section("Where the difference comes from", sentences, (), [figure], {"causes": data[columns]}, is_open=True)
+    return spec | {"columns": 2, "spec": spec["spec"] | {"width": 380}}
 
 
 def _short(group: str) -> str:
@@ -195,33 +218,40 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def best_variants(comparison: Comparison) -> Iterator[str]:
-    """Name, for each policy that has variants, the axis values with the best mean in the metric of the answer."""
-    column = comparison.answer.column
-    if not comparison.answer.findings or comparison.metrics[column.metric].better == "none":
+    """Name the axis values of each variant that the answer has chosen."""
+    answer = comparison.answer
+    if not comparison.variants or comparison.metrics[answer.column.metric].better == "none":
         return
+    for policy in answer.policies:
+        workloads = [finding.result.workload for finding in answer.findings if finding.result.policy == policy]
+        axes = comparison.cells[policy, workloads[0]]
+        if not axes.keys() & set(comparison.variants):
+            continue
+        family = joined(axes, comparison.compared)
+        if len(workloads) > 1:
+            values = _values(comparison, policy, workloads[0])
+            yield f"Over all {answer.workload_noun}s, the best variant of {family} has {values}."
+        elif not gaps_beside(comparison, policy, workloads[0], answer.column):
+            yield _chosen_variant(comparison, workloads[0], family, policy)
+
+
+def _chosen_variant(comparison: Comparison, workload: str, family: str, chosen: str) -> str:
+    """Say how the ``chosen`` variant stands among those of its ``family`` that may win."""
+    column = comparison.answer.column
     name = column_name(comparison, column)
-    for workload in comparison.workloads[:MOST_NAMED]:
-        place = f" on {workload}" if len(comparison.workloads) > 1 else ""
-        for family, losses in _variants(comparison, workload).items():
-            least = min(losses.values())
-            best = [policy for policy, loss in losses.items() if math.isclose(loss, least, rel_tol=_TIE)]
-            chosen = best_of(comparison, list(losses), column, [workload])
-            if overtakers(comparison, workload, column, best[0], losses):
-                yield f"The measured jobs and all jobs disagree on the best variant of {family}{place}."
-            elif costlier := _costlier_variant(comparison, workload, chosen, best):
-                yield f"{costlier}{place}."
-            elif len(best) == len(losses) > 1:
-                yield f"The variants of {family} have equal {name}{place}."
-            else:
-                values = " or ".join(_values(comparison, policy, workload) for policy in best[:MOST_NAMED])
-                if len(best) > MOST_NAMED:
-                    values += f" or {nouns.count(len(best) - MOST_NAMED, 'other variant')}"
-                mean = comparison.mean(best[0], workload, column.metric, column.part)
-                value = column_scale(comparison, [column], [workload]).value(mean)
-                yield f"In {name}, {family}{place} is best with {values} ({value})."
-    unnamed = len(comparison.workloads) - MOST_NAMED
-    if comparison.variants and unnamed > 0:
-        yield f"The table has the variants on the {nouns.count(unnamed, 'other workload')}."
+    means = _variant_means(comparison, workload, family)
+    if overtakers(comparison, workload, column, chosen, means):
+        return f"The measured jobs and all jobs disagree on the best variant of {family}."
+    if costlier := _costlier_variant(comparison, workload, chosen, list(means)):
+        return f"{costlier}."
+    equal = [policy for policy, mean in means.items() if math.isclose(mean, means[chosen], rel_tol=_TIE)]
+    if len(equal) == len(means) > 1:
+        return f"The variants of {family} have equal {name}."
+    values = " or ".join(_values(comparison, policy, workload) for policy in equal[:MOST_NAMED])
+    if len(equal) > MOST_NAMED:
+        values += f" or {nouns.count(len(equal) - MOST_NAMED, 'other variant')}"
+    value = column_scale(comparison, [column], [workload]).value(means[chosen])
+    return f"In {name}, {family} is best with {values} ({value})."
 
 
 def _values(comparison: Comparison, policy: str, workload: str) -> str:
@@ -229,31 +259,32 @@ def _values(comparison: Comparison, policy: str, workload: str) -> str:
     return ", ".join(f"{name} {axes[name]}" for name in comparison.variants if name in axes)
 
 
-def _costlier_variant(comparison: Comparison, workload: str, chosen: str, best: Sequence[str]) -> str:
-    """Say what speaks against a variant that has the best mean, but was not chosen; "" if no cost does."""
+def _costlier_variant(comparison: Comparison, workload: str, chosen: str, variants: Sequence[str]) -> str:
+    """Say what speaks against a variant whose mean is as good, but which was not chosen; "" if no cost does."""
     column = comparison.answer.column
-    for policy in best:
-        tie = between(comparison, chosen, policy, workload, column)
-        if tie and tie.is_noise and (costs := costs_against(comparison, policy, chosen, workload, column)):
+    for policy in variants:
+        tie = between(comparison, policy, chosen, workload, column)
+        if tie is None or tie.is_worse or not tie.is_noise:
+            continue
+        if costs := costs_against(comparison, policy, chosen, workload, column):
             cheaper = _values(comparison, chosen, workload)
             losses = costs_text(costs[:MAX_NAMED_REGRESSIONS])
             return f"{policy} ties with {cheaper} in {column_name(comparison, column)}, but has {losses}"
     return ""
 
 
-def _variants(comparison: Comparison, workload: str) -> dict[str, dict[str, float]]:
-    """Map each policy to its variants that may win, with values that are lower if they are better."""
+def _variant_means(comparison: Comparison, workload: str, family: str) -> dict[str, float]:
+    """Map the variants of a policy that may win to their values in the metric of the answer."""
     column = comparison.answer.column
-    sign = -1 if comparison.metrics[column.metric].better == "higher" else 1
-    families: dict[str, dict[str, float]] = {}
+    means = {}
     for policy in comparison.policies:
         axes = comparison.cells.get((policy, workload), {})
-        if not axes.keys() & set(comparison.variants):
+        if not axes.keys() & set(comparison.variants) or joined(axes, comparison.compared) != family:
             continue
         mean = comparison.mean(policy, workload, column.metric, column.part)
         if not math.isnan(mean) and not gaps_beside(comparison, policy, workload, column):
-            families.setdefault(joined(axes, comparison.compared), {})[policy] = sign * mean
-    return families
+            means[policy] = mean
+    return means
 
 
 def explanation(comparison: Comparison, *, with_cause: bool = True) -> list[str]:

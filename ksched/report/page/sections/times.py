@@ -12,7 +12,8 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import columns_of
-from ksched.report.answer.differences import differs_visibly
+from ksched.report.answer.differences import from_baseline
+from ksched.report.answer.record import Difference
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
 from ksched.report.data.job_classes import Floats
@@ -22,6 +23,8 @@ from ksched.report.metrics.outcomes import job_seconds, job_wait_seconds, pendin
 from ksched.report.page.numbers import Scale, capitalised, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section
 from ksched.report.views.series import points
+
+_MIN_SIDE_EFFECT = 0.01
 
 
 def times_section(comparison: Comparison, workload: str) -> Section:
@@ -48,8 +51,15 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
     caption = "Services and unfinished jobs keep it below 100%. Band: range over replicates."
     figure = Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0))
     columns = columns_of(comparison, [(f"job_completion_{name}", "") for name in ("mean", "p50", "p99")])
-    is_open = any(differs_visibly(comparison, workload, column) for column in columns)
+    differences = [from_baseline(comparison, p, workload, c) for p in comparison.policies[1:] for c in columns]
+    is_open = any(one and is_side_effect(one, one.other_value) for one in differences)
     return Section("Distribution of JCT", figures=[figure], is_open=is_open)
+
+
+def is_side_effect(difference: Difference, jct_s: float) -> bool:
+    """Return whether a change in a time is more than noise, and large enough beside a JCT to get a picture."""
+    is_small = abs(difference.value - difference.other_value) < _MIN_SIDE_EFFECT * jct_s
+    return not (difference.is_noise or is_small)
 
 
 def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str, Any]:
