@@ -18,7 +18,7 @@ from ksched.report.page.summary_table import all_rows, split_columns, summary_ta
 from ksched.report.page.tables import UNEQUAL_WORK, Cell, column_scale, file_name, legends
 
 _LINE = 88
-_MAX_LINES = 48
+_MAX_LINES = 45
 """The characters and lines in ``\\scriptsize`` that fit the class ``article``, which has the smallest usual page."""
 _SHORT_LINE = 80
 _FEW_LINES = 32
@@ -188,6 +188,7 @@ def _table(comparison: Comparison, blocks: Sequence[Sequence[_Group]], page: sli
     is_wide = any(sum(map(_group_width, block)) > _SHORT_LINE for block in blocks)
     is_tall = len(blocks) * (len(printed[0].cells) + 3) > _FEW_LINES
     size = r"\scriptsize" if is_wide or is_tall else r"\footnotesize"
+    size += r"\renewcommand{\arraystretch}{0.9}" if is_tall else ""
     lines = [
         r"\begin{table*}",
         rf"\caption[{escape(comparison.answer.column.title)} by policy]{{{caption}}}",
