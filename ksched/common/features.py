@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
@@ -47,3 +47,13 @@ def advisers(names: Iterable[str] = NAMES) -> list[ModuleType]:
     """Import the reports of those among some features whose runs give advice."""
     packages = [import_module(f"ksched.features.{name}") for name in sorted(names)]
     return [import_module(f"{package.__name__}.report") for package in packages if hasattr(package, "GIVES_ADVICE")]
+
+
+def holder(facts: Mapping[str, object]) -> ModuleType | None:
+    """Import ``arrivals`` of the feature that held back jobs in the run with these facts; None if none did."""
+    return next((import_module(module) for fact, module in _holders().items() if fact in facts), None)
+
+
+@cache
+def _holders() -> dict[str, str]:
+    return {one.HOLDS_JOBS_IF: f"{one.__name__}.arrivals" for one in modules() if hasattr(one, "HOLDS_JOBS_IF")}

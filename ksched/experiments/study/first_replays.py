@@ -23,7 +23,8 @@ from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
 from ksched.report.analysis.risks import RiskLimits, mean_harms, overload_of, risks_of
 from ksched.report.answer.service_sentences import harm_text, no_loss
-from ksched.report.data.averaging import batch_end_us, planned_end_us
+from ksched.report.data.billing import batch_end_us
+from ksched.report.data.counting import planned_end_us
 from ksched.report.data.queueing import backlog_share, crowded_out_share, has_lasting_pods, waiting_share
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay

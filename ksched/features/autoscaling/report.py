@@ -11,10 +11,12 @@ from ksched.common import limits
 from ksched.common.accounting import states
 from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.counting import common_periods, time_within
 from ksched.report.data.occupancy import measured_us
+from ksched.report.data.power import stays_on
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import NODE_GROUPS
-from ksched.report.metrics.registry import metric
+from ksched.report.metrics.registry import as_time_average, metric
 from ksched.report.page.tables import Section, metric_table
 from ksched.units import US_PER_HOUR
 
@@ -35,7 +37,7 @@ def _counted_nodes(run: RunTables) -> pd.DataFrame | None:
 def _node_periods(run: RunTables) -> pd.DataFrame:
     begins = run.nodes["t_add_us"].fillna(0)
     ends = run.nodes["t_remove_us"].fillna(run.run.t_end_us)
-    return pd.DataFrame({"t_from_us": begins, "t_to_us": ends}, dtype="int64")
+    return pd.DataFrame({"t_from_us": begins, "t_to_us": ends}, dtype="int64").assign(node=run.nodes["node"])
 
 
 def _total(run: RunTables, *, priced: bool) -> float:
@@ -80,6 +82,7 @@ def node_hours(run: RunTables) -> float:
     return _total(run, priced=False)
 
 
+@as_time_average
 @metric(
     "nodes_mean",
     title="Nodes, mean",
@@ -91,12 +94,16 @@ def node_hours(run: RunTables) -> float:
     needs=(_CHANGING_NODES,),
 )
 def nodes_mean(run: RunTables) -> float:
-    """Time-averaged number of the nodes that node-hours count."""
-    costs, end = _counted_nodes(run), run.interval_us[1]
-    if costs is None or not run.duration_us:
+    """Time-averaged number of the nodes that node-hours count, until the slowest policy has finished. After its own
+    end, a run keeps the nodes that no autoscaler could remove."""
+    costs = _counted_nodes(run)
+    periods = common_periods(run.run)
+    duration_us = sum(end - begin for begin, end in periods)
+    if costs is None or not duration_us:
         return math.nan
-    released = costs["t_to_us"].mask(costs["t_to_us"] >= run.run.t_end_us, end)
-    return float((measured_us(run, costs["t_from_us"], released) / US_PER_HOUR).sum()) / (run.duration_us / US_PER_HOUR)
+    is_kept = costs["node"].isin(run.nodes["node"][stays_on(run.replay)]) & (costs["t_to_us"] >= run.run.t_end_us)
+    released = costs["t_to_us"].mask(is_kept, periods[-1][1])
+    return float(time_within(periods, costs["t_from_us"], released).sum()) / duration_us
 
 
 METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)

@@ -9,16 +9,18 @@ from functools import partial
 import numpy as np
 import pandas as pd
 
+from ksched.common.accounting.states import STILL_RUNNING
 from ksched.features.usage.charts import usage_by_node
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.rules import USAGE_ADVICE
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
+from ksched.report.data.counting import Period, common_periods, durations_us
 from ksched.report.data.occupancy import has_served_usage, measured_us, usage_states
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.services import measured_days, nonzero, sum_by_service
 from ksched.report.metrics.needs import TIMED, feature_need
-from ksched.report.metrics.registry import Guardrail, metric
+from ksched.report.metrics.registry import Guardrail, as_time_average, metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time
@@ -32,10 +34,11 @@ _NEED = feature_need("usage", "resource usage", USAGE_ADVICE)
 )
 def used(run: RunTables) -> Mapping[str, float]:
     """Time-averaged CPU and memory usage as a share of cluster capacity. Requires `usage`."""
-    found = {part: _time_mean(run, f"used_{part}") for part in _RESOURCES}
+    found = {part: _time_mean(run, f"used_{part}", run.periods_us) for part in _RESOURCES}
     return {part: value for part, value in found.items() if not math.isnan(value)}
 
 
+@as_time_average
 @metric(
     "usage_imbalance",
     title="Imbalance of usage",
@@ -47,13 +50,12 @@ def used(run: RunTables) -> Mapping[str, float]:
     needs=(_NEED, TIMED),
 )
 def usage_imbalance(run: RunTables) -> Mapping[str, float]:
-    """Mean over time of the standard deviation over nodes of their used share, which is at most 100%. Requires `usage`
-    and a timed replay. Exact, unless the table `node_load` averages changes, which lowers it."""
+    """Mean over time of the standard deviation over nodes of their used share, until the slowest policy has finished.
+    Requires `usage` and a timed replay. Exact, unless the table `node_load` averages changes, which lowers it."""
     if not has_served_usage(run) or not run.run.pending_time_meaningful:
         return {}
     states = usage_states(run.replay)
-    times = states["t_us"].to_numpy()
-    weights = measured_us(run, times, np.append(times[1:], run.interval_us[1]))
+    weights = durations_us(common_periods(run.run), states["t_us"])
     if not weights.any():
         return {}
     means = {part: float(np.average(states[f"imbalance_{part}"], weights=weights)) for part in _RESOURCES}
@@ -61,6 +63,7 @@ def usage_imbalance(run: RunTables) -> Mapping[str, float]:
     return {part: 100 * round(mean, 12) for part, mean in means.items() if part in run.resources}
 
 
+@as_time_average
 @metric(
     "overloaded_time",
     title="Time that nodes are overloaded",
@@ -71,19 +74,20 @@ def usage_imbalance(run: RunTables) -> Mapping[str, float]:
     needs=(_NEED,),
 )
 def overloaded_time(run: RunTables) -> float:
-    """Share of node time in which CPU demand exceeded capacity. Requires `usage`."""
-    return _time_mean(run, "overloaded")
+    """Share of node time in which CPU demand exceeded capacity, until the slowest policy has finished. Requires
+    `usage`."""
+    return _time_mean(run, "overloaded", common_periods(run.run))
 
 
-def _time_mean(run: RunTables, column: str) -> float:
+def _time_mean(run: RunTables, column: str, periods: list[Period]) -> float:
     """Average a column over time, in percent; each row covers the time since the previous one."""
     rows = run.optional("usage")
     if rows is None or len(rows) < 2 or rows["t_us"].iloc[-1] == rows["t_us"].iloc[0]:
         return math.nan
-    times, values = rows["t_us"].to_numpy(), rows[column].to_numpy()[1:]
-    weights = np.diff(times)
-    if run.run.replicate:  # nothing is used between the end of the run and that of the interval
-        values, weights = np.append(values, 0.0), measured_us(run, times, np.append(times[1:], run.interval_us[1]))
+    values = rows[column].to_numpy()[1:]
+    is_still_used = (run.replay.replicas["state"] == STILL_RUNNING).any()
+    values = np.append(values, values[-1] if is_still_used else 0.0)
+    weights = durations_us(periods, rows["t_us"])
     return 100 * float(np.average(values, weights=weights)) if weights.any() else math.nan
 
 

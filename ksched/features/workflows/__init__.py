@@ -3,6 +3,7 @@
 - ``feature.py`` shows the graph to job policies, and records the table ``workflow_jobs``.
 - ``inputs.py`` follows where each job's output is, and so when a job's input is ready on a node.
 - ``audit.py`` checks on the finished run that no job began before that.
+- ``arrivals.py`` gives reports the arrival of a job that was released later.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
     from ksched.question import Workload
 
 TABLES = ("workflow_jobs",)
+HOLDS_JOBS_IF = "critical_path_us"
+"""In a run with this fact, jobs are released after their arrival."""
 
 
 def question(workload: Workload) -> tuple[str, ...]:

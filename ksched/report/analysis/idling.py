@@ -1,8 +1,8 @@
 """Keep a policy from winning a measure of the cluster's state by leaving the cluster idle.
 
 An empty cluster is balanced, unfragmented and cheap. So a gain in such a metric counts only if the policy had about as
-much work on its nodes in the same interval. Runs end at different times, so a mean over the whole run must also keep
-its lead when both are averaged over the longer run. Separate periods are checked too, since a job that is delayed
+much work on its nodes in the same interval. A metric that covers each run's own length, as a user's may, must also
+keep its lead when both are averaged over the longer run. Separate periods are checked too, since a job that is delayed
 beyond the end of a period is missing from the test.
 """
 
@@ -19,10 +19,11 @@ from ksched.common.accounting.states import INTERRUPTED
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.question import PROVISIONED
 from ksched.report.analysis.work import PACE, Shortfall
-from ksched.report.data.averaging import arrival_periods, averaging_periods, batch_end_us
+from ksched.report.data.billing import batch_end_us
 from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.counting import arrival_periods, arrival_window, common_periods, time_within
 from ksched.report.data.measurements import kept
-from ksched.report.data.nodes_in_use import stay_times, time_within
+from ksched.report.data.nodes_in_use import stay_times
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
@@ -74,12 +75,13 @@ def _work_rates(replay: RunTables) -> Floats:
 
 def _load(run: RunTables, covers: Covers) -> _Load:
     stays, begins, ends = stay_times(run.replay)
-    periods = run.periods_us
+    ends = np.where(ends > run.run.t_end_us, np.iinfo(np.int64).max, ends)  # the final state holds
+    periods = common_periods(run.run)
     # A policy that holds pods back catches up later, so only the time of the arrivals shows that.
     if covers == "run":
         periods = arrival_periods(run) or periods
     elif covers == "arrivals":
-        periods = averaging_periods(run) or periods
+        periods = arrival_window(run) or periods
     covered = run.periods_us if covers == "run" else periods
     times = time_within(periods, begins, ends)
     amounts = _work_rates(run.replay)
@@ -151,6 +153,6 @@ class Loads:
 
         own_us = sum(load.duration_us for load in own_loads)
         other_us = sum(load.duration_us for load in other_loads)
-        if metric.covers == "run" and other_us < (1 - relative_gain) * own_us:
+        if metric.covers == "run" and not metric.is_time_average and other_us < (1 - relative_gain) * own_us:
             return Shortfall(PACE, other_us / own_us, 1.0)
         return None

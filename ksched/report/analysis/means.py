@@ -6,7 +6,6 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
-from dataclasses import replace
 from statistics import fmean
 from typing import NamedTuple
 
@@ -15,7 +14,8 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.unmeasured import BySeed, Overall, over_all_jobs
 from ksched.report.analysis.work import Gap, Work, WorkBySeed, WorkMeter
-from ksched.report.data.counting import has_energy, with_common_period
+from ksched.report.data.counting import common_periods, longest_run, with_common_periods
+from ksched.report.data.power import has_energy
 from ksched.report.data.results import Run, RunTables
 from ksched.report.metrics.registry import Metric, is_shipped
 
@@ -69,19 +69,22 @@ class Values:
             for group in grid.replays(workload, windows=False):
                 ((seed, runs),) = group.items()
                 for policy in (policy for policy in grid.policies if policy in runs):
-                    # A candidate's period must not depend on the others of its batch.
-                    tables = RunTables(replace(runs[policy], _longest=None) if self._baseline else runs[policy])
+                    tables = RunTables(self._alone(runs[policy]))
                     for name, value in self._measure(self._metrics, tables, (workload, seed), policy).items():
                         self.by_seed.setdefault(Key(workload, policy, *name), {})[seed] = value
                     for name, overall in over_all_jobs(self._metrics, tables).items():
                         self._overall.setdefault(Key(workload, policy, *name), {})[seed] = overall
                     for window, cells in windows:
-                        own = tables.of_window(replace(cells[policy], _longest=tables.run._longest))
+                        own = tables.of_window(self._alone(cells[policy]))
                         for name, value in self._measure(per_window, own, (workload, window), policy).items():
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
                     self._loads.add(workload, policy, seed, tables, self._metrics)
                     if work:
                         self._meters.setdefault((workload, seed), WorkMeter()).add(policy, tables.replay)
+
+    def _alone(self, run: Run) -> Run:
+        """In a search, keep a candidate's periods from depending on the others of its batch."""
+        return with_common_periods([run])[0] if self._baseline else run
 
     def _measure(self, metrics: list[Metric], tables: RunTables, place: tuple[str, str], policy: str) -> ByPart:
         if policy == self._baseline and depends_on_period(metrics, tables.run):
@@ -169,22 +172,33 @@ class Values:
 
 
 def depends_on_period(metrics: Iterable[Metric], run: Run) -> bool:
-    """Return whether a value of a run may change with the end of another, as its energy does."""
-    return has_energy(run) and any(metric.covers == "total" or not is_shipped(metric) for metric in metrics)
+    """Return whether a value of a run may change with the end of another, as its energy and imbalance do."""
+    for metric in metrics:
+        if metric.is_time_average and run.pending_time_meaningful:
+            return True
+        if has_energy(run) and (metric.covers == "total" or not is_shipped(metric)):
+            return True
+    return False
 
 
 def search_values(metrics: list[Metric], run: Run, baseline: Run) -> ByPart:
-    """Return the baseline's own values plus a run's differences from it over their common period.
+    """Return the baseline's own values plus a run's differences from it over their common periods.
 
-    That period varies with the run, so the values over it would not rank two runs as a comparison does. These do.
+    These periods vary with the run, so the values over them would not rank two runs as a comparison does. The result
+    does. The difference in a time average is spread over the baseline's time, so that a slow run cannot dilute it.
     """
-    own, extended = with_common_period([run, baseline])
+    extended, own = with_common_periods([baseline, run])
     values = _defined(metrics, RunTables(own))
-    if extended._longest is None:
+    if longest_run(extended).t_end_us == baseline.t_end_us:
         return values
     alone = _defined(metrics, RunTables(baseline))
-    added = {key: value - alone.get(key, value) for key, value in _defined(metrics, RunTables(extended)).items()}
-    return {key: value - added.get(key, 0.0) for key, value in values.items()}
+    beside = _defined(metrics, RunTables(extended))
+    common_us, baseline_us = (sum(end - begin for begin, end in common_periods(one)) for one in (own, baseline))
+    averages = {metric.name for metric in metrics if metric.is_time_average and baseline_us}
+    for key in values.keys() & alone.keys() & beside.keys():
+        stretch = common_us / baseline_us if key[0] in averages else 1
+        values[key] = alone[key] + stretch * (values[key] - beside[key])
+    return values
 
 
 def _defined(metrics: Iterable[Metric], tables: RunTables) -> ByPart:

@@ -6,8 +6,8 @@ import numpy as np
 import pandas as pd
 
 from ksched.common.accounting.arrays import Floats
-from ksched.report.data.averaging import averaging_periods
-from ksched.report.data.nodes_in_use import busy_intervals, time_within, workload_stays
+from ksched.report.data.counting import arrival_window, time_within
+from ksched.report.data.nodes_in_use import busy_intervals, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables
 
@@ -25,7 +25,7 @@ def sparse_node_time(run: RunTables) -> pd.DataFrame:
     Returns:
         The columns ``by`` ("size" or "lifetime"), ``group`` and ``nodes``. It is empty if all jobs arrive at once.
     """
-    periods = averaging_periods(run)
+    periods = arrival_window(run)
     replay = run.replay
     busy = pd.DataFrame(busy_intervals(replay))
     if not periods or not len(busy):

@@ -19,7 +19,8 @@ from ksched.report.analysis.diagnosis import count_suspensions
 from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.record import Assumptions, Finding, GuessedBound, MetricColumn, Mismatch, Rollout
-from ksched.report.data.averaging import planned_end_us, window_end_us
+from ksched.report.data.billing import window_end_us
+from ksched.report.data.counting import planned_end_us
 from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes, recorded

@@ -17,7 +17,7 @@ from ksched.report.charts.curves import DEMAND, time_figures, time_unit
 from ksched.report.charts.figure import NEUTRAL, Figure, Spec
 from ksched.report.charts.spec import chart, number, policy_lines
 from ksched.report.data import weighed_nodes
-from ksched.report.data.averaging import window_end_us
+from ksched.report.data.billing import window_end_us
 from ksched.report.data.nodes_in_use import Steps, fewest_nodes
 from ksched.report.data.occupancy import integral, knows_daemons
 from ksched.report.data.results import RunTables

@@ -1,79 +1,112 @@
-"""Decide which jobs and periods of a run count.
+"""Decide which jobs of a run count, and over which period each average runs.
 
-``compare``, ``evaluate``, ``tune``, ``Objective`` and the gym all pass their runs through :func:`measured_alike`. Its
-result determines everything else here, which ``RunTables`` and the metrics of energy read.
+``compare``, ``evaluate``, ``tune``, ``Objective`` and the gym all pass their runs through :func:`measured_alike`.
+
+1. A job counts if it arrives in the measured time, by the clock of the trace, whenever it is released.
+2. A state of the cluster, such as its power or imbalance, is measured over the *common periods*. These last until the
+   slowest of the compared runs has ended. The final state of any other run holds until then.
+3. What the pods occupy, such as nodes, is averaged over the *arrival window*, since a few jobs that run for weeks
+   afterwards would dilute every difference. That window follows from the input.
+
+Only utilisation and goodput, which are shares of it by definition, cover a run's own length.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable
-from dataclasses import replace
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common import features
 from ksched.common.accounting import states
-from ksched.common.accounting.arrays import Bools, Floats, positions, take
+from ksched.common.accounting.arrays import US_PER_S, Bools, Floats, positions, take
 from ksched.common.result_directory.frames import to_pandas
+from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.job_classes import fastest_seconds, is_daemon
 from ksched.report.data.job_classes import positions as rows_in
-from ksched.report.data.windows import select_window
+from ksched.report.data.windows import horizon_us, select_window
+from ksched.units import US_PER_HOUR
 
 if TYPE_CHECKING:
     from ksched.report.data.results import Run, RunTables
 
 Period = tuple[int, int]
 """A begin and an end, in microseconds."""
+_MAX_START_UP_US = US_PER_HOUR
+"""If pods that never end arrive over a longer time, that is the growth of a cluster, whose mean has a meaning."""
+
+
+class Timeline(NamedTuple):
+    """What the input says about the time of a replay.
+
+    Attributes:
+        first_us: The first arrival of a pod.
+        last_us: The last one, or the end of a history.
+        batch_end_us: When all pods would have ended without waits, if most run mainly after the last arrival.
+        is_start_up: Whether the pods arrive within a short time and never end. Only the state that they reach counts.
+    """
+
+    first_us: int = 0
+    last_us: int = 0
+    batch_end_us: int | None = None
+    is_start_up: bool = False
+
+
+@dataclass
+class ComparedRuns:
+    """The runs of one workload. The ``timeline`` is read once, from the ``first``, so that all have the same."""
+
+    first: Run
+    longest: Run
+    timeline: Timeline | None = None
 
 
 def measured_alike(runs: Iterable[Run]) -> list[Run]:
-    """Narrow each run to the window of its cell, and give those of one workload a common period for their energy."""
-    return with_common_period([select_window(run) for run in runs])
+    """Narrow each run to the window of its cell, and give those of one workload the same periods."""
+    return with_common_periods([select_window(run) for run in runs])
 
 
-def with_common_period(runs: list[Run]) -> list[Run]:
-    """Tell each run that has a power model which of these ends last on its workload. Nodes draw power until then."""
+def with_common_periods(runs: list[Run]) -> list[Run]:
+    """Tell each run with which of these it is compared."""
 
     def workload(run: Run) -> tuple[object, ...]:
-        replay = run.config.get("replay") or {}
-        return run.trace.get("content_hash"), run.axes.get("seed"), replay.get("horizon"), str(run.facts.get("start"))
+        seed = None if run.is_window_of_replay else run.axes.get("seed")
+        return run.trace.get("content_hash"), seed, horizon_us(run), str(run.facts.get("start"))
 
-    longest = {workload(run): run for run in sorted(filter(has_energy, runs), key=lambda run: run.t_end_us)}
-    with_period = []
+    groups: dict[tuple[object, ...], ComparedRuns] = {}
     for run in runs:
-        last = longest.get(workload(run), run)
-        with_period.append(replace(run, _longest=last if last.t_end_us > run.t_end_us else None))
-    return with_period
+        alone = replace(run, _compared=None)
+        group = groups.setdefault(workload(run), ComparedRuns(alone, alone))
+        if run.t_end_us > group.longest.t_end_us:
+            group.longest = alone
+    return [replace(run, _compared=groups[workload(run)]) for run in runs]
 
 
-def has_energy(run: Run) -> bool:
-    """Return whether a run is timed, and has a power model."""
-    return run.pending_time_meaningful and (run.experiment.get("energy") is not None or "node_power" in run.counts)
+def longest_run(run: Run) -> Run:
+    """Return the run that ends last among those with which one is compared."""
+    return run if run._compared is None else run._compared.longest
 
 
 # --- jobs -----------------------------------------------------------------------------------------------------------
 
 
 def arrivals_us(run: Run, replicas: pd.DataFrame) -> Floats:
-    """Return when each of some replicas arrived in the trace. Its dependencies may have released it much later."""
-    submitted = replicas["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
-    if "workflow_jobs" in run.counts:
-        arrivals = run.table("workflow_jobs").set_index("workload")["t_arrival_us"]
-        arrived = arrivals.reindex(pd.Index(replicas["workload"].astype(str))).to_numpy(np.float64, na_value=np.nan)
-        return np.asarray(np.fmin(submitted, arrived))
-    # Releases up to 0.14 stored no arrivals, but no job of a draw arrives after its measured time.
-    last_us = run.replicate.get("measure_to_us")
-    if "critical_path_us" in run.facts and last_us is not None and not run.is_window_of_replay:
-        return np.asarray(np.minimum(submitted, last_us - 1))
-    return submitted
+    """Return when each of some replicas arrived in the trace. A feature may have released it much later."""
+    if holder := features.holder(run.facts):
+        return np.asarray(holder.arrivals_us(run, replicas))
+    return replicas["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
 
 
 def job_arrivals_us(run: Run, jobs: pd.DataFrame, read_replicas: Callable[[], pd.DataFrame]) -> Floats:
-    """Return when each of some jobs arrived in the trace. Their replicas are read only if it has workflows."""
-    if "critical_path_us" not in run.facts:
+    """Return when each of some jobs arrived in the trace. Their replicas are read only if any were held back."""
+    if not features.holder(run.facts):
         return jobs["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
     replicas = read_replicas()
     first = pd.Series(arrivals_us(run, replicas)).groupby(replicas["job"].astype(str).to_numpy()).min()
@@ -113,9 +146,6 @@ def row_times(run: Run, table: pa.Table) -> Floats:
     return np.asarray(times.fill_null(0).to_numpy(), dtype=np.float64)
 
 
-# --- periods --------------------------------------------------------------------------------------------------------
-
-
 def is_measured(run: Run, times_us: npt.ArrayLike) -> Bools:
     """Test each time for lying in the run's window, windows or draw; without those, every time does."""
     replicate = run.replicate
@@ -125,36 +155,155 @@ def is_measured(run: Run, times_us: npt.ArrayLike) -> Bools:
     return np.asarray(np.searchsorted(edges, times, side="right") % 2 == 1)
 
 
-def measured_interval(tables: RunTables) -> Period:
-    """Return a replicate's measurement interval, and otherwise the whole run."""
+# --- a run's own length, and the common periods ---------------------------------------------------------------------
+
+
+def own_periods(tables: RunTables) -> list[Period]:
+    """Return a replicate's measured periods, and otherwise the whole run."""
     run = tables.run
-    begin = run.replicate.get("measure_from_us", 0)
-    end = run.replicate.get("measure_to_us")
-    if end is None or run.replicate.get("includes_drain"):
-        end = run.t_end_us
+    end_us = _fixed_end_us(run)
+    if end_us is None:
+        end_us = run.t_end_us
     elif columns_of(tables.with_warm_up, "replicas").is_in("state", [states.STILL_RUNNING]).any():
-        end = min(end, run.t_end_us)  # a horizon cut the run off; otherwise the cluster stays idle
-    return begin, max(begin, end)
+        end_us = min(end_us, run.t_end_us)  # a horizon cut the run off; otherwise the cluster stays idle
+    return periods_until(run, end_us)
 
 
-def measured_periods(tables: RunTables) -> list[Period]:
-    """Split that interval where windows with gaps are measured together."""
-    last = tables.interval_us[1]
-    periods = tables.run.replicate.get("periods") or [tables.interval_us]
-    return [(min(begin, last), min(end, last)) for begin, end in periods]
+def common_periods(run: Run) -> list[Period]:
+    """Return a replicate's measured periods, and otherwise the time until the slowest compared run has ended."""
+    end_us = _fixed_end_us(run)
+    if end_us is None:
+        end_us = longest_run(run).t_end_us
+    return periods_until(run, _within_horizon(run, end_us))
 
 
-def energy_end_us(run: Run) -> int:
-    """Return until when energy is counted: the end of the longest run on the same workload."""
-    return (run._longest or run).t_end_us
+def periods_until(run: Run, end_us: int) -> list[Period]:
+    """Let the measured periods end at a time. There are several where windows with gaps are measured together."""
+    *earlier, (begin_us, _) = run.replicate.get("periods") or [(run.replicate.get("measure_from_us", 0), None)]
+    periods = [(begin, max(begin, min(end, end_us))) for begin, end in earlier]
+    return [*periods, (begin_us, max(begin_us, end_us))]
 
 
-def energy_periods(tables: RunTables) -> list[Period]:
-    """Return the periods over which energy is counted: the whole comparison's, or those of a window."""
-    end_us = energy_end_us(tables.run)
-    if not tables.run.is_window_of_replay:
-        return [(0, end_us)]
-    periods = list(tables.periods_us)
-    if tables.run.replicate.get("includes_drain"):
-        periods[-1] = (periods[-1][0], max(periods[-1][1], end_us))
-    return periods
+def _fixed_end_us(run: Run) -> int | None:
+    """Return when a replicate's measured time ends; None if that includes the time after the last arrival."""
+    return None if run.replicate.get("includes_drain") else run.replicate.get("measure_to_us")
+
+
+def _within_horizon(run: Run, time_us: int) -> int:
+    limit_us = horizon_us(run)
+    return time_us if limit_us is None else min(time_us, limit_us)
+
+
+def time_within(periods: list[Period], begins: npt.ArrayLike, ends: npt.ArrayLike) -> Floats:
+    """Return how many microseconds from each begin to its end lie in the periods."""
+    overlaps = (np.minimum(ends, end) - np.maximum(begins, begin) for begin, end in periods)
+    nothing = np.zeros(np.shape(begins))
+    return sum((np.asarray(overlap, dtype=np.float64).clip(min=0) for overlap in overlaps), nothing)
+
+
+def durations_us(periods: list[Period], times_us: npt.ArrayLike) -> Floats:
+    """Return how long each state lasts within the periods, given when it begins. The last one never ends."""
+    begins_us = np.asarray(times_us, dtype=np.int64)
+    return time_within(periods, begins_us, np.append(begins_us[1:], np.iinfo(np.int64).max))
+
+
+# --- the arrival window ---------------------------------------------------------------------------------------------
+
+
+def arrival_window(run: RunTables) -> list[Period]:
+    """Return the measured periods from the first arrival to the last, or to the planned end of a batch.
+
+    There are none in a replay without times, or if only the state after a start-up counts.
+    """
+    timeline = timeline_of(run)
+    end_us = planned_end_us(run)
+    if end_us is not None:
+        periods = periods_until(run.run, end_us)
+        return [(max(begin, timeline.first_us), end) for begin, end in periods if end > timeline.first_us]
+    if timeline.is_start_up and not run.run.replicate:
+        return []
+    return arrival_periods(run)
+
+
+def arrival_periods(run: RunTables) -> list[Period]:
+    """Return the measured periods between the first arrival and the last; none if all jobs arrive at once."""
+    first_us, last_us, *_ = timeline_of(run)
+    periods = common_periods(run.run)
+    # A separate period ends after its own last arrival.
+    if _fixed_end_us(run.run) is not None and (last_us > first_us or run.run.replicate["measure_from_us"]):
+        last_us = periods[-1][1]
+    periods = [(max(begin, first_us), min(end, last_us)) for begin, end in periods]
+    return [(begin, end) for begin, end in periods if end > begin]
+
+
+def planned_end_us(run: RunTables) -> int | None:
+    """Return when the measured pods of a batch would end, if none waited; None if they are no batch."""
+    if run.run.keeps_running:  # the measured time was chosen for pods that are running already
+        return None
+    return measured_end_us(run.run, timeline_of(run).batch_end_us)
+
+
+def measured_end_us(run: Run, batch_end_us: int | None) -> int | None:
+    """Limit the end of a batch to the horizon; None if the run measures only jobs that others follow."""
+    if batch_end_us is None or not _measures_last_jobs(run):
+        return None
+    end_us = _within_horizon(run, batch_end_us)
+    return end_us if end_us > common_periods(run)[-1][0] else None
+
+
+def _measures_last_jobs(run: Run) -> bool:
+    """Return False for a part of a trace that other jobs follow. Any short part of a stream looks like a batch."""
+    kind = run.replicate.get("kind")
+    if kind == SEPARATE_PERIOD:
+        return not run.replicate["index"]  # the trace itself
+    if run.is_window_of_replay:
+        return bool(run.replicate.get("includes_drain"))
+    return kind != "window"
+
+
+def timeline_of(tables: RunTables) -> Timeline:
+    """Return the timeline of a run's input."""
+    from ksched.report.data.results import RunTables
+
+    compared = tables.run._compared
+    if compared is None:
+        return _read_timeline(tables.replay)
+    if compared.timeline is None:
+        first = tables if compared.first.path == tables.run.path else RunTables(compared.first)
+        compared.timeline = _read_timeline(first.replay)
+    return compared.timeline
+
+
+def _read_timeline(replay: RunTables) -> Timeline:
+    run = replay.run
+    begins_us = arrivals_us(run, replay.replicas)
+    # The pods of DaemonSets follow the nodes, and not the trace.
+    is_submitted = ~np.isnan(begins_us) & ~np.isin(np.arange(len(begins_us)), replay.replica_rows[is_daemon(replay)])
+    if not run.pending_time_meaningful or not is_submitted.any():
+        return Timeline()
+    if "observed_us" in run.facts:
+        return Timeline(0, _within_horizon(run, int(run.facts["observed_us"])))
+
+    begins_us = begins_us[is_submitted]
+    first_us = int(begins_us.min())
+    last_us = int(begins_us.max())
+    if holder := features.holder(run.facts):
+        return Timeline(first_us, last_us, end_of_batch_us(*holder.earliest_spans_us(replay)))
+
+    finished_us = begins_us + US_PER_S * fastest_seconds(replay, "replicas")[is_submitted]
+    deleted_us = columns_of(replay, "replicas").floats("t_end_us")[is_submitted]
+    ends_us = np.where(np.isnan(finished_us), deleted_us, finished_us)
+    is_lasting = np.isnan(ends_us)
+    # What never ends is planned to last as long as the rest of the input.
+    input_end_us = horizon_us(run) or np.fmax.reduce(ends_us, initial=last_us)
+    ends_us[is_lasting] = input_end_us
+    is_start_up = bool(is_lasting.all()) and horizon_us(run) is None and last_us <= _MAX_START_UP_US
+    return Timeline(first_us, last_us, end_of_batch_us(begins_us, ends_us), is_start_up)
+
+
+def end_of_batch_us(begins_us: Floats, ends_us: Floats) -> int | None:
+    """Return the last of some ends, if most spans lie mainly after the last begin."""
+    runs_mainly_afterwards = (begins_us + ends_us) / 2 > begins_us.max(initial=-math.inf)
+    if 2 * runs_mainly_afterwards.sum() <= len(begins_us):
+        return None
+    return round(float(ends_us.max()))

@@ -12,7 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.accounting import states
-from ksched.common.accounting.arrays import ints
+from ksched.common.accounting.arrays import Bools, ints
 from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
 
 if TYPE_CHECKING:
@@ -44,6 +44,13 @@ if its nominal run time is known."""
 
 ADDED_COLUMNS = ("submitted", "waited", "ran", "ended", "cores", "gpus", "slowdown", "deadline", *OWNERS, *CLASSES)
 """The columns that :attr:`RunTables.jobs` adds to the table ``jobs``."""
+
+
+def is_daemon(run: RunTables) -> Bools:
+    """Find the pods of DaemonSets and the static ones. Releases up to 0.7 show them only in the name of their job."""
+    if "is_daemon" in run.pods:
+        return run.pods["is_daemon"].to_numpy(dtype=np.bool_)
+    return run.pods["job"].astype(str).str.startswith(("daemonset/", "node/")).to_numpy(dtype=np.bool_)
 
 
 def fastest_seconds(run: RunTables, table: Literal["replicas", "job_records"]) -> Floats:

@@ -72,9 +72,10 @@ def kept(run: Run, key: object, measure: Callable[[], T]) -> T:
     measurements = run._measurements
     if measurements is None:
         return measure()
-    period = None if run._longest is None else run._longest.t_end_us
     if run._missed_faults:  # a further seed may reach one
         key = (key, "missed faults")
+    compared = run._compared
+    period = None if compared is None else (compared.first.run_id, compared.longest.t_end_us)
     name = hashlib.sha256(json.dumps([run.replicate, period, _encode(key)]).encode()).hexdigest()[:24]
     text = measurements.used.get(name) or measurements.stored.get(name) or json.dumps(_encode(measure()))
     measurements.used[name] = text

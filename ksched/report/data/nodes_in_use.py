@@ -5,10 +5,11 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.common.accounting.arrays import Floats, Ints
-from ksched.report.data.averaging import averaging_periods, batch_end_us, billed_periods, last_arrival_us, periods_until
+from ksched.common.accounting.arrays import Ints
 from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
-from ksched.report.data.occupancy import REQUEST, is_daemon, node_capacity, node_intervals
+from ksched.report.data.counting import arrival_window, durations_us, timeline_of
+from ksched.report.data.job_classes import is_daemon
+from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import RunTables, once_a_run
 
 Steps = tuple[Ints, Ints]
@@ -75,43 +76,18 @@ def fewest_nodes(replay: RunTables) -> Steps:
     return times, np.minimum(fewest, _at(nodes_in_use(replay), times))
 
 
-def time_within(periods: list[tuple[int, int]], begins: Ints, ends: Ints) -> Floats:
-    """Return how many microseconds from each begin to its end lie in the periods."""
-    total = np.zeros(len(begins))
-    for begin, end in periods:
-        total += (np.minimum(ends, end) - np.maximum(begins, begin)).clip(min=0)
-    return total
-
-
 def mean_and_peak(run: RunTables, steps: Steps) -> tuple[float, float]:
-    """Reduce a count over the :func:`averaging_periods`. Without any, both values are its peak in the whole run."""
-    times, counts = steps
-    periods = averaging_periods(run)
+    """Reduce a count over the arrival window. Without one, both values are its peak in the whole run."""
+    periods = arrival_window(run)
     if not periods:
-        return float(counts.max()), float(counts.max())
-    until = np.append(times[1:], np.iinfo(np.int64).max)
-    durations_us = time_within(periods, times, until)
+        return float(steps[1].max()), float(steps[1].max())
+    # The final state holds for the rest of the window.
+    times, counts = (values[steps[0] <= run.run.t_end_us] for values in steps)
+    weights = durations_us(periods, times)
     # Equal integrals that were summed over different intervals must compare as equal.
-    mean = round(float(np.average(counts, weights=durations_us)), 10)
+    mean = round(float(np.average(counts, weights=weights)), 10)
     # The last arrival lasts for no time of the mean, but belongs to the peak.
-    is_seen = durations_us > 0
-    if periods[-1][1] == last_arrival_us(run.replay):
+    is_seen = weights > 0
+    if periods[-1][1] == timeline_of(run).last_us:
         is_seen[np.searchsorted(times, periods[-1][1], side="right") - 1] = True
     return mean, float(counts[is_seen].max())
-
-
-def billed_mean(run: RunTables, steps: Steps) -> float:
-    """Average a count over the :func:`billed_periods`.
-
-    A batch's total is divided by the time that it would take without waits. Dividing by the length of the run would
-    favour a policy that takes longer on fewer nodes.
-    """
-    end_us = batch_end_us(run)
-    if end_us is None:
-        return mean_and_peak(run, steps)[0]
-    times, counts = steps
-    until = np.append(times[1:], np.iinfo(np.int64).max)
-    durations_us = time_within(billed_periods(run), times, until).astype(np.int64)
-    # Python's integers keep equal bills equal.
-    total = int(durations_us.astype(object) @ counts.astype(object))
-    return total / sum(end - begin for begin, end in periods_until(run, end_us))

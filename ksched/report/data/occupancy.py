@@ -10,7 +10,8 @@ import pandas as pd
 
 from ksched.common.accounting.arrays import Bools, Ints
 from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, select_rows
-from ksched.report.data.job_classes import Floats, positions
+from ksched.report.data.counting import time_within
+from ksched.report.data.job_classes import Floats, is_daemon, positions
 from ksched.report.data.results import RunTables, once_a_run
 
 REQUEST = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
@@ -27,8 +28,7 @@ def node_capacity(nodes: pd.DataFrame | ColumnArrays, resource: str) -> Ints:
 
 def measured_us(run: RunTables, begins: npt.ArrayLike, ends: npt.ArrayLike) -> npt.NDArray[np.float64]:
     """Return how many microseconds of each period lie in the run's measurement interval."""
-    overlaps = (np.minimum(ends, end) - np.maximum(begins, begin) for begin, end in run.periods_us)
-    return np.asarray(sum(np.asarray(overlap, dtype=np.float64).clip(min=0) for overlap in overlaps))
+    return time_within(run.periods_us, begins, ends)
 
 
 @once_a_run
@@ -52,14 +52,6 @@ def presence(run: RunTables) -> Floats:
 def _lifetimes(run: RunTables) -> tuple[Ints, Ints]:
     nodes = columns_of(run, "nodes")
     return nodes.ints("t_add_us"), nodes.ints("t_remove_us", run.run.t_end_us + 1)
-
-
-@once_a_run
-def is_daemon(run: RunTables) -> Bools:
-    """Find the pods of DaemonSets and the static ones. Releases up to 0.7 show them only in the name of their job."""
-    if "is_daemon" in run.pods:
-        return run.pods["is_daemon"].to_numpy(dtype=np.bool_)
-    return run.pods["job"].astype(str).str.startswith(("daemonset/", "node/")).to_numpy(dtype=np.bool_)
 
 
 def knows_daemons(run: RunTables) -> bool:

@@ -13,7 +13,7 @@ from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
 from ksched.question import autoscaling_of
-from ksched.report.data.counting import energy_end_us
+from ksched.report.data.counting import Period, common_periods, longest_run
 from ksched.report.data.occupancy import has_served_usage, node_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
 
@@ -59,6 +59,16 @@ def energy_options(run: RunTables) -> EnergyOptions | None:
     return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
 
 
+def has_energy(run: Run) -> bool:
+    """Return whether a run is timed, and has a power model."""
+    return run.pending_time_meaningful and (run.experiment.get("energy") is not None or "node_power" in run.counts)
+
+
+def energy_periods(run: Run) -> list[Period]:
+    """Return the common periods of a window. Energy is a total, so that of a draw includes its warm-up and drain."""
+    return common_periods(run) if run.is_window_of_replay else [(0, longest_run(run).t_end_us)]
+
+
 def takes_time(run: Run) -> bool:
     """Return whether a run has an energy. Pods that arrive at once and never end only have a power."""
     return run.pending_time_meaningful and run.t_end_us > 0 and not run.facts.get("is_packing")
@@ -77,13 +87,13 @@ def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
 def hourly_rate(run: Run, by_hour: tuple[float, ...]) -> Rate:
     """Repeat the values of the hours of a day. A trace without dates begins at midnight."""
     start = run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
-    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, energy_end_us(run))})
+    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, longest_run(run).t_end_us)})
 
 
 @once_a_run
 def signal_rates(replay: RunTables) -> dict[str, Rate]:
     """Return the signals by name. Each run stores its own span of them, so they are read from the longest."""
-    run = replay.run._longest or replay.run
+    run = longest_run(replay.run)
     if "signals" not in run.counts:
         return {}
     return {name: Rate(signal.series, f"{name}_key") for name, signal in signals_of(run.arrow("signals")).items()}
@@ -108,12 +118,12 @@ def load_intervals(replay: RunTables) -> pd.DataFrame:
     intervals = pd.DataFrame(usage_intervals(replay) if has_served_usage(replay) else node_intervals(replay))
     ends_us = np.minimum(intervals["end"].to_numpy(), replay.run.t_end_us)
     final = np.flatnonzero(intervals["end"] > replay.run.t_end_us)
-    ends_us[final[_stay_on(replay)[intervals["row"].to_numpy()[final]]]] = energy_end_us(replay.run)
+    ends_us[final[stays_on(replay)[intervals["row"].to_numpy()[final]]]] = longest_run(replay.run).t_end_us
     nodes = hardware(replay)[["node", "cpu_milli", "gpu_count", "gpu_model", *_UNKNOWN]]
     return nodes.take(intervals["row"].to_numpy()).reset_index(drop=True).join(intervals.assign(end=ends_us))
 
 
-def _stay_on(replay: RunTables) -> npt.NDArray[np.bool_]:
+def stays_on(replay: RunTables) -> npt.NDArray[np.bool_]:
     """Mark the rows of ``nodes`` that no autoscaler could remove after the run: it takes empty ones above a minimum."""
     nodes = replay.nodes
     stays = np.ones(len(nodes), dtype=np.bool_)

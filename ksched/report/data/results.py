@@ -99,8 +99,7 @@ class Run:
     """The experiment file that the results were opened with."""
     _measurements: RunMeasurements | None = field(default=None, repr=False, compare=False, kw_only=True)
     _run_code: bool | None = field(default=None, repr=False, compare=False, kw_only=True)
-    _longest: Run | None = field(default=None, repr=False, compare=False, kw_only=True)
-    """The run on the same workload that ends last, if that is later and the experiment measures energy."""
+    _compared: counting.ComparedRuns | None = field(default=None, repr=False, compare=False, kw_only=True)
     _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
     _missed_faults: bool = field(default=False, repr=False, compare=False, kw_only=True)
     """Whether its setting has faults that no run reached, so that the metrics of faults have no value."""
@@ -353,12 +352,12 @@ class RunTables:
     @cached_property
     def interval_us(self) -> tuple[int, int]:
         """The span of :attr:`periods_us`: a replicate's measurement interval, otherwise the whole run."""
-        return counting.measured_interval(self)
+        return self.periods_us[0][0], self.periods_us[-1][1]
 
     @cached_property
     def periods_us(self) -> list[tuple[int, int]]:
-        """The periods that time averages cover. There are several where windows with gaps are measured together."""
-        return counting.measured_periods(self)
+        """The periods that utilisation covers. There are several where windows with gaps are measured together."""
+        return counting.own_periods(self)
 
     @property
     def duration_us(self) -> int:

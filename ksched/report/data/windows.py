@@ -55,7 +55,13 @@ def whole_replay(run: Run) -> Run:
 
 def has_horizon(run: RunTables) -> bool:
     """Return whether the experiment ends the run at a set time."""
-    return (run.run.config.get("replay") or {}).get("horizon") is not None
+    return horizon_us(run.run) is not None
+
+
+def horizon_us(run: Run) -> int | None:
+    """Return the time at which the experiment ends the run, if it sets one."""
+    horizon_ns = (run.config.get("replay") or {}).get("horizon")
+    return None if horizon_ns is None else int(horizon_ns) // 1000
 
 
 def method_warnings(results: Results) -> list[str]:

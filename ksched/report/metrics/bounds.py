@@ -9,10 +9,10 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Ints
-from ksched.report.data.averaging import billed_periods
+from ksched.report.data.billing import billed_mean, billed_periods
 from ksched.report.data.counting import arrivals_us
 from ksched.report.data.job_classes import Floats, fastest_seconds, seconds
-from ksched.report.data.nodes_in_use import billed_mean, sum_steps, workload_stays
+from ksched.report.data.nodes_in_use import sum_steps, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.data.weighed_nodes import WEIGHTS, fixed_nodes, provisioned

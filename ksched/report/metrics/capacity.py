@@ -9,8 +9,9 @@ from typing import NamedTuple
 import pandas as pd
 
 from ksched.question import TopicName
+from ksched.report.data.billing import billed_mean
 from ksched.report.data.column_arrays import ColumnArrays
-from ksched.report.data.nodes_in_use import billed_mean, mean_and_peak
+from ksched.report.data.nodes_in_use import mean_and_peak
 from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import (
     WEIGHTS,

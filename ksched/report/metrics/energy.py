@@ -9,7 +9,6 @@ import numpy as np
 from ksched.common.power import EnergyOptions
 from ksched.common.signals import CARBON, PRICE
 from ksched.report.data import power
-from ksched.report.data.counting import energy_periods
 from ksched.report.data.occupancy import has_served_usage
 from ksched.report.data.power import Rate, energy_options, takes_time
 from ksched.report.data.results import RunTables
@@ -43,7 +42,7 @@ def kilowatt_hours(
     run: RunTables, options: EnergyOptions, rate: Rate | None = None, *, above_idle: bool = False
 ) -> float:
     """Integrate the power of all nodes over the run or its window, weighted by a ``rate``."""
-    periods = energy_periods(run)
+    periods = power.energy_periods(run.run)
     intervals = power.load_intervals(run.replay)
     intervals = intervals[(intervals["end"] > periods[0][0]) & (intervals["begin"] < periods[-1][1])]
     watts = power.drawn_watts(intervals, options, above_idle=above_idle)

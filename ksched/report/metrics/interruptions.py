@@ -9,9 +9,9 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Ints
-from ksched.report.data.averaging import billed_periods
+from ksched.report.data.billing import billed_periods
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.occupancy import is_daemon
+from ksched.report.data.job_classes import is_daemon
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import metric

@@ -14,8 +14,8 @@ import pandas as pd
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
-from ksched.report.data.counting import arrivals_us
-from ksched.report.data.occupancy import measured_us, state_series
+from ksched.report.data.counting import arrivals_us, common_periods, durations_us
+from ksched.report.data.occupancy import state_series
 from ksched.report.data.queueing import has_queued
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.metrics import bounds
@@ -225,9 +225,9 @@ def makespan(run: RunTables) -> float:
 # --- the cluster --------------------------------------------------------------------------------------------------
 
 
-def _durations(run: RunTables, times: Ints) -> Floats:
-    """Return how long each state lasts within the measurement interval."""
-    return measured_us(run, times, np.append(times[1:], run.interval_us[1]))
+def _durations(run: RunTables, column: str, times: Ints) -> Floats:
+    """Return how long each state lasts. Utilisation is a share of the run's own length by definition."""
+    return durations_us(run.periods_us if column.startswith("allocated") else common_periods(run.run), times)
 
 
 def _final(run: RunTables, column: str) -> float:
@@ -237,7 +237,7 @@ def _final(run: RunTables, column: str) -> float:
 def _peak(run: RunTables, column: str) -> float:
     times, values = state_series(run, column)
     if run.run.replicate and run.run.pending_time_meaningful:
-        values = values[_durations(run, times) > 0]
+        values = values[_durations(run, column, times) > 0]
     return float(np.fmax.reduce(values, initial=math.nan))
 
 
@@ -248,7 +248,7 @@ def weighted_mean(run: RunTables, column: str) -> float:
     if not len(times):
         return math.nan
     if run.run.pending_time_meaningful:
-        weights = _durations(run, times)
+        weights = _durations(run, column, times)
     else:
         weights = np.diff(columns_of(run, "samples").floats("arrived_pods"), prepend=0.0)
     kept = np.isfinite(values)
@@ -290,13 +290,16 @@ def _of_states(name: str, statistic: str) -> Metric:
         return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in resources}
 
     meaning = f"{when} {meaning}."
+    is_time_average = statistic == "mean" and better != "none"
+    if is_time_average:
+        meaning += " The time lasts until the slowest policy has finished."
     if statistic != "final":
         meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
     parts = (*_RESOURCES, "disk") if name == "stranded" else _RESOURCES
     shipped = Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=parts)
     adjective = "" if statistic == "mean" else word
     covers: Covers = "jobs" if statistic == "final" else "run"
-    return replace(shipped, term=f"{adjective} {{part}} {term}", covers=covers)
+    return replace(shipped, term=f"{adjective} {{part}} {term}", covers=covers, is_time_average=is_time_average)
 
 
 @metric(

@@ -12,8 +12,9 @@ import numpy as np
 from ksched.common.accounting.arrays import Ints
 from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.given_cluster import has_only_autoscaler_taints, untolerated_counts
+from ksched.report.data.job_classes import is_daemon
 from ksched.report.data.nodes_in_use import busy_intervals, fewest_nodes, mean_and_peak, nodes_in_use, sum_steps
-from ksched.report.data.occupancy import REQUEST, is_daemon, knows_daemons, node_capacity
+from ksched.report.data.occupancy import REQUEST, knows_daemons, node_capacity
 from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import recorded
 from ksched.report.metrics.capacity import time_average
@@ -58,8 +59,8 @@ def _in_use(run: RunTables) -> tuple[float, float]:
 def nodes_in_use_mean(run: RunTables) -> float:
     """Time-averaged number of nodes with a pod other than a DaemonSet's or a static one, from the first pod's arrival
     to the last, or over all of a cluster's history. If most pods run mainly after the last arrival, the window lasts
-    until all would have ended without waits. A crashed node does not count. This is the peak instead if the replay has
-    no times, or if all pods arrive within an hour and never end."""
+    until all would have ended without waits, or until the horizon. A crashed node does not count. This is the peak
+    instead if the replay has no times, or if it has no horizon and all pods arrive within an hour and never end."""
     return _in_use(run)[0]
 
 

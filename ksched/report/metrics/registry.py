@@ -87,6 +87,7 @@ class Metric:
         function: The function that computes it.
         meaning: That function's docstring, as one paragraph.
         part_units: The unit of each part, if the parts differ in their units.
+        is_time_average: Whether it is a mean over the time until the slowest of the compared runs has ended.
 
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
@@ -116,6 +117,7 @@ class Metric:
     part_units: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     allowance: Callable[[RunTables], float] | None = field(default=None, repr=False)
     by_service: Callable[[RunTables], Mapping[str, float]] | None = field(default=None, repr=False)
+    is_time_average: bool = field(default=False, repr=False)
 
     def __post_init__(self) -> None:
         for name, kind in {"covers": Covers, "better": Better, "topic": TopicName, "tested_by": Replicates}.items():
@@ -274,6 +276,11 @@ def metric(
         )
 
     return decorate
+
+
+def as_time_average(declared: Metric) -> Metric:
+    """Mark a built-in metric that averages a state of the cluster over the common periods."""
+    return replace(declared, is_time_average=True)
 
 
 def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:

@@ -21,7 +21,7 @@ import pandas as pd
 from ksched.common import nouns
 from ksched.common.accounting import states
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.averaging import window_end_us
+from ksched.report.data.billing import window_end_us
 from ksched.report.data.column_arrays import Arrays
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
