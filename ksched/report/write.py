@@ -18,6 +18,7 @@ from ksched._compat import renamed_argument
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare_for_report
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
+from ksched.report.answer.grid_estimates import overall_table
 from ksched.report.charts.figure import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
 from ksched.report.export.latex import main_table
@@ -105,6 +106,7 @@ def report_tables(comparison: Comparison, divergences: Sequence[Divergence] = ()
     """Build the tables that go with the report, by file name."""
     return {
         "comparison": comparison.frame,
+        "overall": overall_table(comparison.answer.grid_results),
         "summary": comparison.summary(),
         "pairs": comparison.pairs,
         "per_run": comparison.per_run,

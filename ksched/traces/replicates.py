@@ -237,7 +237,7 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
     if options.period_count:
         return _equal_periods(int(arrivals[0]), last, options.period_count, warm_up or 0)
     if options.length is None:
-        return _equal_job_windows(arrivals, options.windows or 0, warm_up if options.separate else warm_up or 0)
+        return equal_job_windows(arrivals, options.windows or 0, warm_up if options.separate else warm_up or 0)
     length = _microseconds(options.length)
     warm_up = round(length * WARM_UP_SHARE) if warm_up is None else warm_up
     if options.windows:
@@ -269,7 +269,8 @@ def _equal_periods(first: int, last: int, count: int, warm_up: int) -> list[Wind
     return [Window(start, start, end) for start, end in pairwise([*starts, first + span + 1])]
 
 
-def _equal_job_windows(arrivals: np.ndarray[Any, Any], count: int, warm_up: int | None) -> list[Window]:
+def equal_job_windows(arrivals: np.ndarray[Any, Any], count: int, warm_up: int | None) -> list[Window]:
+    """Divide sorted arrival times (us) evenly after a warm-up. Raise InputError if too few of them differ."""
     if warm_up is None:
         skipped = int(len(arrivals) * WARM_UP_SHARE / (count + WARM_UP_SHARE))
     else:

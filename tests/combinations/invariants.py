@@ -257,15 +257,10 @@ def paired_differences(runs: list[Observed], comparison):
 
 
 def verdicts(runs: list[Observed], comparison):
-    """A policy that completed less work with every seed is not called better, nor are its gains comparable.
-
-    Metrics that count the refused jobs are exempt.
-    """
+    """A policy that completed a strict subset of the jobs with every seed has no verdict or comparable gain."""
     pairs = list(_pairs(runs))
     if pairs and all(_completed(rival) < _completed(baseline) for baseline, rival in pairs):
-        counts = ("unscheduled_pods", "never_started_jobs", "deadline_misses")
-        counts += ("completed_jobs", "finished_pods", "scheduled_pods")
-        rows = comparison.frame[~comparison.frame["metric"].isin(counts)]
+        rows = comparison.frame
         gains = (rows["better"] == "lower") & (rows["diff"] < 0) & rows["comparable"]
         # Under a horizon, a job that was cut off just before its end is no less work.
         is_cut_off = any(one.cut_off for seeds in comparison.work.values() for one in seeds.values())

@@ -342,7 +342,8 @@ def _replica_spans(run: Observed, horizon: float) -> list[tuple[float, float]]:
         for (name, _), row in run.replicas.items()
         if row["nominal_s"] is not None
     ]
-    endless = max(end for _, end in spans) if spans and not horizon else run.end_us
+    deletions = [row["t_end_us"] for row in rows if row["nominal_s"] is None and row["t_end_us"] is not None]
+    endless = horizon or max(*(end for _, end in spans), *deletions, *_arrivals(run), 0)
     return spans + [(row["t_submit_us"], row["t_end_us"] or endless) for row in rows if row["nominal_s"] is None]
 
 

@@ -6,7 +6,7 @@ import pytest
 
 import ksched
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("no_panel")]
+pytestmark = pytest.mark.slow
 
 # One node runs one job at a time. In the order of arrival, `urgent` ends at 550 s; ahead of `small`, at 500 s.
 JOBS = pd.DataFrame({"job": ["first", "small", "urgent"], "submit": [0, 1, 2], "run": [100, 50, 400], "cpu": 4})

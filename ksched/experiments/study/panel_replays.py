@@ -1,77 +1,175 @@
-"""Replay each member of a study's panel once, on as much of the workload as is cheap."""
+"""Replay a study's panel on its whole workload if that is cheap, or else where the baseline does worst."""
 
 from __future__ import annotations
 
 import math
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from statistics import fmean
+from typing import Any, NamedTuple
 
-from ksched.common.result_directory.layout import TABLE
+import numpy as np
+
+from ksched.common.result_directory.layout import CELL, TABLE
 from ksched.errors import InputError, PluginError
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.plan import Plan, PlannedRun
 from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.draft import Draft, Setting
+from ksched.experiments.study.first_replays import whole_tables
 from ksched.report.analysis.panel import Ranking, rank
-from ksched.report.data.results import POLICY_AXIS, Results
+from ksched.report.data.counting import job_arrivals_us
+from ksched.report.data.results import POLICY_AXIS, Results, Run, RunTables
+from ksched.report.data.windows import window_of
 from ksched.report.metrics.registry import Metric
-from ksched.traces.replicates import RECORDED_SEED
+from ksched.traces.replicates import RECORDED_SEED, equal_job_windows
 
 MAX_PODS = 4000
 """Of a longer trace, the panel replays a part of about this size."""
+_MAX_TOTAL_PODS = 8000
+"""What each member may replay in all tables and cells together, counting the overhead of each run."""
+_RUN_OVERHEAD_PODS = 300
 
 MakePlan = Callable[[Experiment, tuple[str, ...]], Plan]
+Axes = Mapping[str, str]
+
+
+class _Goal(NamedTuple):
+    """The primary metric, and its part; "" for all."""
+
+    metric: Metric
+    part: str
+
+    def badness(self, tables: RunTables) -> float:
+        """Return a number that is higher for a worse value, and the lowest possible without one."""
+        values = [value for part, value in self.metric(tables).items() if self.part in ("", part)]
+        if not values or math.isnan(fmean(values)):
+            return -math.inf
+        return fmean(values) if self.metric.better == "lower" else -fmean(values)
+
+
+class _Part(NamedTuple):
+    """A replay of the baseline that enters the summary. Its ``place`` has the axes other than the policy and seed."""
+
+    place: Axes
+    run: Run
+
+    @property
+    def axes(self) -> Axes:
+        return {**self.place, SEED: self.run.axes[SEED]}
 
 
 def rank_panel(
     study: Study, metrics: Mapping[str, Metric], make_plan: MakePlan, run: Callable[[Plan], Results]
 ) -> tuple[Ranking | None, tuple[PlannedRun, ...]]:
     """Rank the panel in the primary metric, and return its runs. There is no ranking if that would be too slow."""
-    plan = _plan_panel(study, make_plan) if study.panel else None
+    if not study.panel:
+        return None, ()
+    name, _, part = study.question.metrics[0].partition(".")
+    try:
+        return _rank_panel(study, _Goal(metrics[name], part), make_plan, run)
+    except PluginError:  # the report names a faulty metric
+        return None, ()
+
+
+def _rank_panel(
+    study: Study, goal: _Goal, make_plan: MakePlan, run: Callable[[Plan], Results]
+) -> tuple[Ranking | None, tuple[PlannedRun, ...]]:
+    own = make_plan(study.experiment, ())
+    parts = _baseline_parts(study, own, run)
+    # The full model takes twenty times as long.
+    if not parts or (study.baseline.label in study.panel and parts[0].run.facts.get("path") != "direct"):
+        return None, ()
+
+    chosen = _choose_parts(parts, goal)
+    wanted = [one.axes for one in chosen]
+    is_cut = own.most_pods > MAX_PODS
+    if is_cut:
+        plan, seed = _plan_on_piece(study, make_plan, chosen[0].run, goal, math.ceil(own.most_pods / MAX_PODS))
+        wanted = [{**chosen[0].place, SEED: str(seed)}]
+    else:
+        # Draws and separate periods are costly to plan, and the panel replays only the trace itself.
+        plan = _plan_on(study, make_plan, None, RECORDED_SEED if _has_recorded_seed(own) else None)
     if plan is None:
         return None, ()
-    cell = _measured_cell(plan)
-    runs = [one for one in plan.runs if any(_is_measured(own, cell, study) for own in one.cells)]
-    first = next(one for one in runs if any(own[POLICY_AXIS] == next(iter(study.panel)) for own in one.cells))
-    probed = run(replace(plan, selected=(first.spec,), places_again=False))
-    if not any(one.run_id == first.spec.run_id and one.facts.get("path") == "direct" for one in probed.finished):
-        return None, ()  # the full model takes twenty times as long
 
+    runs = [one for one in plan.runs if any(_is_wanted(cell, wanted, study) for cell in one.cells)]
+    if study.baseline.label not in study.panel and not _is_direct(plan, runs[0], run):
+        return None, ()
     results = run(replace(plan, selected=tuple(one.spec for one in runs), places_again=False))
     run_ids = {one.spec.run_id for one in runs}
     # The seeds of a run that has several are its windows, which are measured together.
-    place = {axis: value for axis, value in cell.items() if axis != SEED}
-    finished = [one for one in results.finished if one.run_id in run_ids and _is_measured(one.axes, place, study)]
-    name, _, part = study.question.metrics[0].partition(".")
-    try:
-        ranking = rank(replace(results, finished=finished), list(study.panel), metrics[name], part)
-    except PluginError:  # the report names a faulty metric
-        return None, ()
-    varied = {axis: value for axis, value in place.items() if len(plan.experiment.axis_values[axis]) > 1}
-    replicate = first.spec.config.get("replicate") or {}
-    is_whole = "windows" in replicate or not replicate.get("index")
-    ranking = ranking._replace(axes=varied, replicate="" if is_whole else replicate["label"])
+    places = [one.place for one in chosen]
+    finished = [one for one in results.finished if one.run_id in run_ids and _is_wanted(one.axes, places, study)]
+    ranking = rank(replace(results, finished=finished), list(study.panel), goal.metric, goal.part)
+
+    if any(one.place not in places for one in parts):
+        varied = {axis: value for axis, value in places[0].items() if any(one.place[axis] != value for one in parts)}
+        ranking = ranking._replace(axes=varied)
+    if is_cut or len(chosen) < sum(one.place in places for one in parts):
+        ranking = ranking._replace(replicate=finished[0].replicate_label or f"seed {finished[0].axes[SEED]}")
     return ranking, tuple(runs)
 
 
-def _is_measured(axes: Mapping[str, str], cell: Mapping[str, str], study: Study) -> bool:
-    return axes[POLICY_AXIS] in study.panel and cell.items() <= axes.items()
+def _baseline_parts(study: Study, plan: Plan, run: Callable[[Plan], Results]) -> list[_Part]:
+    """Make the baseline's replays whose values the summary averages. They are runs of the study."""
+    wanted = {POLICY_AXIS: study.baseline.label}
+    if _has_recorded_seed(plan):
+        wanted[SEED] = str(RECORDED_SEED)
+    selected = [one.spec for one in plan.runs if any(wanted.items() <= cell.items() for cell in one.cells)]
+    parts: dict[str, _Part] = {}
+    for one in run(replace(plan, selected=tuple(selected), places_again=False)).finished:
+        if wanted.items() <= one.axes.items():
+            place = {axis: value for axis, value in one.axes.items() if axis not in (POLICY_AXIS, SEED)}
+            parts.setdefault(one.run_id, _Part(place, one))
+    return list(parts.values())
 
 
-def _plan_panel(study: Study, make_plan: MakePlan) -> Plan | None:
-    """Plan the panel on the study's own replicates, or on a period or cell of a large trace; None if it has neither."""
-    own = make_plan(study.experiment, ())
-    if own.most_pods <= MAX_PODS:
-        # Draws and separate periods are costly to plan, and the panel replays only the trace itself.
-        is_recorded = own.experiment.axis_values[SEED][0] == str(RECORDED_SEED)
-        return _plan_on(study, make_plan, None, RECORDED_SEED if is_recorded else None)
-    parts = math.ceil(own.most_pods / MAX_PODS)
-    for replicates in ({"windows": parts, "separate": True}, {"cells": parts}):
-        if plan := _plan_on(study, make_plan, replicates, seed=parts // 2 + 1):
-            return plan
-    return None
+def _has_recorded_seed(plan: Plan) -> bool:
+    return plan.experiment.axis_values[SEED][0] == str(RECORDED_SEED)
+
+
+def _choose_parts(parts: Sequence[_Part], goal: _Goal) -> Sequence[_Part]:
+    """Take all replays if that is cheap, or else those of the baseline's worst setting, or else its worst one."""
+    if _is_cheap(parts):
+        return parts
+    badness = {one.run.run_id: goal.badness(whole_tables(one.run)) for one in parts}
+    # The content of a trace breaks a tie, so that the names and the order of files decide nothing.
+    worst_first = sorted(parts, key=lambda one: (-badness[one.run.run_id], one.run.trace.get("content_hash")))
+    settings: dict[tuple[str, ...], list[_Part]] = {}
+    for one in worst_first:
+        settings.setdefault(tuple(one.place.values()), []).append(one)
+    worst = max(settings.values(), key=lambda setting: fmean(badness[one.run.run_id] for one in setting))
+    return worst if _is_cheap(worst) else worst[:1]
+
+
+def _is_cheap(parts: Sequence[_Part]) -> bool:
+    # Further seeds or draws of the same jobs would multiply the cost of every first study.
+    seeds = {one.run.axes[SEED] for one in parts if one.run.replicate_kind not in (TABLE, CELL)}
+    pods = [one.run.counts.get("pods", 0) for one in parts]
+    if len(seeds) > 1 or (len(pods) > 1 and max(pods) > MAX_PODS):
+        return False
+    return len(pods) == 1 or sum(pods) + _RUN_OVERHEAD_PODS * len(pods) <= _MAX_TOTAL_PODS
+
+
+def _plan_on_piece(
+    study: Study, make_plan: MakePlan, baseline: Run, goal: _Goal, pieces: int
+) -> tuple[Plan | None, int]:
+    """Plan the window of a long trace in which the baseline does worst, or else a cell. Also return its seed."""
+    replay = whole_tables(baseline)
+    arrivals_us = np.sort(job_arrivals_us(replay.run, replay.job_records, lambda: replay.replicas))
+    try:
+        windows = equal_job_windows(arrivals_us[~np.isnan(arrivals_us)], pieces, None)
+    except InputError:  # too many jobs arrive at once
+        windows = []
+    badness = [goal.badness(replay.of_window(window_of(replay.run, one.start, one.end))) for one in windows]
+    if windows:
+        seed = int(np.argmax(badness)) + 1
+        if plan := _plan_on(study, make_plan, {"windows": pieces, "separate": True}, seed):
+            return plan, seed
+    # Jobs are dealt to cells at random, so any will do.
+    return _plan_on(study, make_plan, {"cells": pieces}, 1), 1
 
 
 def _plan_on(study: Study, make_plan: MakePlan, replicates: dict[str, Any] | None, seed: int | None) -> Plan | None:
@@ -93,13 +191,11 @@ def _plan_on(study: Study, make_plan: MakePlan, replicates: dict[str, Any] | Non
         return None
 
 
-def _measured_cell(plan: Plan) -> dict[str, str]:
-    """Choose the first seed, and the middle value of each other axis but the policy."""
-    axes = plan.experiment.axis_values
-    cell = {axis: values[len(values) // 2] for axis, values in axes.items() if axis != POLICY_AXIS}
-    cell[SEED] = axes[SEED][0]
-    # The order in which job tables were given must not choose the rival.
-    replicates = [spec.config.get("replicate") or {} for spec in plan.selected]
-    if tables := {one["label"]: one["index"] for one in replicates if one.get("kind") == TABLE}:
-        cell[SEED] = str(tables[min(tables)])
-    return cell
+def _is_wanted(axes: Axes, wanted: Sequence[Axes], study: Study) -> bool:
+    return axes[POLICY_AXIS] in study.panel and any(one.items() <= axes.items() for one in wanted)
+
+
+def _is_direct(plan: Plan, member: PlannedRun, run: Callable[[Plan], Results]) -> bool:
+    """Replay one member, and return whether it took the direct path."""
+    finished = run(replace(plan, selected=(member.spec,), places_again=False)).finished
+    return any(one.run_id == member.spec.run_id and one.facts.get("path") == "direct" for one in finished)

@@ -9,7 +9,9 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from ksched.common.accounting.arrays import US_PER_S
 from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, select_rows
+from ksched.report.data.counting import job_arrivals_us
 from ksched.report.data.job_classes import OWNERS, Floats, fastest_seconds, job_owners, positions
 from ksched.report.data.own_columns import PREFIX, cell_labels, few_valued, own_cells, own_headers
 from ksched.report.data.results import RunTables, once_a_run
@@ -83,7 +85,7 @@ def _job_parts(own: RunTables, baseline: RunTables, headers: Sequence[str]) -> d
     traits |= _own_labels(own, jobs.frame, headers)
     traits["gpus"] = jobs.floats("gpu_milli") / 1000
     traits["cores"] = jobs.floats("cpu_milli") / 1000
-    traits["submitted"] = jobs.seconds("t_submit_us")
+    traits["submitted"] = job_arrivals_us(own.run, jobs.frame, lambda: own.replicas) / US_PER_S
     traits["nominal_s"] = fastest_seconds(own.measured, "job_records")
 
     parts = {}

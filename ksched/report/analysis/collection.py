@@ -30,6 +30,7 @@ from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.analysis.work import Work, WorkMeter
 from ksched.report.data.column_arrays import Arrays, columns_of
+from ksched.report.data.counting import Period, arrival_window, common_periods
 from ksched.report.data.job_classes import Rows
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
@@ -76,6 +77,8 @@ class Collected:
     work: dict[tuple[str, str], dict[str, Work]] = field(default_factory=dict)
     """(policy, workload) -> seed -> the work that the run did."""
     loads: Loads = field(default_factory=Loads)
+    unequal_periods: dict[str, None] = field(default_factory=dict)
+    """The workloads on which the time averages of two paired runs cover different periods."""
     waiting_shares: list[float] = field(default_factory=list)
     """The share of the jobs that waited, in each replay of the baseline."""
     profiles: dict[str, list[WorkloadProfile]] = field(default_factory=dict)
@@ -111,6 +114,7 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
             first, runs = next(iter(pairs.items()))
             references: dict[str, RunTables] = {}
             meter = WorkMeter()
+            covered = []
             for policy in (policy for policy in grid.policies if policy in runs):
                 stored = RunTables(runs[policy])
                 for pair, cells in pairs.items():
@@ -127,6 +131,7 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                 if workload in grid.periodic:
                     periods = grid.runs_of(workload, policy)
                     collected.period_waits[workload, policy] = period_waits(stored.replay, periods)
+                covered.append(kept(stored.run, "periods", partial(_averaged_periods, stored)))
                 collected.loads.add(workload, policy, first, stored, known.values())
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 if stored.run.run_id in retained:
@@ -138,12 +143,18 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                     collected.refusals.setdefault((policy, workload), Refusals()).add(stored)
                 else:
                     placing.add((policy, workload))
+            if any(periods != covered[0] for periods in covered):
+                collected.unequal_periods[workload] = None
             if diagnose and references and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
                 _describe_workload(collected, workload, references[first])
             for policy, work in meter.measure().items():
                 collected.work.setdefault((policy, workload), {})[first] = work
     collected.refusals = {key: found for key, found in collected.refusals.items() if key not in placing}
     return collected
+
+
+def _averaged_periods(tables: RunTables) -> tuple[list[Period], list[Period]]:
+    return common_periods(tables.run), arrival_window(tables)
 
 
 def _retained_runs(grid: Grid) -> set[str]:

@@ -12,13 +12,14 @@ import itertools
 import math
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
-from functools import cache, cached_property
+from functools import cache, cached_property, reduce
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from ksched.common import features
 from ksched.common.significance import SIGNIFICANT
 from ksched.errors import PluginError
 from ksched.question import WAITS, Question
@@ -55,6 +56,7 @@ from ksched.report.analysis.variants import PairedTest, corrected_p, variant_set
 from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, WorkBySeed
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
+from ksched.report.metrics.outcomes import since_release
 from ksched.report.metrics.registry import Function, Metric
 from ksched.report.page.numbers import Change, change, has_typical, shown_change
 from ksched.report.statistics.samples import Floats
@@ -162,6 +164,7 @@ class Comparison:
     separate: frozenset[str] = frozenset()
     question: Question = field(default_factory=Question)
     _loads: Loads = field(default_factory=Loads, repr=False, compare=False)
+    _unequal_periods: tuple[str, ...] = field(default=(), repr=False, compare=False)
 
     @property
     def of_whole_replays(self) -> set[str]:
@@ -408,6 +411,8 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     everything, declared = named
     collected = collect(grid, everything)
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}
+    if any(features.holder(run.facts) for run in results.finished):
+        known = {name: since_release(metric) for name, metric in known.items()}
     parts = _parts(collected, known)
     pairs = _pairs(grid, known, parts, collected)
     values = _per_run(known, parts, collected)
@@ -452,6 +457,7 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         separate=grid.separate,
         question=question,
         _loads=collected.loads,
+        _unequal_periods=tuple(collected.unequal_periods),
     )
 
 
@@ -494,36 +500,62 @@ def has_reason(comparison: Comparison, *reasons: Reason) -> pd.Series[bool]:
     return pd.Series(marks, comparison.frame.index, dtype=bool)
 
 
-def change_between(comparison: Comparison, workload: str, key: Key, policy: str, rival: str) -> PairedTest:
-    """Estimate the change from a rival to a policy like one from the baseline; undefined if it cannot be tested."""
+def change_between(comparison: Comparison, workloads: Sequence[str], key: Key, policy: str, rival: str) -> PairedTest:
+    """Estimate the change from a rival to a policy like one from the baseline; undefined if it cannot be tested.
+
+    With several workloads, a policy's value in a replicate is its mean over them.
+    """
     metric = comparison.metrics[key[0]]
+    sides = (policy, rival)
+    cells = [_paired_sides(comparison, workload, key, sides) for workload in workloads]
+    paired = (reduce(pd.DataFrame.add, (pairs for pairs, _ in cells)) / len(cells)).dropna()
+    value, other_value = np.mean([whole for _, whole in cells], axis=0)
+    values, reference = paired.to_numpy(dtype=np.float64).T
+    if not _can_test(comparison, workloads, metric, sides):
+        return PairedTest(TypicalChange(), paired)
+    if workloads[0] in comparison.resampled:
+        return PairedTest(trace_change((value, other_value), values, reference, relative=metric.unit != "%"), paired)
+    if len(paired.drop_duplicates()) < 2:
+        return PairedTest(TypicalChange(), paired)
+    return PairedTest(typical_of(metric, values, reference), paired)
+
+
+def _paired_sides(
+    comparison: Comparison, workload: str, key: Key, sides: tuple[str, str]
+) -> tuple[pd.DataFrame, list[float]]:
+    """Return two policies' values in each replicate of a workload, and in all of it."""
     replicates = []
-    overall = []
-    for side, other in ((policy, rival), (rival, policy)):
+    whole = []
+    for side, other in (sides, sides[::-1]):
         # The baseline has no rows of its own: its values are in those of the other side.
         owner, name = (other, "baseline") if side == comparison.baseline else (side, "value")
         replicates.append(comparison.paired_values(owner, workload, *key)[name])
-        overall.append((comparison.row(owner, workload, *key) or {}).get(name, math.nan))
+        whole.append((comparison.row(owner, workload, *key) or {}).get(name, math.nan))
     paired = pd.concat(replicates, axis=1, join="inner", ignore_index=True)
-    ties = [is_tie(metric, value, other) for value, other in paired.itertuples(index=False)]
+    ties = [is_tie(comparison.metrics[key[0]], value, other) for value, other in paired.itertuples(index=False)]
     paired[0] = paired[0].mask(np.array(ties, dtype=np.bool_), paired[1])
-    values, reference = paired.to_numpy(dtype=np.float64).T
-    untested = PairedTest(TypicalChange(), paired)
+    return paired, whole
+
+
+def _can_test(comparison: Comparison, workloads: Sequence[str], metric: Metric, sides: tuple[str, str]) -> bool:
+    """Return whether the replicates of some workloads can test the mean difference of two policies."""
     grid = comparison._grid
-    if grid is not None and workload in grid.resampled:
-        objection = trace_objection(grid, comparison._times_by_period, metric, workload, (policy, rival))
-        has_own_replays = {comparison.baseline, policy, rival} <= grid.wholes[workload].keys()
-        if objection or why_no_bootstrap(grid.replicate(workload)) or not has_own_replays:
-            return untested
-        on_trace = trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
-        return PairedTest(on_trace, paired)
-    if grid is not None and workload in grid.continuous | grid.separate:
-        obstacle = why_parts_give_no_test(grid, comparison._period_waits, metric, workload, (policy, rival))
-        if obstacle or grid.is_tuned(workload, policy) or grid.is_tuned(workload, rival):
-            return untested
-    if len(paired.drop_duplicates()) < 2:
-        return untested
-    return PairedTest(typical_of(metric, values, reference), paired)
+    if grid is None:
+        return True
+    resampled = [workload for workload in workloads if workload in grid.resampled]
+    if resampled:
+        # The draws of a recorded trace are no replicates, so they cannot be averaged with any.
+        if len(resampled) < len(workloads) or any(why_no_bootstrap(grid.replicate(name)) for name in resampled):
+            return False
+        if not all({comparison.baseline, *sides} <= grid.wholes[name].keys() for name in resampled):
+            return False
+        return not trace_objection(grid, comparison._times_by_period, metric, resampled, sides)
+    for workload in (name for name in workloads if name in grid.continuous | grid.separate):
+        if why_parts_give_no_test(grid, comparison._period_waits, metric, workload, sides):
+            return False
+        if any(grid.is_tuned(workload, side) for side in sides):
+            return False
+    return True
 
 
 def pairs_and_estimates(

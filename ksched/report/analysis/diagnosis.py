@@ -15,7 +15,9 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common import features
 from ksched.common.result_directory.layout import read_json
+from ksched.report.data.counting import arrivals_us
 from ksched.report.data.given_cluster import is_bought, largest_cluster, node_sizes
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST
@@ -45,8 +47,10 @@ _ASPECTS = {
 def fingerprint(tables: RunTables) -> Fingerprint:
     """Compute digests of pods, arrival order and times, nodes and placements of one run."""
     # Replicas, not pods: how often a pod is restarted is an outcome, not a property of the workload.
-    by_name = tables.replicas.assign(node=last_nodes(tables)).sort_values(REPLICA_KEY, kind="stable")
-    arrival = tables.replicas.sort_values("t_submit_us", kind="stable")
+    replicas = tables.replicas.assign(node=last_nodes(tables), t_submit_us=arrivals_us(tables.run, tables.replicas))
+    by_name = replicas.sort_values(REPLICA_KEY, kind="stable")
+    # The table is in the order of the releases, which is an outcome too.
+    arrival = (by_name if features.holder(tables.run.facts) else replicas).sort_values("t_submit_us", kind="stable")
     known = ("node", "cpu_milli", "memory_b", "gpu_count", "gpu_model", "zone")
     shape = [c for c in known if c in tables.nodes.columns]
     return Fingerprint(
@@ -170,7 +174,7 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
     replicas = run.replicas
     span, immediate, weights = 0.0, math.nan, np.ones(len(replicas))
     if run.run.pending_time_meaningful and len(replicas):
-        submitted = seconds(replicas["t_submit_us"])
+        submitted = arrivals_us(run.run, replicas) / 1e6
         begin, end = float(np.nanmin(submitted)), float(np.nanmax(submitted))
         span = end - begin
         if run.run.replicate.get("includes_drain"):  # nothing arrives while the cluster drains

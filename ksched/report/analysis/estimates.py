@@ -148,7 +148,7 @@ def estimate(
     elif workload in grid.resampled:
         result = _of_resampled(grid.replicate(workload), metric, on_trace, values, baseline, counts)
         result = replace(result, whole=over_all_jobs([ALL_WINDOWS]))
-        objection = trace_objection(grid, collected.times_by_period, metric, workload, sides)
+        objection = trace_objection(grid, collected.times_by_period, metric, [workload], sides)
     else:
         found = statistics.paired_difference(values, baseline, key="\0".join(key))
         if found.note in WITHOUT_SPREAD:
@@ -242,14 +242,19 @@ def why_no_bootstrap(replicate: Mapping[str, Any]) -> Reason | None:
 
 
 def trace_objection(
-    grid: Grid, times_by_period: Mapping[tuple[str, str], Floats], metric: Metric, workload: str, sides: Sequence[str]
+    grid: Grid,
+    times_by_period: Mapping[tuple[str, str], Floats],
+    metric: Metric,
+    workloads: Sequence[str],
+    sides: Sequence[str],
 ) -> Reason | None:
-    """Return what speaks against a significant difference between two policies on a resampled trace."""
-    if any(grid.is_tuned(workload, side) for side in sides):
+    """Return what speaks against a significant difference between two policies on some resampled traces together."""
+    keys = [[(workload, side) for workload in workloads] for side in sides]
+    if any(grid.is_tuned(*key) for own in keys for key in own):
         return Reason.TUNED_ON_TRACE
-    own, other = (times_by_period.get((workload, side)) for side in sides)
-    if own is None or other is None or not unmeasured.is_job_time(metric):
+    if not unmeasured.is_job_time(metric) or any(key not in times_by_period for own in keys for key in own):
         return None
+    own, other = (np.sum([times_by_period[key] for key in own], axis=0) for own in keys)
     return Reason.FEW_INCIDENTS if has_few_incidents(own, other) else None
 
 

@@ -1,10 +1,11 @@
-"""Rank the built-in policies of a panel by one replay each. plan.json stores the ranking."""
+"""Rank the built-in policies of a panel by their own replays. plan.json stores the ranking."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
 from functools import cmp_to_key, partial
+from statistics import fmean
 from typing import Any, NamedTuple
 
 from ksched.common.result_directory.layout import PANEL
@@ -31,8 +32,8 @@ class Ranking(NamedTuple):
 
     Attributes:
         standings: For each part of the metric, the best first. Those that may not win come last.
-        axes: The values of the study's other axes at which they were replayed.
-        replicate: The label of the draw, period, cell or table that was replayed; "" for the whole trace.
+        axes: The values of the study's other axes at which they were replayed; empty for all.
+        replicate: The label of the draw, period, cell or table that was replayed; "" for all.
     """
 
     metric: str
@@ -53,6 +54,13 @@ class Ranking(NamedTuple):
             if not standing.fault:
                 best.setdefault(standing.part, standing.policy)
         return list(dict.fromkeys(best.values()))
+
+    def leaders(self, metric: Metric, part: str) -> list[str]:
+        """List the members that may win and tie for the first place in a part."""
+        values = {one.policy: one.value for one in self.standings if one.part == part and not one.fault}
+        known = {policy: value for policy, value in values.items() if value is not None}
+        best = next(iter(known.values()), math.nan)
+        return [policy for policy, value in known.items() if is_tie(metric, value, best)]
 
     def best_first(self) -> list[str]:
         """List the members that may win, in the order of the first part."""
@@ -75,7 +83,6 @@ def stored_ranking(results: Results) -> Ranking | None:
 def rank(results: Results, members: Sequence[str], metric: Metric, part: str) -> Ranking:
     """Rank members in a part of a metric, or in all its parts. The first member sets the rules, and wins a tie."""
     grid = Grid(results, {POLICY_AXIS: members[0]})
-    (workload,) = grid.workloads
     values = Values([metric])
     values.add(grid)
     means = values.means()
@@ -83,19 +90,25 @@ def rank(results: Results, members: Sequence[str], metric: Metric, part: str) ->
     uninformed = {run.axes[POLICY_AXIS] for run in results.finished if lacked_inputs(run)}
 
     def standing(policy: str, part: str) -> Standing:
-        value = means.get(Key(workload, policy, metric.name, part))
+        value = fmean(means.get(Key(workload, policy, metric.name, part), math.nan) for workload in grid.workloads)
         if policy not in grid.policies:
             return Standing(policy, part, None, "could not run")
-        if value is None or not math.isfinite(value):
+        if not math.isfinite(value):
             return Standing(policy, part, None, "has no value")
         if policy in uninformed:
             return Standing(policy, part, value, "lacks an input")
-        gaps = gaps_to_others(policy, {name: work[name][workload] for name in grid.policies}, metric.name)
         others = [name for name in grid.policies if name != policy]
-        checks = {name: values.eligibility(policy, name, metric, part, work)[workload] for name in others}
-        if gap := next(filter(None, [*gaps.values(), *(check.idling for check in checks.values())]), None):
-            return Standing(policy, part, value, gap.fault)
-        return Standing(policy, part, value, checks.get(members[0], Eligibility()).conflict)
+        checks = {name: values.eligibility(policy, name, metric, part, work) for name in others}
+        faults = list(filter(None, (fault(policy, workload, checks) for workload in grid.workloads)))
+        # As in the summary of a grid, a policy may win unless it is barred in most settings.
+        return Standing(policy, part, value, faults[0] if 2 * len(faults) > len(grid.workloads) else "")
+
+    def fault(policy: str, workload: str, checks: Mapping[str, Mapping[str, Eligibility]]) -> str:
+        gaps = gaps_to_others(policy, {name: work[name].get(workload, {}) for name in grid.policies}, metric.name)
+        own = {name: by_workload[workload] for name, by_workload in checks.items()}
+        if gap := next(filter(None, [*gaps.values(), *(check.idling for check in own.values())]), None):
+            return gap.fault
+        return own.get(members[0], Eligibility()).conflict
 
     standings: list[Standing] = []
     for name in [part] if part else dict.fromkeys(key.part for key in means):

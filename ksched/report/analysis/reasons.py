@@ -30,6 +30,7 @@ class Reason(StrEnum):
     # Objections to a significant change.
     OPPOSITE_MEANS = "the means point the other way"
     OPPOSITE_REPLAY = "the whole replay points the other way"
+    OPPOSITE_SETTINGS = "the settings disagree"
     NOT_OVERALL = "the jobs that are not measured offset it"
     FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
     TUNED_ON_TRACE = "the policy was tuned on this trace"

@@ -6,6 +6,7 @@ import math
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from ksched.common import features
 from ksched.question import FILL, WAITS, WHOLE_BILLS
@@ -22,7 +23,7 @@ from ksched.report.answer.columns import (
 )
 from ksched.report.answer.crossings import curves_of
 from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
-from ksched.report.answer.grid_estimates import GridEstimates
+from ksched.report.answer.grid_estimates import GridEstimates, withdrawn
 from ksched.report.answer.guardrails import largest_gain, regressions, summary_rows, trade_off_metrics
 from ksched.report.answer.leaders import (
     focused_policies,
@@ -75,8 +76,7 @@ def build_answer(comparison: Comparison) -> Answer:
     subjects = [finding.result.policy for finding in findings]
     rows = tuple(summary_rows(comparison, column))
     is_grid = bool(findings) and len(comparison.workloads) > 1
-    members = _panel_members(comparison, column)
-    shown_members = estimates.best_first([policy for policy in comparison.policies if policy in members])
+    panel = _panel_of(comparison, column, estimates)
     return Answer(
         column,
         comparison.baseline,
@@ -100,9 +100,10 @@ def build_answer(comparison: Comparison) -> Answer:
         workload_noun="workload"
         if len(comparison.results.axes.get("trace", ())) == len(comparison.workloads)
         else "setting",
-        best_built_in=next((policy for policy in shown_members if not estimates.is_barred(policy)), ""),
-        panel_size=len(members),
-        panel_cell=_panel_cell(comparison),
+        best_built_in=panel.best,
+        panel_size=panel.size,
+        panel_cell=panel.part,
+        panel_ties=panel.ties,
     )
 
 
@@ -121,20 +122,32 @@ def _with_gains(
     return [replace(finding, gain=largest_gain(comparison, finding.result, rows)) for finding in findings]
 
 
-def _panel_cell(comparison: Comparison) -> str:
-    """Name the one workload of several on which the panel was ranked."""
-    ranking = stored_ranking(comparison.results)
-    if ranking is None or len(comparison.workloads) == 1:
-        return ""
-    return ", ".join(f"{axis} {value}" for axis, value in ranking.axes.items() if axis not in comparison.variants)
+class _Panel(NamedTuple):
+    """What a panel has shown, as the attributes of :class:`Answer` describe it."""
+
+    size: int = 0
+    part: str = ""
+    ties: tuple[str, ...] = ()
+    best: str = ""
 
 
-def _panel_members(comparison: Comparison, column: MetricColumn) -> list[str]:
-    """List the built-in policies that have a value in the panel, unless that ranked them in another metric."""
+def _panel_of(comparison: Comparison, column: MetricColumn, estimates: GridEstimates) -> _Panel:
+    """Name the best built-in policy only if it is alone ahead on all that the summary covers."""
     ranking = stored_ranking(comparison.results)
     if ranking is None or ranking.metric != column.metric:
-        return []
-    return [one.policy for one in ranking.standings if one.part == column.part and one.value is not None]
+        return _Panel()
+    members = [one.policy for one in ranking.standings if one.part == column.part and one.value is not None]
+    places = [f"{axis} {value}" for axis, value in ranking.axes.items() if axis not in comparison.variants]
+    if part := ", ".join(filter(None, [*places, ranking.replicate])):
+        return _Panel(len(members), part)
+    leaders = ranking.leaders(comparison.metrics[column.metric], column.part)
+    if len(leaders) > 1:
+        return _Panel(len(members), ties=tuple(leaders))
+    # The summary compares the jobs that both policies completed, and periods that depend on its own policies.
+    shown = [policy for policy in comparison.policies if policy in members and not estimates.is_barred(policy)]
+    if not leaders or estimates.best_first(shown)[:1] != leaders:
+        return _Panel(len(members))
+    return _Panel(len(members), best=leaders[0])
 
 
 def _grid_results(
@@ -163,9 +176,7 @@ def _grid_results(
 
 def _without_winner(result: GridResult) -> GridResult:
     """Withdraw a verdict on the capacity in one resource, since only prices can weigh it against another."""
-    reason = "another resource changes the other way"
-    evidence = replace(result.difference.evidence, significance=Significance.CONTRADICTED, reason=reason)
-    return result._replace(difference=replace(result.difference, verdict="undecided", evidence=evidence))
+    return result._replace(difference=withdrawn(result.difference, "another resource changes the other way"))
 
 
 def _is_about_services(comparison: Comparison, findings: Sequence[Finding]) -> bool:

@@ -15,7 +15,7 @@ from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.reasons import NO_INTERVAL, Reason
 from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.ties import is_tie
-from ksched.report.analysis.variants import corrected_p
+from ksched.report.analysis.variants import PairedTest, corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
 from ksched.report.data.measurements import kept
@@ -136,7 +136,7 @@ def between(comparison: Comparison, policy: str, other: str, workload: str, colu
     if math.isnan(value - other_value):
         return None
     evidence = Evidence(Significance.UNTESTED)
-    if value != other_value and change_between(comparison, workload, key, policy, other).typical.p >= SIGNIFICANT:
+    if value != other_value and change_between(comparison, [workload], key, policy, other).typical.p >= SIGNIFICANT:
         evidence = Evidence(Significance.OPEN)
     metric = comparison.metrics[column.metric]
     return Difference(policy, other, workload, metric, column.part, value, other_value, "exploratory", evidence)
@@ -163,23 +163,52 @@ def from_rival(
         return replace(difference, verdict=INCOMPARABLE, is_comparable=False)
     if has_direction and overtakers(comparison, own.workload, own.column, leader, [follower]):
         return replace(difference, evidence=Evidence(Significance.CONTRADICTED, Reason.NOT_OVERALL))
+    # If the two have different pods in common with the baseline, their own values may rank them the other way.
+    if (own.value - rival.value) * gap <= 0:
+        return replace(difference, evidence=Evidence(Significance.CONTRADICTED, Reason.OPPOSITE_MEANS))
 
     key = (own.metric.name, own.part)
-    tests = {
-        name: change_between(comparison, own.workload, key, name, rival.policy) for name in variants or [own.policy]
-    }
-    test = tests[own.policy].typical
-    if math.isnan(test.low):
-        return difference
-    typical = Change(test.estimate, test.low, test.high, test.is_relative)
-    p = corrected_p(own.metric, tests).get(own.policy, test.p)
-    evidence = Evidence(Significance.OPEN, typical=typical, p_holm=min(p * choices, 1.0), tests=choices)
-    if evidence.p_holm >= SIGNIFICANT or (test.estimate < 0) != (gap < 0):
-        return replace(difference, evidence=evidence)
-    verdict = "lower" if gap < 0 else "higher"
-    if has_direction:
-        verdict = "better" if is_ahead else "worse"
-    return replace(difference, verdict=verdict, evidence=replace(evidence, significance=Significance.SHOWN))
+    names = variants or [own.policy]
+    tests = {name: change_between(comparison, [own.workload], key, name, rival.policy) for name in names}
+    p_variants = corrected_p(own.metric, tests)
+    return with_test(difference, tests[own.policy], choices, p_variants.get(own.policy, math.nan), len(p_variants))
+
+
+def with_test(difference: Difference, test: PairedTest, tests: int, p_variants: float, variants: int) -> Difference:
+    """Give a difference the evidence and the verdict of its test, which is one of some ``tests`` and ``variants``."""
+    typical = test.typical
+    is_lower_better = difference.metric.better == "lower"
+    evidence = Evidence(
+        Significance.OPEN,
+        replicates=len(test.pairs),
+        wins=typical.lower if is_lower_better else typical.higher,
+        ties=typical.tied,
+        losses=typical.higher if is_lower_better else typical.lower,
+        is_resampled=isinstance(typical, trace_bootstrap.TraceChange),
+        p_holm=min(typical.p * tests, 1.0),
+        tests=tests,
+        p_variants=p_variants,
+        variants=max(variants, 1),
+    )
+    if not math.isnan(typical.low):
+        evidence = replace(evidence, typical=Change(typical.estimate, typical.low, typical.high, typical.is_relative))
+    is_higher = difference.value > difference.other_value
+    verdict = "undecided"
+    if math.isnan(typical.p):
+        is_few = typical.lower + typical.higher > 0 and not evidence.is_resampled
+        evidence = replace(evidence, significance=Significance.FEW) if is_few else Evidence(Significance.UNTESTED)
+    elif typical.p >= SIGNIFICANT:
+        pass
+    elif (typical.estimate > 0) != is_higher:
+        evidence = replace(evidence, significance=Significance.CONTRADICTED, reason=Reason.OPPOSITE_MEANS)
+    elif evidence.p_holm >= SIGNIFICANT or p_variants >= SIGNIFICANT:
+        evidence = replace(evidence, significance=Significance.LIKELY)
+    else:
+        evidence = replace(evidence, significance=Significance.SHOWN)
+        verdict = "worse" if difference.is_worse else "better"
+        if difference.metric.better == "none":
+            verdict = "higher" if is_higher else "lower"
+    return replace(difference, verdict=verdict, evidence=evidence)
 
 
 def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> float:

@@ -19,6 +19,7 @@ from ksched.report.answer.columns import PREFERENCES, cells_of, columns_of
 from ksched.report.answer.differences import between
 from ksched.report.answer.leaders import gaps_beside
 from ksched.report.answer.record import Difference, MetricColumn, Significance
+from ksched.report.metrics.outcomes import is_since_release
 from ksched.report.metrics.registry import Guardrail
 
 _MAX_PARTS = 6
@@ -154,10 +155,15 @@ def _mean_or_zero(comparison: Comparison, policy: str, workload: str, metric: st
 def trade_off_metrics(comparison: Comparison, headline: MetricColumn) -> list[MetricColumn]:
     """List the rows in which a policy may pay for a gain in the ``headline``'s metric."""
     metric = comparison.metrics[headline.metric]
+    traits = comparison.results.plan.get("traits", {})
+    is_workflow = traits.get("is_workflow") or traits.get("is_workflow_stream")
     rows = []
     for row in summary_rows(comparison, headline):
         own = comparison.metrics[row.metric]
         if row == headline or own.better == "none":
+            continue
+        # Ending a job's predecessors early lengthens its time since release.
+        if is_workflow and is_since_release(own):
             continue
         # Any packing unbalances the nodes. Unless the user asked, that must not displace a loss that jobs feel.
         is_unasked_state = row.metric.startswith(("imbalance_", "stranded_")) and not comparison.declared

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
+from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord, warning_line
 from ksched.report.analysis.diagnosis import Refusals
 from ksched.report.analysis.power_model import PowerModel
@@ -80,6 +81,15 @@ class Evidence:
     detectable: tuple[Change, Change] | None = None
     p_variants: float = math.nan
     variants: int = 1
+
+    @property
+    def needed(self) -> int:
+        """How many replicates have to differ for a verdict, if fewer do; otherwise 0."""
+        is_tested = self.significance in (Significance.OPEN, Significance.LIKELY) and not math.isnan(self.p_holm)
+        if self.significance is not Significance.FEW and (self.is_resampled or not is_tested):
+            return 0
+        needed = fewest_replicates(max(self.tests, 1))
+        return needed if self.replicates - self.ties < needed else 0
 
 
 @dataclass(frozen=True)
@@ -263,17 +273,24 @@ class GridResult(NamedTuple):
     """A policy against another, over all workloads.
 
     Attributes:
-        difference: The mean change, and its test. Its ``other_value`` is the mean over the workloads, and its
-            ``value`` differs from that by the mean change, which is geometric for ratios.
+        difference: The difference between the two policies' means over the workloads, and its test.
         cells: The difference on each workload.
-        covered: How many of these the mean covers. It leaves out those that have no test, if others have one.
+        covered: Their number. A workload is left out if one of the two has no value on it.
         replicate_name: What the test is across, such as "draw" or "trace".
+        depends_on: The axes that decide which policy is ahead, unless most workloads agree with the mean.
     """
 
     difference: Difference
     cells: tuple[Difference, ...]
     covered: int
     replicate_name: str
+    depends_on: tuple[str, ...] = ()
+
+    @property
+    def opposite(self) -> list[Difference]:
+        """The cells whose difference has the other sign than the mean's."""
+        is_higher = self.difference.value > self.difference.other_value
+        return [cell for cell in self.cells if not cell.is_zero and (cell.value > cell.other_value) != is_higher]
 
 
 class SweepPoint(NamedTuple):
@@ -492,8 +509,10 @@ class Answer:
         grid_results: With several workloads, each policy of the summary against the baseline and against its best
             rival. The stronger of the two comes first.
         workload_noun: What a workload is: a "workload" if only the traces differ, and otherwise a "setting".
-        best_built_in: The strongest policy shown of the ``panel_size`` built-in ones that were replayed, if any.
-        panel_cell: The workload on which they were ranked, if there are several.
+        best_built_in: The strongest of the ``panel_size`` built-in policies that were replayed. It is empty if they
+            were ranked only on a part of the workload, or if several tie.
+        panel_cell: That part, such as a setting, a table or a window.
+        panel_ties: Those that tie for the first place on the whole workload.
 
     Examples:
         >>> results = ksched.open_results("results/example")
@@ -527,6 +546,7 @@ class Answer:
     best_built_in: str = ""
     panel_size: int = 0
     panel_cell: str = ""
+    panel_ties: tuple[str, ...] = ()
 
     @property
     def policies(self) -> list[str]:

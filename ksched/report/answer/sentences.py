@@ -30,6 +30,7 @@ from ksched.report.answer.record import (
     Bar,
     Curve,
     Difference,
+    Evidence,
     Finding,
     GridResult,
     Obstacle,
@@ -399,17 +400,14 @@ def _qualified_result(answer: Answer, result: Difference, scope: str = "") -> st
 
 
 def _result(answer: Answer, result: Difference) -> str:
-    """State a difference with its two values. A mean over several workloads has none."""
-    has_values = bool(result.workload)
+    """State a difference with its two values."""
     if result.is_zero:
         value = pair_scale(result.unit, result.value, result.value).value(result.value)
-        other = _opponent(answer, result.other, value if has_values else "")
-        return f"{result.policy} has the same {result.metric.noun(result.part)} as {other}"
+        return f"{result.policy} has {clause(result)} as {_opponent(answer, result.other, value)}"
     if result.verdict in ("better", "worse"):
-        values = f" ({_values(result)})" if has_values else ""
-        return f"{result.policy} is {result.verdict} than {_opponent(answer, result.other)}: {clause(result)}{values}"
-    other = _opponent(answer, result.other, _values(result) if has_values else "")
-    return f"{result.policy} has {clause(result)} than {other}"
+        other = _opponent(answer, result.other)
+        return f"{result.policy} is {result.verdict} than {other}: {clause(result)} ({_values(result)})"
+    return f"{result.policy} has {clause(result)} than {_opponent(answer, result.other, _values(result))}"
 
 
 def clause(difference: Difference) -> str:
@@ -514,18 +512,26 @@ def caveat(difference: Difference) -> str:
             return f"no CI, because {evidence.reason}"
         case Significance.CONTRADICTED:
             return f"no verdict, because {evidence.reason}"
-        case Significance.FEW if evidence.replicates >= fewest_replicates():
-            return "too many ties for a verdict"
-        case Significance.FEW:
-            return f"too few replicates for a verdict ({evidence.replicates} of {fewest_replicates()})"
+    if evidence.needed:
+        return _too_few(evidence)
     if math.isnan(evidence.p_holm):
         return "not tested"
     if evidence.significance is Significance.OPEN:
         return "not significant"
     if evidence.p_holm < SIGNIFICANT <= evidence.p_variants:
         return f"not significant after correction for {evidence.variants} variants (p = {p_text(evidence.p_variants)})"
-    family = f" correction for {evidence.tests} metrics" if evidence.tests > 1 else ""
+    family = f" correction for {evidence.tests} tests" if evidence.tests > 1 else ""
     return f"not significant after Holm{family} (p = {p_text(evidence.p_holm)})"
+
+
+def _too_few(evidence: Evidence) -> str:
+    """Say how many replicates a verdict needs. With fewer, no result could have been significant."""
+    need = f"it needs {evidence.needed}"
+    if evidence.needed > fewest_replicates():
+        need = f"{evidence.tests} tests need {evidence.needed}"
+    if evidence.replicates < evidence.needed:
+        return f"too few replicates for a verdict ({evidence.replicates}; {need})"
+    return f"too many ties for a verdict ({evidence.replicates - evidence.ties} replicates differ; {need})"
 
 
 def costs_text(regressions: Sequence[Difference], *, with_values: bool = True) -> str:
@@ -663,12 +669,10 @@ def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
         return
     strongest, *others = results
     overall = strongest.difference
-    scope = f"over all {len(answer.workloads)} {answer.workload_noun}s, "
-    if strongest.covered < len(answer.workloads):
-        scope = f"over the {strongest.covered} of {len(answer.workloads)} {answer.workload_noun}s that have a test, "
-    elif len(answer.workloads) == 2:
-        scope = f"over both {answer.workload_noun}s, "
-    yield f"{_qualified_result(answer, overall, scope)}."
+    if strongest.depends_on:
+        yield f"{_dependence(answer, strongest)}."
+    else:
+        yield f"{_qualified_result(answer, overall, _scope(answer, strongest))}."
     yield from _evidence(overall, strongest.replicate_name)
 
     cells = list(strongest.cells)
@@ -678,15 +682,35 @@ def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
     if len(cells) <= _MOST_NAMED and overall.verdict != "equal":
         yield f"By {answer.workload_noun}: {_outcomes(answer, cells)}."
     elif overall.verdict != "equal":
-        yield from _range(answer, overall, cells)
+        yield from _range(answer, strongest._replace(cells=tuple(cells)))
     for result in others:
         if result.difference.other == answer.baseline:
             yield f"{_in_grid_briefly(answer, result)}."
 
 
+def _scope(answer: Answer, result: GridResult) -> str:
+    nouns = f"{answer.workload_noun}s"
+    if result.covered < len(answer.workloads):
+        return f"over {result.covered} of the {len(answer.workloads)} {nouns}, "
+    return f"over both {nouns}, " if result.covered == 2 else f"over all {result.covered} {nouns}, "
+
+
+def _dependence(answer: Answer, result: GridResult) -> str:
+    """State a mean that most cells do not share, and the axes that decide which policy is ahead."""
+    overall = result.difference
+    axes = listed([f"the {'workload' if axis == 'trace' else axis}" for axis in result.depends_on])
+    direction = "lower" if overall.value > overall.other_value else "higher"
+    places = _places(answer, [cell.workload for cell in result.opposite])
+    mean = f"{_scope(answer, result)}{_result(answer, overall)}"
+    text = f"It depends on {axes}: {mean}, but a {direction} value on {places}"
+    if _failed_test(overall) and overall.evidence.reason is not Reason.OPPOSITE_SETTINGS:
+        text += f"; for the mean: {caveat(overall)}"
+    return text
+
+
 def _in_grid_briefly(answer: Answer, result: GridResult) -> str:
     overall = result.difference
-    text = _qualified_result(answer, overall, "overall, ")
+    text = _dependence(answer, result) if result.depends_on else _qualified_result(answer, overall, "overall, ")
     if not overall.is_comparable:
         return f"{text}, but the two are incomparable"
     if overall.evidence.typical is not None:
@@ -696,8 +720,10 @@ def _in_grid_briefly(answer: Answer, result: GridResult) -> str:
     return text
 
 
-def _range(answer: Answer, overall: Difference, cells: Sequence[Difference]) -> Iterator[str]:
+def _range(answer: Answer, result: GridResult) -> Iterator[str]:
     """Give the extremes over many cells, and name those on the other side of the policy that it is compared with."""
+    overall = result.difference
+    cells = result.cells
     changes = [cell.change for cell in cells if not cell.is_zero]
     if not all(change.is_relative for change in changes):  # a change from zero has no ratio
         changes = [Change(cell.value - cell.other_value) for cell in cells if not cell.is_zero]
@@ -705,8 +731,7 @@ def _range(answer: Answer, overall: Difference, cells: Sequence[Difference]) -> 
     extremes = Change(math.nan, min(sizes), max(sizes), any(change.is_relative for change in changes))
     yield f"The change ranges from {_interval(extremes, overall.unit)}."
 
-    is_higher = overall.value > overall.other_value
-    opposite = [cell for cell in cells if not cell.is_zero and (cell.value > cell.other_value) != is_higher]
+    opposite = result.opposite
     for verdict in VERDICTS:
         # Where the mean has no verdict, a cell that is worse is news on either side of it.
         news = cells if verdict == "worse" and overall.verdict != "worse" else opposite
@@ -855,7 +880,9 @@ def _other_risks(answer: Answer) -> Iterator[Sentence]:
 def _selection(answer: Answer) -> Iterator[str]:
     """Say where the rival was picked, and that a variant was picked by its results, which flatters them."""
     if answer.panel_cell and answer.panel_size > 1 and answer.findings:
-        yield f"The built-in policies were ranked at {answer.panel_cell} only; another may be better elsewhere."
+        yield f"The built-in policies were ranked on {answer.panel_cell} only; another may be better elsewhere."
+    elif answer.panel_ties and answer.findings:
+        yield f"Of {answer.panel_size} built-in policies, {names(answer.panel_ties)} tie for the first place."
     sizes = {finding.result.policy: finding.chosen_from for finding in answer.findings if finding.chosen_from > 1}
     if not sizes:
         return

@@ -331,6 +331,27 @@ report:
       n_worse: [integer, "Replicates in which the policy is worse; lower if no direction is better.", pairs]
       p_variants: [number, "p_typical of a primary metric, corrected for the number of variants; NaN with only one.", 0 to 1]
 
+  overall:
+    row: "One row per comparison in the summary of a grid: two policies' means over all workloads. Empty for one workload."
+    columns:
+      policy: [string, "The policy that the summary is about."]
+      other: [string, "The baseline, or the strongest rival."]
+      metric: [string, "The primary metric."]
+      part: [string, "Its resource or reason; empty for a metric without parts."]
+      value: [number, "The policy's mean over the workloads.", of the metric]
+      other_value: [number, "The other's.", of the metric]
+      diff: [number, "`value` minus `other_value`.", of the metric]
+      typical: [number, "The typical change of these means in a replicate, as in `comparison`."]
+      typical_lo: [number, "The lower bound of its 95% confidence interval."]
+      typical_hi: [number, "The upper bound."]
+      typical_is_relative: [boolean, "Whether these three are in percent, and not in the metric's unit."]
+      n: [integer, "The replicates that all workloads have.", runs]
+      p_holm: [number, "The p-value, corrected for the number of primary metrics."]
+      p_variants: [number, "The p-value, corrected for the number of variants and rivals; null if it needs none."]
+      verdict: [string, "As in `comparison`. It is `undecided` if `depends_on` is not empty."]
+      workloads: [integer, "The workloads on which both have a value."]
+      opposite: [integer, "Those on which the difference has the other sign."]
+      depends_on: [string, "The axes that decide which policy is ahead, unless most workloads agree with the mean."]
   summary:
     row: "One row per policy, workload, metric and part: each policy by itself, the baseline too."
     columns:

@@ -48,6 +48,12 @@ def pool_windows(windows: Sequence[Run], like: Run | None = None) -> Run:
     return replace(run, config={**run.config, "replicate": pooled})
 
 
+def window_of(run: Run, begin_us: int, end_us: int) -> Run:
+    """Return the run that measures the jobs of a replay that arrive between two times."""
+    window = {"kind": "window", "continuous": True, "measure_from_us": begin_us, "measure_to_us": end_us}
+    return replace(run, config={**run.config, "replicate": window})
+
+
 def whole_replay(run: Run) -> Run:
     """Return the run that measures all of a window's replay."""
     return replace(run, config={**run.config, "replicate": {}})

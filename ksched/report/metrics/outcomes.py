@@ -27,7 +27,16 @@ from ksched.report.metrics.interruptions import evicted_pods, lost_pods, moved_p
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
 from ksched.report.metrics.needs import FILLED, TIMED
 from ksched.report.metrics.placement import PLACEMENT
-from ksched.report.metrics.registry import REDUCED, RESOURCE_NAMES, Better, Covers, Metric, metric, percentile
+from ksched.report.metrics.registry import (
+    REDUCED,
+    RESOURCE_NAMES,
+    Better,
+    Covers,
+    Metric,
+    is_shipped,
+    metric,
+    percentile,
+)
 
 SECOND_US = 1_000_000
 _RESOURCES = tuple(RESOURCE_NAMES)
@@ -152,12 +161,13 @@ _TIMES = {
     ),
     "job_wait": (
         "Job wait", "job wait", job_wait_seconds, "t_start_us",
-        "total wait of a job since submission (of its replica that waited longest), over started jobs; compared on "
-        "jobs that started under both policies",
+        "total wait of a job since its submission or release (of its replica that waited longest), over started jobs; "
+        "compared on jobs that started under both policies",
     ),
     "job_completion": (
         "Job completion time", "JCT", job_seconds, "t_finished_us",
-        "seconds from a job's submission to its completion (JCT); compared on jobs that completed under both policies",
+        "seconds from a job's submission, or its release by its dependencies, to its completion (JCT); "
+        "compared on jobs that completed under both policies",
     ),
 }  # fmt: skip
 TAILS: dict[str, tuple[str, Callable[[Any], float]]] = {
@@ -186,6 +196,25 @@ def _of_times(name: str, statistic: str) -> Metric:
     if statistic in _TESTED_BY_PERIODS.get(name, ()):
         return replace(declared, topic="waits", tested_by="periods")
     return declared
+
+
+_SINCE_RELEASE = " since release"
+_COUNTED_FROM_SUBMISSION = (*_TIMES, "slowdown", "waiting_by", "finish_time_fairness")
+
+
+def since_release(declared: Metric) -> Metric:
+    """Label a time that begins with a job's submission, for a workload in which that is the job's release."""
+    if not (declared.name.startswith(_COUNTED_FROM_SUBMISSION) and declared.unit in ("s", "x")):
+        return declared
+    if not is_shipped(declared):
+        return declared
+    term = declared.term or declared.noun("{part}")
+    return replace(declared, title=declared.title + _SINCE_RELEASE, term=term + _SINCE_RELEASE)
+
+
+def is_since_release(declared: Metric) -> bool:
+    """Return whether :func:`since_release` has labelled a metric."""
+    return declared.title.endswith(_SINCE_RELEASE)
 
 
 @metric("waiting_jobs", title="Waiting jobs", unit="%", better="lower", is_plural=True, needs=(TIMED,))

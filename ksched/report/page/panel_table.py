@@ -30,5 +30,5 @@ def _method(ranking: Ranking) -> str:
     places = [f"{axis} {value}" for axis, value in ranking.axes.items()]
     if ranking.replicate:
         places.append(ranking.replicate)
-    scope = f" ({', '.join(places)})" if places else ""
-    return f"Each was replayed once{scope}. The best that may win joins the comparison, if it is not there already."
+    scope = f"only on {', '.join(places)}" if places else "on the whole workload"
+    return f"Each was replayed {scope}. The first that may win joins the comparison, if it is not there already."

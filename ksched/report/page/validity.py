@@ -13,7 +13,7 @@ from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord, of_kind, unseen
-from ksched.question import FIRST_IF_AUTO, OF_SNAPSHOT, SNAPSHOT
+from ksched.question import FIRST_IF_AUTO, OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
@@ -25,6 +25,7 @@ from ksched.report.answer.building import cannot_separate
 from ksched.report.answer.record import Answer
 from ksched.report.data.results import Results, Run
 from ksched.report.data.windows import method_warnings
+from ksched.report.metrics.outcomes import is_since_release
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
@@ -69,6 +70,8 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     found += of_runs(comparison, select)
     found += of_kind("missed-fault", _missed_faults(comparison), Rank.DECISIVE)
     found += of_kind("different-sizes", _different_sizes(comparison), Rank.DECISIVE)
+    found += of_kind("different-periods", _different_periods(comparison, answer), Rank.DECISIVE)
+    found += of_kind("since-release", _counted_since_release(comparison, answer), Rank.DECISIVE)
     found += of_kind("no-difference", _no_difference(comparison))
     found += of_kind("lost-jobs", _lost(comparison), Rank.DECISIVE)
     found += of_kind("separate-windows", method_warnings(results), Rank.DECISIVE)
@@ -123,6 +126,26 @@ def _missed_faults(comparison: Comparison) -> Iterator[str]:
         if not any(record.kind == "missed-fault" for record in run_warnings(run.facts)):
             place = f" on {workload}" if len(comparison.workloads) > 1 else ""
             yield f"No fault occurred in any run{place}, so outages have no value. Lower `mtbf`, or replay for longer."
+
+
+def _different_periods(comparison: Comparison, answer: Answer) -> Iterator[str]:
+    """Warn if the compared axis changes the input, from which the periods of time averages follow."""
+    averages = [row.title for row in answer.columns if comparison.metrics[row.metric].covers != "jobs"]
+    if averages and comparison._unequal_periods:
+        scope = f" on {listed(comparison._unequal_periods)}" if len(comparison.workloads) > 1 else ""
+        yield (
+            f"The compared runs have different inputs{scope}, so these rows cover different periods: "
+            f"{listed(averages)}."
+        )
+
+
+def _counted_since_release(comparison: Comparison, answer: Answer) -> Iterator[str]:
+    metric = comparison.metrics[answer.column.metric]
+    if is_since_release(metric) and comparison.declared and not _chosen_primary(comparison.results):
+        yield (
+            f"A job is released when its predecessors have ended, so ending these early can raise {metric.noun()}. "
+            f"To count from a workflow's submission, use --metric {WORKFLOW_COMPLETION}."
+        )
 
 
 def _has_signals(comparison: Comparison) -> bool:

@@ -68,7 +68,7 @@ def invented(
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
         frame=_frame(known, frame, Collected(work=done), set(tested), policies[0], estimates), pairs=frame,
-        per_run=per_run, cells={(p, w): {"policy": p} for p in policies for w in by_workload},
+        per_run=per_run, cells={(p, w): {"policy": p, "load": w} for p in policies for w in by_workload},
         overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done, _estimates=estimates,
     )  # fmt: skip
     comparison.__dict__["runs"] = {workload: {} for workload in by_workload}

@@ -179,7 +179,7 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
             for label in ranking.winners:
                 lineup.add(label.removesuffix(WITH_PREFERENCES))
             best = " and ".join(ranking.winners)
-            reason = f"the usual rival, and the best of {len(members)} built-in policies in one replay each: {best}"
+            reason = f"the usual rival, and the first in a ranking of {len(members)} built-in policies: {best}"
     return lineup.rivals(facts, members, reason)
 
 

@@ -1,0 +1,187 @@
+"""A verdict agrees with plain arithmetic on the raw tables, in random studies with automatic defaults.
+
+Each study has a drawn scenario as one of three tables, at two loads. The others are a busy and a quiet table.
+"""
+
+import math
+import re
+from dataclasses import replace
+from functools import cache
+from random import Random
+
+import numpy as np
+import pytest
+import yaml
+
+import ksched
+from ksched.common.files import scratch_folder
+from ksched.report.answer.grid_estimates import GridEstimates
+from ksched.traces import write_trace
+from tests.combinations.features import draw_scenario
+from tests.combinations.scenario import Job
+
+pytestmark = pytest.mark.slow
+
+FEATURES = ("replicas", "services", "node_selectors", "taints", "distinct_requests", "own_columns", "priorities")
+ODDITIES = ("endless_service", "infeasible_job", "lasting", "dependencies")
+METRICS = ("job_wait_mean", "imbalance_mean.cpu", "nodes_in_use_mean")
+PLACEBO = """
+import numpy as np
+
+
+class Mine:
+    name = "Mine"
+
+    def score(self, cycle, pod, nodes):
+        return 100 - 100 * np.argsort(np.argsort(nodes.names)) / len(nodes)
+"""
+
+
+def seeds(test):
+    return pytest.mark.sample(4, release=8)(pytest.mark.parametrize("seed", range(36))(test))
+
+
+def tables_of(seed):
+    """Draw three scenarios. No job waits in the last, so its means are zero."""
+    rng = Random(seed)
+    oddity = ODDITIES[seed % len(ODDITIES)]
+    features = [*rng.sample(FEATURES, 2), *{oddity} - {"lasting"}]
+    scenarios = [draw_scenario(seed, features), draw_scenario(seed + 100, features), draw_scenario(seed, ())]
+    scenarios[2].jobs = [Job(f"j{number}", 500 * number, 1, [30]) for number in range(4)]
+    for scenario in scenarios:
+        scenario.nodes = scenarios[0].nodes
+        if oddity == "lasting":  # more than fit, so that pending pods prolong some runs
+            sizes = [rng.choice([0.5, 1, 1, 2, 3]) for _ in range(8)]
+            scenario.jobs = [Job(f"j{number}", 15 * number, cpu, [None]) for number, cpu in enumerate(sizes)]
+    return scenarios
+
+
+@cache
+def study(seed, names=("a", "b", "c"), label="mine"):
+    """Compare a copy of FirstFit on tables with these file names, which are listed in their alphabetical order."""
+    folder = scratch_folder() / f"laws-{seed}-{label}"
+    for name, scenario in zip(names, tables_of(seed), strict=True):
+        write_trace(scenario._trace(), folder / name)
+    (folder / "mine.py").write_text(PLACEBO)
+    keys = {
+        "name": "laws",
+        "defaults": "auto",
+        "primary": [METRICS[seed % len(METRICS)]],
+        "axes": {"policy": {label: "mine.py"}, "load": [1, 2]},
+        "trace": {"path": sorted(names), "edit": {"load": "${load}"}},
+    }
+    (folder / "experiment.yaml").write_text(yaml.safe_dump(keys, sort_keys=False))
+    sweep = ksched.run_experiment(folder / "experiment.yaml", folder / "results", jobs=1, progress=False)
+    sweep.raise_failures()
+    return ksched.compare(sweep.results)
+
+
+def paired_runs(comparison):
+    """Yield the runs of all policies on each workload and seed, by policy."""
+    for by_policy in comparison.runs.values():
+        for runs in zip(*by_policy.values(), strict=True):
+            yield dict(zip(by_policy, runs, strict=True))
+
+
+def reported(comparison, run, metric, part=""):
+    return comparison.metrics[metric](comparison.tables(run))[part]
+
+
+def shares_at(run, times_us):
+    """Return the requested share of each node's CPU at some times, as an array of times by nodes."""
+    nodes = run.table("nodes")
+    pods = run.table("pods").dropna(subset="t_scheduled_us")
+    begins = pods["t_scheduled_us"].to_numpy(float)
+    ends = pods["t_end_us"].to_numpy(float, na_value=np.inf)
+    is_held = (begins <= times_us[:, None]) & (ends > times_us[:, None])
+    requests = pods["cpu_milli"].to_numpy(float)[:, None] * (
+        pods["node"].to_numpy()[:, None] == nodes["node"].to_numpy()
+    )
+    return is_held @ requests / nodes["cpu_milli"].to_numpy(float)
+
+
+def instants(runs):
+    pods = [run.table("pods") for run in runs.values()]
+    times = [table[name].dropna().to_numpy(float) for table in pods for name in ("t_scheduled_us", "t_end_us")]
+    return np.unique(np.concatenate([[0, max(run.t_end_us for run in runs.values())], *times]))
+
+
+@seeds
+def test_the_first_sentence_has_the_sign_of_the_plain_means(seed):
+    comparison = study(seed)
+    answer = comparison.answer
+    if not answer.grid_results:
+        assert answer.obstacle is not None
+        return
+    overall = answer.grid_results[0].difference
+    pairs = comparison.pairs.query("metric == @answer.column.metric and part == @answer.column.part")
+    means = pairs.groupby(["policy", "workload"])[["value", "baseline"]].mean().groupby("policy").mean()
+    own = means["value"]["mine"]
+    other = means["value"].get(overall.other, means["baseline"]["mine"])
+    assert (overall.value, overall.other_value) == pytest.approx((own, other))
+    word = re.search(r"\b(lower|fewer|higher|more|the same)\b", str(answer).partition("settings, ")[2])[1]
+    sign = {"lower": -1, "fewer": -1, "the same": 0}.get(word, 1)
+    assert sign == (0 if math.isclose(own, other) else np.sign(own - other))
+
+
+@seeds
+def test_one_period_explains_the_imbalance_of_all_policies(seed):
+    comparison = study(seed)
+    for runs in paired_runs(comparison):
+        times = instants(runs)
+        for run in runs.values():
+            by_hand = np.average(100 * shares_at(run, times).std(axis=1)[:-1], weights=np.diff(times))
+            assert reported(comparison, run, "imbalance_mean", "cpu") == pytest.approx(by_hand, abs=1e-3)
+    assert "different-periods" not in {warning.kind for warning in comparison.answer.warnings}
+
+
+@seeds
+def test_a_policy_that_is_never_worse_is_not_reported_as_worse(seed):
+    comparison = study(seed)
+    for runs in paired_runs(comparison):
+        times = instants(runs)
+        in_use = {policy: np.count_nonzero(shares_at(run, times), axis=1) for policy, run in runs.items()}
+        ends = {policy: run.table("jobs").set_index("job")["t_end_us"].astype(float) for policy, run in runs.items()}
+        for one, other in ((one, other) for one in runs for other in runs):
+            if (in_use[one] <= in_use[other]).all():
+                for metric in ("nodes_in_use_mean", "nodes_in_use_max"):
+                    assert reported(comparison, runs[one], metric) <= reported(comparison, runs[other], metric)
+            if (ends[one] <= ends[other].reindex_like(ends[one])).all():
+                for metric in ("makespan", "workflow_completion_mean"):
+                    assert not reported(comparison, runs[one], metric) > reported(comparison, runs[other], metric)
+
+
+@seeds
+def test_a_further_win_never_turns_a_gain_into_a_loss(seed):
+    comparison = study(seed)
+    column = comparison.answer.column
+    results = comparison.results
+
+    def gain(axis, values):
+        some = replace(results, finished=[run for run in results.finished if run.axes[axis] in values])
+        return GridEstimates(ksched.compare(some), column).gain("mine")
+
+    for axis in ("load", "seed"):
+        added, *others = reversed(results.axes[axis])
+        if gain(axis, others) > 0 and gain(axis, [added]) >= 0:
+            assert GridEstimates(comparison, column).gain("mine") > 0
+
+
+@seeds
+def test_the_names_and_the_order_of_files_change_no_verdict(seed):
+    def verdicts(comparison):
+        answer = comparison.answer
+        differences = [result.difference for result in answer.grid_results]
+        return answer.best_built_in, answer.panel_ties, [(one.other, one.verdict, one.is_worse) for one in differences]
+
+    assert verdicts(study(seed)) == verdicts(study(seed, ("z", "y", "x"), "another"))
+
+
+@seeds
+def test_a_copy_of_a_built_in_policy_never_gains_on_the_best_one(seed):
+    answer = study(seed).answer
+    assert answer.panel_size > 1 and not answer.panel_cell
+    for result in answer.grid_results:
+        overall = result.difference
+        if overall.other in (answer.best_built_in, *answer.panel_ties) and overall.is_comparable:
+            assert overall.is_zero or overall.is_worse
