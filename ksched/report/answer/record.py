@@ -23,8 +23,8 @@ from ksched.report.page.numbers import FEW, Change, rounds_away
 SMALL_CHANGE = 0.05
 """A relative change below this is noise, if its interval includes zero."""
 MAX_NAMED_REGRESSIONS = 2
-_MIN_NOTABLE_DELAY = 0.001
-"""As a share of the mean JCT. Five milliseconds are no trade-off for jobs that run for an hour."""
+_MIN_NOTABLE_DELAY = 0.01
+"""As a share of the mean JCT. Ten seconds are no trade-off for jobs that run for an hour."""
 
 
 @dataclass(frozen=True)

@@ -105,11 +105,17 @@ class Detail(str):
     __slots__ = ()
 
 
+class Support(str):
+    """A sentence that stays on the line of the comparison before it. Any other result begins a line."""
+
+    __slots__ = ()
+
+
 Sentence = str | Advised
 
 
 class Headline(NamedTuple):
-    """An answer in words.
+    """An answer in words. ``lead`` and ``others`` have a line for each comparison.
 
     Attributes:
         lead: The result, the evidence and the trade-off, after anything that voids them.
@@ -124,10 +130,10 @@ class Headline(NamedTuple):
     @property
     def context(self) -> str:
         """All that follows the lead."""
-        return f"{self.others} {self.limits}".strip()
+        return f"{self.others}\n{self.limits}".strip()
 
     def __str__(self) -> str:
-        return f"{self.lead} {self.context}".strip()
+        return f"{self.lead}\n{self.context}".strip()
 
 
 def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
@@ -142,13 +148,13 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
 
     for policy in answer.policies:
         others += _beside_others(answer, _findings_of(answer, policy))
-    others += _curves([curve for curve in answer.curves if not curve.is_decision_time])
+    others += _curves([curve for curve in answer.curves if not (curve.is_decision_time or _is_stated(answer, curve))])
     if len(answer.leading) == 1:
         others.append(f"{answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
         others.append(f"{listed(answer.leading)} lead; none is significantly behind {answer.leading[0]}.")
     others = _with_repeats_marked([*lead, *others])[len(lead) :]
-    return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits(answer))))
+    return Headline(_lines(lead, with_advice), _lines(others, with_advice), _paragraph(limits(answer), with_advice))
 
 
 def _findings_of(answer: Answer, policy: str) -> list[Finding]:
@@ -207,6 +213,15 @@ def _paragraph(sentences: Iterable[Sentence], with_advice: bool) -> str:
     return " ".join(texts)
 
 
+def _lines(sentences: Iterable[Sentence], with_advice: bool) -> str:
+    lines: list[list[Sentence]] = []
+    for sentence in sentences:
+        if not (lines and isinstance(sentence, Support)):
+            lines.append([])
+        lines[-1].append(sentence)
+    return "\n".join(_paragraph(line, with_advice) for line in lines)
+
+
 def _words(sentences: Sequence[Sentence]) -> int:
     return sum(len(str(sentence).split()) for sentence in sentences)
 
@@ -216,7 +231,7 @@ def _words(sentences: Sequence[Sentence]) -> int:
 
 def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> list[Sentence]:
     result = finding.result
-    sentences: list[Sentence] = [*_against_stronger(answer, finding), f"{_qualified_result(answer, result)}."]
+    sentences: list[Sentence] = [*_against_stronger(answer, finding), f"{_against_baseline(answer, finding)}."]
     # An exceeded limit opens the answer, and has said why there is no winner.
     if result.is_comparable or not _exceeded_limit(answer, result.policy):
         sentences += _evidence(result, answer.replicate_name)
@@ -288,7 +303,7 @@ def _in_brief(answer: Answer, finding: Finding, with_values: bool) -> list[Sente
     # Why there is no winner takes more than a clause.
     if finding.is_offset or finding.opposite or result.overall or not result.is_comparable:
         return _on_one_workload(answer, finding, with_values)
-    text = _qualified_result(answer, result)
+    text = _against_baseline(answer, finding)
     if caveat(result) and not _failed_test(result):
         text += f": {caveat(result)}"
     if finding.named_costs:
@@ -302,6 +317,13 @@ def _in_brief(answer: Answer, finding: Finding, with_values: bool) -> list[Sente
 def _leads_with_rival(finding: Finding) -> bool:
     """Return whether a gain on the baseline is stated, and a rival is stronger than that."""
     return finding.is_rival_stronger and not (finding.is_offset or finding.opposite)
+
+
+def _against_baseline(answer: Answer, finding: Finding) -> str:
+    """State the result, without the policy's own value if the line before has that."""
+    rival = finding.rival if _leads_with_rival(finding) else None
+    is_repeated = rival is not None and _value_texts(rival)[0] == _value_texts(finding.result)[0]
+    return _qualified_result(answer, finding.result, values=_other_value(finding.result) if is_repeated else "")
 
 
 def _against_stronger(answer: Answer, finding: Finding) -> list[str]:
@@ -331,6 +353,8 @@ def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]
     is_only = len(answer.policies) == 1
     costs = [cost for finding in findings for cost in finding.rival_costs]
     if len(answer.workloads) == 1:
+        named = {cost.column for cost in first.named_costs}
+        costs = [cost for cost in costs if cost.column not in named]
         if first.rival and _leads_with_rival(first):
             if costs:
                 subject = "it" if is_only else first.result.policy
@@ -392,22 +416,24 @@ def _failed_test(result: Difference) -> bool:
     return significance in (Significance.CONTRADICTED, Significance.FEW)
 
 
-def _qualified_result(answer: Answer, result: Difference, scope: str = "") -> str:
+def _qualified_result(answer: Answer, result: Difference, scope: str = "", values: str = "") -> str:
     """State a result. One that is not significant says so before its size can impress a reader."""
+    text = _result(answer, result, values)
     if _failed_test(result):
-        return f"{capitalised(caveat(result))}: {scope}{_result(answer, result)}"
-    return capitalised(scope) + _result(answer, result)
+        return f"{capitalised(caveat(result))}: {scope}{text}"
+    return capitalised(scope) + text
 
 
-def _result(answer: Answer, result: Difference) -> str:
-    """State a difference with its two values."""
+def _result(answer: Answer, result: Difference, values: str = "") -> str:
+    """State a difference with its two values, or with another text in their place."""
     if result.is_zero:
         value = pair_scale(result.unit, result.value, result.value).value(result.value)
         return f"{result.policy} has {clause(result)} as {_opponent(answer, result.other, value)}"
+    values = values or _values(result)
     if result.verdict in ("better", "worse"):
         other = _opponent(answer, result.other)
-        return f"{result.policy} is {result.verdict} than {other}: {clause(result)} ({_values(result)})"
-    return f"{result.policy} has {clause(result)} than {_opponent(answer, result.other, _values(result))}"
+        return f"{result.policy} is {result.verdict} than {other}: {clause(result)} ({values})"
+    return f"{result.policy} has {clause(result)} than {_opponent(answer, result.other, values)}"
 
 
 def clause(difference: Difference) -> str:
@@ -437,19 +463,23 @@ def _values(difference: Difference) -> str:
     return " against ".join(_value_texts(difference))
 
 
+def _other_value(difference: Difference) -> str:
+    return f"against {_value_texts(difference)[1]}"
+
+
 def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
     evidence = result.evidence
     if evidence.significance is Significance.EQUAL:
         return
     if not result.is_comparable:
-        yield "No winner: the two are incomparable, since they differ in their work, rules or risks."
+        yield Support("No winner: the two are incomparable, since they differ in their work, rules or risks.")
         return
     support = _own_interval(result) if evidence.is_resampled else _replicates(result, replicate_name)
     reason = "" if _failed_test(result) else caveat(result)
     if reason and support:
-        yield capitalised(f"{reason}: {support}.")
+        yield Support(capitalised(f"{reason}: {support}."))
     elif reason or support:
-        yield capitalised(f"{reason or support}.")
+        yield Support(capitalised(f"{reason or support}."))
 
 
 def _interval(change: Change, unit: str, *, signed: bool = True) -> str:
@@ -581,6 +611,12 @@ def _curves(curves: Sequence[Curve]) -> Iterator[str]:
         yield f"The report has the values of {count(len(omitted), 'more curve')}."
 
 
+def _is_stated(answer: Answer, curve: Curve) -> bool:
+    """Return whether the lead says that a policy's difference from the baseline depends on the axis of its curve."""
+    results = (result for result in answer.grid_results if result.difference.other == answer.baseline)
+    return any(curve.policies == {one.difference.policy} and one.depends_on == (curve.axis,) for one in results)
+
+
 def _has_whole_curve(answer: Answer, policy: str) -> bool:
     """Return whether the lead states a curve that covers a policy on all workloads."""
     stated = [curve for curve in answer.curves if curve.is_decision_time][:_MOST_NAMED]
@@ -710,11 +746,14 @@ def _dependence(answer: Answer, result: GridResult) -> str:
 
 def _in_grid_briefly(answer: Answer, result: GridResult) -> str:
     overall = result.difference
-    text = _dependence(answer, result) if result.depends_on else _qualified_result(answer, overall, "overall, ")
+    values = _other_value(overall)
+    if overall.evidence.typical is not None and overall.is_comparable:
+        values += f"; 95% CI: {_interval(overall.evidence.typical, overall.unit)}"
+    text = _qualified_result(answer, overall, "overall, ", values)
+    if result.depends_on:
+        text = _dependence(answer, result)
     if not overall.is_comparable:
         return f"{text}, but the two are incomparable"
-    if overall.evidence.typical is not None:
-        text += f" (95% CI: {_interval(overall.evidence.typical, overall.unit)})"
     if losses := [cell for cell in result.cells if cell.verdict == "worse" and not overall.is_worse]:
         text += f"; it is worse on {_with_changes(answer, losses)}"
     return text
@@ -729,7 +768,7 @@ def _range(answer: Answer, result: GridResult) -> Iterator[str]:
         changes = [Change(cell.value - cell.other_value) for cell in cells if not cell.is_zero]
     sizes = [change.size for change in changes] + [0.0] * (len(cells) - len(changes))
     extremes = Change(math.nan, min(sizes), max(sizes), any(change.is_relative for change in changes))
-    yield f"The change ranges from {_interval(extremes, overall.unit)}."
+    yield Support(f"The change ranges from {_interval(extremes, overall.unit)}.")
 
     opposite = result.opposite
     for verdict in VERDICTS:

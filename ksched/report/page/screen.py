@@ -5,12 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from textwrap import TextWrapper
 
 from rich.console import Group, RenderableType
 from rich.text import Text
 
 from ksched.common.nouns import count, first_of
 from ksched.common.plugin_warnings import not_printed
+from ksched.common.result_directory.layout import TABLE
 from ksched.common.stored_notes import import_records
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.analysis.comparison import Comparison
@@ -44,21 +46,29 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     """Summarize a comparison. The report and ``--verbose`` add its cause, the tests and the minor warnings."""
     answer = comparison.answer
     words = headline(answer)
-    prose = Text.assemble((words.lead, "bold"))
+    prose = _hanging_lines(words.lead, width, "bold")
+    others = _hanging_lines(words.others, width)
     notes = [str(sentence) for sentence in limits(answer) if not isinstance(sentence, Background)]
+    below: list[Text] = []
     if len(f"{words.lead} {words.others}".split()) > MAX_WORDS:
-        notes.insert(0, words.others)
-    elif words.others:
-        prose.append(f" {words.others}")
+        below += others
+    else:
+        prose += others
 
     table = list(_table_lines(comparison, width))
-    below = [Text(" ".join(notes).strip())]
+    below.append(Text(" ".join(notes).strip()))
     if not answer.service_columns:  # these have their next steps instead
         below += map(Text, explanation(comparison, with_cause=False))
     below += step_lines(comparison)
     below += [Text(f"! {text}", "yellow") for text in _warnings(comparison)]
     below.append(Text(" ".join(_footnotes(comparison, table)).strip(), "dim"))
-    return Group(prose, "", *table, *filter(None, below))
+    return Group(*prose, "", *table, *filter(None, below))
+
+
+def _hanging_lines(lines: str, width: int, style: str = "") -> list[Text]:
+    """Wrap each line with an indent, so that a reader sees where the next comparison begins."""
+    wrapper = TextWrapper(width, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    return [Text(wrapper.fill(line), style) for line in lines.splitlines()]
 
 
 def _table_lines(comparison: Comparison, width: int) -> Iterator[Text]:
@@ -113,7 +123,11 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
     total = len(warnings)
     if is_of_dumps(comparison):
         warnings = validity.ranked_warnings(comparison, lambda own: shortened(not_printed(own)))
-    if len(comparison.seeds) <= 1:  # the prose and the footnote say that there is no verdict
+    # The prose and the footnote say that there is no verdict, and how many tables it needs.
+    lacks_tables = comparison.replicate_name == TABLE and any(
+        finding.result.evidence.needed for finding in comparison.answer.findings
+    )
+    if len(comparison.seeds) <= 1 or lacks_tables:
         total -= sum(warning.kind == "no-verdict" for warning in warnings)
         warnings = [warning for warning in warnings if warning.kind != "no-verdict"]
     decisive = sum(warning.rank is Rank.DECISIVE for warning in warnings)

@@ -106,9 +106,7 @@ def step_lines(comparison: Comparison) -> list[Text]:
 def answer_lines(comparison: Comparison) -> list[Text]:
     """Set the result, the evidence and the cost in bold. The rivals belong to the result, and its limits follow."""
     words = headline(comparison.answer)
-    result = Text.assemble((words.lead, "bold"), " ", words.others)
-    result.rstrip()
-    return [line for line in (result, Text(words.limits)) if line]
+    return [text for text in (Text(words.lead, "bold"), Text(words.others), Text(words.limits)) if text]
 
 
 def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None) -> list[Text]:
