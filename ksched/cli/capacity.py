@@ -11,6 +11,7 @@ import typer
 from ksched.cli.options import DataFolder
 from ksched.cli.prices import Prices, parse_prices
 from ksched.cli.run import Jobs, exiting_on_interrupt
+from ksched.cli.table_options import TableOptions, with_cluster_flags
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 _SCRIPT = "drain.sh"
 
 
+@with_cluster_flags
 def capacity(
     trace: Annotated[
         list[str],
@@ -78,6 +80,8 @@ def capacity(
         ),
     ] = None,
     price: Prices = None,
+    *,
+    reading: TableOptions,
 ) -> None:
     """Find the fewest nodes, or the highest load, at which each policy meets a target.
 
@@ -100,6 +104,7 @@ def capacity(
     inputs = (workload,) if is_experiment else ({name: name for name in policy or ["default"]}, workload)
     estimates = None if dump else implied_estimates(policy or (), "--policy")
     keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
+    keys |= reading
     if price:
         keys["prices"] = parse_prices(price)
     folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", dump_name(dump or [path])))

@@ -1,11 +1,11 @@
-"""The input of ``ksched compare``. A job table, or a dump from a pipe or several files, is stored with the results."""
+"""The input of ``ksched compare``. Tables, and a dump from a pipe or several files, are stored with the results."""
 
 from __future__ import annotations
 
 import hashlib
 import shutil
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,22 +16,24 @@ from ksched.common.import_options import IMPORT_OPTIONS
 from ksched.common.options import Options
 from ksched.common.plugin_warnings import mark_printed
 from ksched.common.terminal import Console
-from ksched.common.warning_record import Rank
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.file import FILE
 from ksched.experiments.inline import Inputs
 from ksched.experiments.store import ResultStore
-from ksched.experiments.study.flags import TraceStudy, experiment_name
+from ksched.experiments.study.flags import TraceStudy, experiment_name, trace_name
+from ksched.experiments.study.loading import is_experiment_file
 from ksched.experiments.study.overrides import Overridden
 from ksched.experiments.sweep import default_output
 from ksched.experiments.table_replicates import OTHER_TABLES, shared_name
-from ksched.traces import Trace, from_jobs, load_trace, write_trace
+from ksched.traces import Trace, from_jobs, write_trace
+from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.jobs.import_notes import NO_JOB_FITS
-from ksched.traces.known_files import dump_paths, expand_wildcards, is_job_table, is_pipe, refuse_known_file
+from ksched.traces.known_files import expand_wildcards, is_job_table, is_pipe, refuse_known_file
 from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest
-from ksched.traces.sources import is_known_trace
-from ksched.traces.table_source import ImportKeys, import_options
+from ksched.traces.sources import is_known_trace, load_to_edit
+from ksched.traces.table_source import ImportKeys, import_options, refuse_job_options
 
 
 @contextmanager
@@ -40,6 +42,7 @@ def compared_input(
     options: TableOptions,
     study: TraceStudy,
     output: Path | None,
+    data: Path | None,
     *,
     dry_run: bool,
     verbose: bool,
@@ -47,19 +50,26 @@ def compared_input(
     """Yield the experiment or trace that the arguments stand for, importing them if necessary, and what to study."""
     sources = expand_wildcards(arguments)
     first = sources[0]
+    traces: list[Trace] = []
+    cluster: TableOptions = {}
     if all(map(is_job_table, sources)):
         options, study = _with_import_overrides(options, study)
         _check_replicates(sources, options, study)
         traces = _read_tables(sources, options, verbose=verbose, buys_nodes=study.buys_nodes)
+        names = [trace.name for trace in traces]
     else:
-        _refuse_table_options(sources, options)
-        if len(sources) == 1 and not is_pipe(first):
+        _refuse_table_options(sources, options, study)
+        cluster = options
+        is_one_path = len(sources) == 1 and not is_pipe(first)
+        if is_one_path and not cluster:
             yield first, study
             return
-        traces = [load_trace(sources)]
-        require_nodes(traces[0])
+        workload = _read_workload(first if is_one_path else sources, cluster, data, verbose=verbose)
+        names = [trace_name(first, data) if is_one_path else workload.name]
+        if not is_one_path:
+            traces = [workload]
 
-    names = [experiment_name(trace.name) for trace in traces]
+    names = list(map(experiment_name, names))
     name = names[0] if len(names) == 1 else shared_name(names)
     for override in study.overrides:
         if override.path == ("name",):
@@ -67,17 +77,30 @@ def compared_input(
     store = ResultStore(scratch_folder() if dry_run else output or default_output(name))
     # Each version has its own folder, since stored results or a running comparison may need the previous one.
     inputs = store.inputs_folder(name)
-    folders = [inputs / _digest(trace) / own_name for trace, own_name in zip(traces, names, strict=True)]
-    with ExitStack() as stack:
+    folders = [inputs / _digest(trace) / own_name for trace, own_name in zip(traces, names, strict=False)]
+    with _removed_if_unused(inputs, store):
         for folder in folders:
-            stack.enter_context(_removed_if_unused(folder.parent, store))
             write_trace(traces.pop(0), folder, force=True)  # the runs read the folder
+        path, *replicates = folders or [first]
         try:
-            yield folders[0], replace(study, replicates=tuple(folders[1:]))
+            yield path, replace(study, replicates=tuple(replicates), cluster=Inputs(inputs).cluster(cluster))
         except InputError as error:
-            if error.where == str(folders[0]):
+            if error.where == str(path):
                 error.where = str(first)
             raise
+
+
+def _read_workload(source: Path | Sequence[Path], cluster: TableOptions, data: Path | None, *, verbose: bool) -> Trace:
+    """Load a trace or a dump, and say how the tables of its cluster are read. The runs join the two again."""
+    edits = validated(TraceEdits, Document({"cluster": Inputs().cluster(cluster)}, "options"))
+    workload = load_to_edit(source, data, gets_nodes=edits.replaces_nodes())
+    if not cluster:
+        require_nodes(workload)
+        return workload
+    with Console(stderr=True).status("reading the tables"):
+        joined = edit_trace(workload, edits, data=data)
+    _print_records(joined.manifest.records[len(workload.manifest.records) :], set(), "", verbose=verbose)
+    return workload
 
 
 def _with_import_overrides(options: TableOptions, study: TraceStudy) -> tuple[TableOptions, TraceStudy]:
@@ -142,35 +165,45 @@ def _require_a_fitting_job(manifest: Manifest, table: Path) -> None:
         raise InputError("no job fits on the nodes", where=str(table), hint=hint)
 
 
-def _refuse_table_options(sources: Sequence[Path], options: TableOptions) -> None:
+def _refuse_table_options(sources: Sequence[Path], options: TableOptions, study: TraceStudy) -> None:
     if not options:
         return
     key, value = next(iter(options.items()))
     first = sources[0]
-    hint = "leave it out; to change a trace, use ksched traces edit"
-    if is_pipe(first):
-        hint = "a pipe is read as a cluster dump, so save a table to a file first"
-    elif not first.exists() and not is_known_trace(str(first)):
+    if not (is_pipe(first) or first.exists() or is_known_trace(str(first))):
         raise InputError("there is no such file", where=str(first))
-    elif first.is_file() and not dump_paths(sources):
-        refuse_known_file(first, "experiment")
-        hint = f"write {key!r} beside 'jobs' in the file's trace, or use --set trace.{key}=VALUE"
-    raise InputError(f"{flag_of(key, value)} applies only to a job table", where=str(first), hint=hint)
+    if len(sources) == 1 and not is_pipe(first) and is_experiment_file(first, study):
+        if first.is_file():
+            refuse_known_file(first, "experiment")
+        hint = f"write {key!r} in the file's trace, or use --set trace.{key}=VALUE"
+        raise InputError(f"{flag_of(key, value)} does not apply to an experiment file", where=str(first), hint=hint)
+    try:
+        refuse_job_options(options, lambda key: flag_of(key, options.get(key)), str(first))
+    except InputError as error:
+        if is_pipe(first):
+            error.hint = "a pipe is read as a cluster dump, so save a table to a file first"
+        raise
 
 
 def _print_reading(manifest: Manifest, printed: set[str], prefix: str, *, verbose: bool) -> None:
     """Say how a table was read, before any time is spent on a wrong column or unit. Skip the ``printed`` lines."""
-    console = Console(stderr=True, highlight=False, soft_wrap=True)
-    columns = ", ".join(f"{meaning}={column}" for meaning, column in manifest.columns.items())
-    records = sorted(manifest.import_records(first_ignored=True), key=lambda record: record.rank)
-    for line in (f"columns: {columns}", *(record.note for record in records)):
-        if line not in printed:
-            console.print(prefix + line, markup=False)
-        printed.add(line)
-    for record in records:
+    columns = "columns: " + ", ".join(f"{meaning}={column}" for meaning, column in manifest.columns.items())
+    _print_line(columns, printed, prefix)
+    _print_records(manifest.import_records(first_ignored=True), printed, prefix, verbose=verbose)
+
+
+def _print_records(records: Sequence[WarningRecord], printed: set[str], prefix: str, *, verbose: bool) -> None:
+    for record in sorted(records, key=lambda record: record.rank):
+        _print_line(record.note, printed, prefix)
         # Only verbose output repeats notes, and a marked one would keep the report from being cached.
         if verbose or record.rank > Rank.NOTE:
             mark_printed(record)
+
+
+def _print_line(line: str, printed: set[str], prefix: str) -> None:
+    if line not in printed:
+        Console(stderr=True, highlight=False, soft_wrap=True).print(prefix + line, markup=False)
+    printed.add(line)
 
 
 def _digest(trace: Trace) -> str:
@@ -179,17 +212,18 @@ def _digest(trace: Trace) -> str:
 
 
 @contextmanager
-def _removed_if_unused(version: Path, store: ResultStore) -> Iterator[None]:
-    """Afterwards remove a new folder and its new parents, unless the stored experiment refers to it."""
-    is_new = not version.exists()
-    new_parents = [parent for parent in version.parents if not parent.exists()]
+def _removed_if_unused(inputs: Path, store: ResultStore) -> Iterator[None]:
+    """Afterwards remove the new versions that the stored experiment does not name, and the new empty folders."""
+    new_folders = [folder for folder in (inputs, *inputs.parents) if not folder.exists()]
+    earlier = set(inputs.glob("*/"))
     try:
         yield
     finally:
         experiment = store.root / FILE
-        is_used = experiment.is_file() and version.name.encode() in experiment.read_bytes()
-        if is_new and not is_used:
-            shutil.rmtree(version, ignore_errors=True)
-            for parent in new_parents:
-                with suppress(OSError):  # it has other content by now
-                    parent.rmdir()
+        stored = experiment.read_bytes() if experiment.is_file() else b""
+        for version in set(inputs.glob("*/")) - earlier:
+            if version.name.encode() not in stored:
+                shutil.rmtree(version, ignore_errors=True)
+        for folder in new_folders:
+            with suppress(OSError):  # it has other content by now
+                folder.rmdir()

@@ -293,7 +293,7 @@ def compare(
         overrides=parse_overrides(overrides or ()),
         by_size=by_size,
     )
-    given = compared_input(experiment, reading, study, output, dry_run=dry_run, verbose=verbose)
+    given = compared_input(experiment, reading, study, output, data, dry_run=dry_run, verbose=verbose)
     with given as (path, study):
         planner = _planner(path, study, data, yes, Purpose.VERDICT if until is None else Purpose.PRECISION)
         plan = _first_plan(planner, output, only, dry_run)

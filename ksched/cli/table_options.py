@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import wraps
 from typing import Annotated, Any, get_origin
 
 import typer
 
-from ksched.common.import_options import IMPORT_OPTIONS, ImportOption
+from ksched.common.import_options import CLUSTER_OPTIONS, IMPORT_OPTIONS, ImportOption
 from ksched.errors import InputError
 
 TableOptions = dict[str, Any]
@@ -17,24 +17,30 @@ TableOptions = dict[str, Any]
 TABLE_FLAGS = {option.parameter: option for option in IMPORT_OPTIONS.values() if not option.prefix}
 
 
-def with_table_flags(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the flags in place of its keyword ``reading``, which receives their :data:`TableOptions`."""
+def with_table_flags(command: Callable[..., None], names: Collection[str] = tuple(TABLE_FLAGS)) -> Callable[..., None]:
+    """Give a command some flags in place of its keyword ``reading``, which receives their :data:`TableOptions`."""
 
     @wraps(command)
     def with_flags(**arguments: Any) -> None:
-        flags = {name: arguments.pop(name) for name in TABLE_FLAGS}
+        flags = {name: arguments.pop(name) for name in names}
         command(**arguments, reading=_options_of(flags))
 
     signature = inspect.signature(command, eval_str=True)
     parameters: list[inspect.Parameter] = []
     for parameter in signature.parameters.values():
         if parameter.name == "reading":
-            parameters += map(_parameter, TABLE_FLAGS.values())
+            parameters += (_parameter(TABLE_FLAGS[name]) for name in names)
         else:
             parameters.append(parameter)
     with_flags.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
     with_flags.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     return with_flags
+
+
+def with_cluster_flags(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the flags of the cluster to a command that has its own ``--nodes``, which may be a count."""
+    names = dict.fromkeys(IMPORT_OPTIONS[key].parameter for key in CLUSTER_OPTIONS if key != "nodes")
+    return with_table_flags(command, names)
 
 
 def flag_of(key: str, value: object = None) -> str:
@@ -69,8 +75,8 @@ def _prefixes(option: ImportOption) -> dict[str, str]:
 
 def _options_of(flags: Mapping[str, Any]) -> TableOptions:
     options: TableOptions = {}
-    for name, option in TABLE_FLAGS.items():
-        value = flags[name]
+    for name, value in flags.items():
+        option = TABLE_FLAGS[name]
         if get_origin(option.type) is dict:
             options |= _pairs(option, value or ())
         elif value or (value is False and option.type is not bool):

@@ -12,6 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ksched.cli.options import Force, RawData, TraceName
+from ksched.cli.table_options import TableOptions, flag_of, with_cluster_flags
 from ksched.cli.trace_import import Output, contents, convert, import_trace, print_written
 from ksched.common.files import replacing
 from ksched.common.terminal import Console
@@ -31,6 +32,7 @@ app.command("import")(import_trace)
 
 
 @app.command()
+@with_cluster_flags
 def edit(
     trace: TraceName,
     output: Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the result.")],
@@ -73,21 +75,28 @@ def edit(
     ] = None,
     data: RawData = None,
     force: Force = False,
+    *,
+    reading: TableOptions,
 ) -> None:
-    """Cut, filter, sample or join a trace, or change its load, requests, nodes or constraints.
+    """Cut, filter, sample or join a trace, or change its load, requests, nodes, signals or constraints.
 
     Columns for --where: state, user, queue, app, name, kind, priority, pods, cpu, memory, gpus, model, run, submit.
     """
     from ksched.common.documents import Document, load_documents, validated
-    from ksched.traces import load_trace, write_trace
+    from ksched.experiments.inline import Inputs
+    from ksched.traces import write_trace
     from ksched.traces.edit import TraceEdits, edit_trace
     from ksched.traces.edit.marks import JobMark, NodeMark
+    from ksched.traces.sources import load_to_edit
+    from ksched.traces.table_source import refuse_job_options
 
     asked: dict[str, Any] = {
         "from": begin, "to": to, "where": where, "sample": sample, "by": by, "seed": seed, "load": load,
         "nodes": nodes, "join": join or [], "node_counts": dict(text.rpartition("=")[::2] for text in node_count or ()),
         "requests": requests,
     }  # fmt: skip
+    refuse_job_options({"nodes": nodes} | reading if nodes else reading, flag_of)
+    asked["cluster"] = Inputs().cluster(reading)
     if "" in asked["node_counts"]:
         raise InputError("expected KIND=COUNT", where="--node-count", hint="for example T4=20 or 'gpus == 0=50%'")
     for key, texts in (("mark_nodes", mark_nodes), ("mark_jobs", mark_jobs)):
@@ -99,12 +108,15 @@ def edit(
     edits = validated(
         TraceEdits, Document({key: value for key, value in asked.items() if value is not None}, "options")
     )
-    made = edit_trace(load_trace(trace, data=data), edits, data=data)
+    source = load_to_edit(trace, data, gets_nodes=edits.replaces_nodes())
+    made = edit_trace(source, edits, data=data)
     made.manifest = made.manifest.model_copy(update={"name": output.resolve().name})
     manifest = write_trace(made, output, force=force)
     console = Console(soft_wrap=True, highlight=False)
     for line in manifest.edits:
         console.print(line)
+    for record in manifest.records[len(source.manifest.records) :]:
+        console.print(record.note, markup=False)
     print_written(output, made, manifest)
 
 

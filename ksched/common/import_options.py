@@ -43,7 +43,9 @@ _BY_NAME = dict[str, str]
 IMPORT_OPTIONS = {
     option.key: option
     for option in (
-        ImportOption("nodes", Path, "node table or sinfo output; default: proposed nodes", "FILE"),
+        ImportOption(
+            "nodes", Path, "node table or sinfo output; default: the workload's own, or proposed nodes", "FILE"
+        ),
         ImportOption("usage", list[Path], "table of the pods' measured usage", "FILE"),
         ImportOption(
             "run_times", Path, "matrix of seconds, with a row for each job and a column for each node", "FILE"
@@ -51,6 +53,7 @@ IMPORT_OPTIONS = {
         ImportOption("edges", Path, "table of dependencies: source, target, and transfer_s or bytes", "FILE"),
         ImportOption("bandwidth", str, "speed at which the bytes of the edges are sent", "10MB/s"),
         ImportOption("signals", list[Path], "table of carbon intensity, prices or other values over time", "FILE"),
+        ImportOption("move_jobs", bool, "move the jobs by whole days to the start of signals that have other dates"),
         ImportOption("columns", _BY_NAME, "select a column that is not recognized by name", "cpu=COLUMN", "column"),
         ImportOption("node_columns", _BY_NAME, "like `columns`, for the nodes", flag="column", prefix="nodes."),
         ImportOption("usage_columns", _BY_NAME, "like `columns`, for the usage", flag="column", prefix="usage."),
@@ -71,3 +74,8 @@ IMPORT_OPTIONS = {
         ),
     )
 }
+CLUSTER_OPTIONS = (
+    *("nodes", "node_columns", "node_units", "signals", "move_jobs"),
+    *("time_format", "timezone", "decimal", "drop_faulty", "drop_columns"),
+)
+"""Those that describe the cluster, or how its tables are read. They apply to any workload, and not only to a table."""

@@ -107,6 +107,12 @@ class Signal:
     column: str
     series: Mapping[str, Series]
 
+    @property
+    def is_node_column(self) -> bool:
+        """Whether it never changes, and its ``column`` has each node's value."""
+        is_constant = all(series.end_us > ENDLESS_US // 2 for series in self.series.values())
+        return is_constant and all(key.lstrip("-")[:1].isdigit() for key in self.series) and self.column != BY_NODE
+
 
 def signals_of(table: pa.Table | None) -> dict[str, Signal]:
     """Read a table ``signals``, which has a row for each series."""

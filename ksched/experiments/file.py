@@ -47,6 +47,7 @@ from ksched.runs.policies.names import WITH_PREFERENCES
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.edit.edits import Prices
+from ksched.traces.edit.own_cluster import is_node_count
 from ksched.traces.replicates import own_replicates
 from ksched.traces.sources import workload_named
 
@@ -389,9 +390,9 @@ def read_axes(document: Document, top: Any) -> dict[str, Axis]:
 
 
 def with_own_replicates(trace: dict[str, Any]) -> dict[str, Any]:
-    """Give the fragment of a named workload the replicates that it is made for, unless it has that key."""
+    """Give the fragment of a named workload the replicates that it is made for, unless it sets these or nodes."""
     match trace:
-        case {"name": str(name)} if "replicates" not in trace:
+        case {"name": str(name)} if "replicates" not in trace and is_node_count(str(trace.get("nodes", 0))):
             own = own_replicates(workload_named(name))
             return trace | {"replicates": own} if own else trace
     return trace

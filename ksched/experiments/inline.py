@@ -17,15 +17,17 @@ import yaml
 from ksched import traces
 from ksched.common.csv_files import with_row_names
 from ksched.common.documents import Document, load_documents, validated
-from ksched.common.import_options import IMPORT_OPTIONS
+from ksched.common.import_options import CLUSTER_OPTIONS, IMPORT_OPTIONS
 from ksched.errors import InputError
 from ksched.experiments.file import Experiment, is_trace_name, read_experiment
 from ksched.experiments.identity import sha256
 from ksched.framework.configure.private_copy import is_isolating
 from ksched.runs.policies.python_objects import DIGEST_LENGTH, PolicyInputs
 from ksched.traces import Trace
+from ksched.traces.edit.own_cluster import is_node_count
 from ksched.traces.known_files import dump_paths, expand_wildcards, is_job_table
-from ksched.traces.table_source import ImportKeys, import_options
+from ksched.traces.sources import load_to_edit
+from ksched.traces.table_source import ImportKeys, import_options, refuse_job_options
 
 
 class Inputs(PolicyInputs):
@@ -59,7 +61,7 @@ class Inputs(PolicyInputs):
     def trace(self, given: Any, nodes: Any = None, options: Mapping[str, Any] | None = None) -> dict[str, Any]:
         """Convert job tables, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment.
 
-        ``options`` are the import options of job tables.
+        ``options`` are import options. Those about jobs need job tables.
         """
         options = dict(options or {})
         if _is_job_tables(given):
@@ -68,23 +70,36 @@ class Inputs(PolicyInputs):
             if nodes is not None:
                 options["nodes"] = nodes
             return self._imported(given, options)
-        if options:
-            raise InputError(f"{next(iter(options))}= applies only to a job table", hint="leave it out")
+        if nodes is not None:
+            options["nodes"] = nodes
         if isinstance(given, Mapping):
-            fragment = dict(self.plain(given))
+            fragment = dict(given)
+            for key in options.keys() & fragment.keys():
+                raise InputError(f"{key!r} is given both as an argument and in the workload", hint="keep one")
+            options |= {key: fragment.pop(key) for key in CLUSTER_OPTIONS if key in fragment}
+        refuse_job_options(options, lambda key: f"{key}=")
+        cluster = self.cluster(options)
+        if isinstance(given, Mapping):
+            fragment = dict(self.plain(fragment))
         elif isinstance(given, Trace):
             fragment = {"path": self._store_trace(given)}
         elif _is_list_of(given, Trace):
             fragment = {"path": self.plain(given)}
         elif paths := dump_paths(given):
-            from ksched.traces.formats.kubectl import load_dump
-
-            fragment = {"path": self._store_trace(load_dump(paths))}
+            gets_nodes = not is_node_count(cluster.get("nodes", "0"))
+            fragment = {"path": self._store_trace(load_to_edit(paths, None, gets_nodes=gets_nodes))}
         else:
             fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
-        if nodes is not None:
-            fragment["edit"] = {**fragment.get("edit", {}), "nodes": self._nodes(nodes)}
-        return fragment
+        return fragment | cluster
+
+    def cluster(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Convert the options of a cluster to keys. Stored results get their own copy of each file."""
+        keys = dict(options)
+        if keys.get("nodes") is not None:
+            keys["nodes"] = self._table_path(keys["nodes"], "nodes")
+        if keys.get("signals") is not None:
+            keys["signals"] = [self._table_path(table, "signals") for table in _listed_tables(keys["signals"])]
+        return {key: self.plain(value) for key, value in keys.items() if value is not None}
 
     def _imported(self, fragment: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
         """Import the job tables of a fragment, and name the stored traces in their place."""
@@ -93,7 +108,7 @@ class Inputs(PolicyInputs):
         keys = {**fragment, **options}
         if any(_has_placeholder(keys.get(key)) for key in ("jobs", *IMPORT_OPTIONS)):  # each cell imports its own
             return dict(self.plain(keys))
-        tables = _job_tables(keys.pop("jobs"))
+        tables = _listed_tables(keys.pop("jobs"))
         given = {key: keys.pop(key) for key in IMPORT_OPTIONS if key in keys}
         files = {key: given.pop(key) for key in list(given) if IMPORT_OPTIONS[key].names_files}
         checked = import_options(validated(ImportKeys, Document(self.plain(given))))
@@ -111,11 +126,15 @@ class Inputs(PolicyInputs):
                     value[key] = self._store_table(with_row_names(value[key]), key)
         return super().plain(value)
 
-    def _nodes(self, nodes: Any) -> str:
-        """Return the ``nodes`` edit for a count, a share, a file or a table."""
-        if isinstance(nodes, str | int | os.PathLike):
-            return str(nodes)
-        return self._store_table(nodes, "nodes")
+    def _table_path(self, table: Any, name: str) -> str:
+        """Return the path of a table. The nodes may also be a count, a share or a trace."""
+        if not isinstance(table, str | int | os.PathLike):
+            return self._store_table(table, name)
+        path = Path(str(table))
+        if self._folder is None or not (path.is_file() and os.access(path, os.R_OK)):
+            return str(table)
+        content = path.read_bytes()
+        return str(self._store(f"{sha256(content)[:DIGEST_LENGTH]}/{path.name}", content))
 
     def _store_table(self, table: Any, name: str) -> str:
         from ksched.traces.table_reader.table_files import as_parquet
@@ -148,7 +167,7 @@ def _is_job_tables(given: Any) -> bool:
     return True
 
 
-def _job_tables(given: Any) -> list[Any]:
+def _listed_tables(given: Any) -> list[Any]:
     """List the tables that a value stands for. A list of records is one table."""
     is_list = isinstance(given, list | tuple) and any(map(_is_table, given))
     tables = []

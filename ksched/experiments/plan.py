@@ -45,7 +45,7 @@ from ksched.framework.diagnostics.requirements import (
     check_scheduler_count,
 )
 from ksched.framework.kubernetes.version import kubernetes_version
-from ksched.question import TraceTraits, shared_traits
+from ksched.question import TraceTraits, has_node_groups, shared_traits
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.estimates import Estimates
@@ -55,6 +55,7 @@ from ksched.runs.policies.completion import Route, as_written
 from ksched.runs.policies.names import DECIDING_WEIGHT, ESTIMATING_POLICIES
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
+from ksched.traces.edit.own_cluster import NO_POD_FITS
 from ksched.traces.replicates import RECORDED_SEED
 
 MANY_CELLS = 10_000
@@ -378,6 +379,8 @@ class _Resolver:
             "cluster": cluster.options,
             "probes": list(self._experiment.probes),
         }
+        if not has_node_groups(config):
+            _require_a_fitting_pod(trace, cell)
         config |= _energy_of_policy(self._experiment.energy, policy.configuration)
         if workload.replicate is not None:
             config["replicate"] = workload.replicate
@@ -509,6 +512,13 @@ def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfigurati
     if not all(plugin.record.is_shipped for plugin in plugins):
         names |= {CARBON, PRICE}
     return energy_config(energy, names)
+
+
+def _require_a_fitting_pod(trace: TraceSummary, cell: Cell) -> None:
+    for record in trace.records:
+        if record.kind == NO_POD_FITS:
+            hint = "check the units and labels of the nodes, or give larger ones"
+            raise InputError(record.text, where=cell.trace.where(("nodes",)), hint=hint)
 
 
 def _with_recorded_calls(cell: Cell, trace: TraceSummary, replay: dict[str, Any]) -> tuple[Cell, dict[str, Any]]:

@@ -48,7 +48,7 @@ from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.replaying.service_identity import recorded_calls
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.signals.coverage import earliest_end, require_series, require_span
-from ksched.traces.table_source import import_options, table_source, with_import_keys
+from ksched.traces.table_source import import_options, refuse_job_options, table_source, with_import_keys
 from ksched.traces.times import first_submission, start_unix_us
 from ksched.traces.trace import per_trace
 from ksched.traces.usage_windows import has_pod_usage
@@ -79,6 +79,13 @@ class TraceFragment(Options):
         """The job tables or traces that it names by path. Seed *n* selects the *n*-th of several."""
         named = self.jobs or self.path or []
         return [named] if isinstance(named, str) else named
+
+    def edits(self, folder: Path) -> TraceEdits:
+        """Return its edits, with absolute paths. They give a workload other than a job table its cluster; internal."""
+        if self.jobs is not None or not (options := import_options(self)):
+            return self.edit.located(folder)
+        cluster = self.edit.cluster.model_copy(update=options)
+        return self.edit.model_copy(update={"cluster": cluster}).located(folder)
 
 
 @dataclass(frozen=True)
@@ -200,7 +207,7 @@ class Workloads:
 
     def edited(self, model: TraceFragment) -> Trace:
         """Load the trace that a fragment names, and apply its edits."""
-        return self._build(self._source(model, None), _as_json(model.edit.located(self._folder)))
+        return self._build(self._source(model, None), _as_json(model.edits(self._folder)))
 
     def release(self) -> None:
         """Free the trace that was loaded last."""
@@ -214,7 +221,7 @@ class Workloads:
     def _resolve(self, fragment: Fragment, seed: int) -> RunWorkload:
         model = validated(TraceFragment, fragment)
         _require_one_source(model, fragment.where())
-        edits, options = model.edit.located(self._folder), model.replicates
+        edits, options = model.edits(self._folder), model.replicates
         if len(model.files) > 1 or model.by_size:
             return self._one_of_tables(fragment, model, seed)
         with _located(fragment):
@@ -445,9 +452,8 @@ def _require_one_source(model: TraceFragment, where: str) -> None:
         raise InputError("a trace has either a 'path' or a 'name', or 'generate' or 'jobs'", where=where)
     if model.path == [] or model.jobs in ([], ""):
         raise InputError("the trace names no file", where=where)
-    if model.jobs is None and (options := import_options(model)):
-        hint = "name the table under 'jobs', or change the trace with 'edit'"
-        raise InputError(f"{next(iter(options))!r} applies only to a job table", where=where, hint=hint)
+    if model.jobs is None:
+        refuse_job_options(import_options(model), repr, where)
 
 
 def _with_cell(edits: TraceEdits, model: TraceFragment, seed: int) -> TraceEdits:

@@ -35,6 +35,7 @@ from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
+from ksched.traces.known_files import is_cluster_dump, is_job_table
 from ksched.units import SECOND
 
 CALLER = "ksched.gym.make"
@@ -66,7 +67,7 @@ class Episodes:
         chosen = [*only]
         given = {key: value for key, value in keys.items() if value}
         path = Path(source) if isinstance(source, str | Path) else None
-        if path is not None and (path.is_file() or (path / FILE).is_file()):
+        if path is not None and _is_experiment(path):
             if given or nodes is not None or isinstance(policy, Mapping):
                 raise InputError(
                     "an experiment file already defines the replay and the cluster, and its defaults",
@@ -101,6 +102,12 @@ class Episodes:
         drawn = int(rng.integers(*_DRAWN_SEEDS))
         number = int(rng.integers(len(self.runs)))
         return number, replace(self.runs[number], seed=drawn if seed is None else seed)
+
+
+def _is_experiment(path: Path) -> bool:
+    if path.is_file():
+        return not (is_job_table(path) or is_cluster_dump(path))
+    return (path / FILE).is_file()
 
 
 def _workload_experiment(

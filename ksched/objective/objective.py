@@ -41,7 +41,9 @@ from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.traces import load_trace
 from ksched.traces.analysis.traits import question_traits
 from ksched.traces.edit import edit_trace
+from ksched.traces.edit.own_cluster import OwnCluster
 from ksched.traces.replicates import RECORDED_SEED
+from ksched.traces.sources import load_to_edit
 
 _SOURCE = "candidate.py"
 _MEAN_JCT = "job_completion_mean"
@@ -59,7 +61,7 @@ class Objective:
 
     Args:
         workload: As for :func:`ksched.evaluate`.
-        nodes: The node table, if ``workload`` is a job table.
+        nodes: A node table, which replaces the workload's own nodes.
         metric: The metric to optimize: a name, a reference, or a metric with a direction. The default is the first of
             ``primary``; else idle capacity for a filled cluster, the metric of a named workload, or mean JCT.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
@@ -436,12 +438,13 @@ def _prepared(trace: dict[str, Any], *, data: Path | str | None, keeps_decisions
         trace = trace | {"replay": {"decisions": "none", **trace.get("replay", {})}}
     with suppress(InputError, ValidationError):  # the workers report a mistake with its key
         given = TraceFragment.model_validate(trace)
-        reads_files = given.edit.join or given.edit.nodes or isinstance(given.edit.prices, str)
+        edits = given.edits(Path.cwd())
+        reads_files = edits.join or edits.nodes or edits.cluster != OwnCluster() or isinstance(edits.prices, str)
         if given.name or (given.path and len(given.files) == 1 and reads_files):
             folder = None if data is None else Path(data)
-            whole = load_trace(given.name or Path(given.files[0]), data=folder)
+            whole = load_to_edit(given.name or Path(given.files[0]), folder, gets_nodes=edits.replaces_nodes())
             if whole.manifest.generator is None:
-                edited = edit_trace(whole, given.edit.located(Path.cwd()), data=folder)
+                edited = edit_trace(whole, edits, data=folder)
                 return Inputs().trace(edited) | {key: trace[key] for key in ("replay", "replicates") if key in trace}
     return trace
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from ksched.common.signals import signals_of
 from ksched.objects.wellknown import DEADLINE, POWER_ANNOTATIONS, SPEED_ANNOTATION
 from ksched.tables import NodeTable
 from ksched.tables.known_names import KnownNames
@@ -44,6 +45,9 @@ def inputs_read(trace: Trace, read: UnknownNames) -> list[str]:
         headers = read.columns_read.get(subject, ())
         if trace.manifest.source_column(field) in headers or annotation in headers:
             inputs.add(name)
+    for name, signal in signals_of(trace.table("signals")).items():
+        if signal.is_node_column and signal.column in read.columns_read.get("node", ()):
+            inputs.add(f"signal {name}")
     return sorted(inputs)
 
 

@@ -23,7 +23,7 @@ from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.known_files import dump_paths
 from ksched.traces.named.named_workloads import DAY_S, NamedWorkload, named_workload_of
 from ksched.traces.named.workload_cache import cached_trace
-from ksched.traces.sources import load_trace, provide_files, workload_named
+from ksched.traces.sources import load_to_edit, provide_files, workload_named
 from ksched.traces.table_source import TABLES, import_source
 from ksched.traces.times import arrival_times, first_submission, observed_end
 from ksched.traces.trace import Trace
@@ -178,6 +178,7 @@ def _only_cell(edits: str) -> tuple[int, int] | None:
 
 
 def _edited_trace(source: str, edits: str, data: Path | None) -> Trace:
+    wanted = TraceEdits.model_validate_json(edits or "{}")
     if source.startswith(GENERATED):
         from ksched.traces.generate import generate  # imports scipy
 
@@ -185,8 +186,8 @@ def _edited_trace(source: str, edits: str, data: Path | None) -> Trace:
     elif source.startswith(TABLES):
         trace = import_source(source)
     else:
-        trace = load_trace(source, data=data)
-    return edit_trace(trace, TraceEdits.model_validate_json(edits), data=data) if edits else trace
+        trace = load_to_edit(source, data, gets_nodes=wanted.replaces_nodes())
+    return edit_trace(trace, wanted, data=data) if edits else trace
 
 
 def generated_source(config: GeneratorConfig, draw: int | None = None) -> str:
@@ -343,7 +344,7 @@ def own_replicates(workload: NamedWorkload | None) -> dict[str, Any] | None:
 
 def own_cells(trace: Trace) -> dict[str, Any] | None:
     """Return the ``replicates`` of a trace that is a named workload with cells, and not yet one of these cells."""
-    if trace.manifest.applied.is_cell:
+    if trace.manifest.applied.is_cell or trace.manifest.applied.has_other_nodes:
         return None
     return own_replicates(named_workload_of(trace))
 

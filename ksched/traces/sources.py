@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
@@ -42,6 +43,15 @@ class TraceSource:
     name: str
     description: str
     where: Path
+
+
+def load_to_edit(source: Any, data: Path | None, *, gets_nodes: bool) -> Trace:
+    """Load a trace as :func:`load_trace` does. If it ``gets_nodes``, its own are about to be replaced."""
+    if gets_nodes and not isinstance(source, Trace) and (paths := dump_paths(source)):
+        from ksched.traces.formats.kubectl import load_dump
+
+        return load_dump(paths, gets_nodes=True)
+    return load_trace(source, data=data)
 
 
 def load_trace(

@@ -5,14 +5,14 @@ from __future__ import annotations
 import glob
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Annotated, Any, TypeVar, get_origin
 
 from pydantic import BeforeValidator, Field, create_model
 
 from ksched.common.files import file_sha256
-from ksched.common.import_options import IMPORT_OPTIONS, ImportOption
+from ksched.common.import_options import CLUSTER_OPTIONS, IMPORT_OPTIONS, ImportOption
 from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.traces.trace import Trace
@@ -39,10 +39,26 @@ def _field(option: ImportOption) -> tuple[Any, Any]:
     return value_type | None, Field(None, description=option.description)
 
 
-def with_import_keys(model: type[_Model]) -> type[_Model]:
-    """Add a key for each import option to a model."""
-    fields: dict[str, Any] = {key: _field(option) for key, option in IMPORT_OPTIONS.items()}
+def with_import_keys(model: type[_Model], keys: Iterable[str] = tuple(IMPORT_OPTIONS)) -> type[_Model]:
+    """Add a key for each of some import options to a model; by default for all."""
+    fields: dict[str, Any] = {key: _field(IMPORT_OPTIONS[key]) for key in keys}
     return create_model(model.__name__, __base__=model, __doc__=model.__doc__, __module__=model.__module__, **fields)
+
+
+def with_cluster_keys(model: type[_Model]) -> type[_Model]:
+    """Add a key for each option that describes the cluster."""
+    return with_import_keys(model, CLUSTER_OPTIONS)
+
+
+def refuse_job_options(options: Mapping[str, Any], spell: Callable[[str], str], where: str | None = None) -> None:
+    """Raise InputError if an option has nothing to read, since the workload is no job table."""
+    has_tables = bool(options.get("nodes") is not None or options.get("signals") is not None)
+    for key in options:
+        if key not in CLUSTER_OPTIONS:
+            raise InputError(f"{spell(key)} applies only to a job table", where=where, hint="leave it out")
+        if not has_tables:
+            tables = f"a job table, {spell('nodes')} or {spell('signals')}"
+            raise InputError(f"{spell(key)} applies only to {tables}", where=where, hint="leave it out")
 
 
 @with_import_keys

@@ -409,7 +409,7 @@ def start_trace(
 
     Args:
         trace: A workload, as for :func:`ksched.evaluate`.
-        nodes: The node table, if ``trace`` is a job table.
+        nodes: A node table, which replaces the trace's own nodes.
         policy: One policy, as for :func:`ksched.evaluate`; by default kube-scheduler's profile.
         seed: The seed of all random draws.
         replay: The keys of ``replay`` in an experiment file.

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Container, Iterable, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from itertools import chain, count
 from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import Document, KeyPath
+from ksched.common.import_options import IMPORT_OPTIONS
 from ksched.common.result_directory.layout import RUN_COLUMNS
 from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
@@ -52,6 +53,7 @@ class TraceStudy:
         overrides: Further keys of the experiment, as for ``--set``.
         replicates: The folders of further traces, which are replicates together with the first.
         by_size: Whether their numbers of jobs are an axis.
+        cluster: The keys ``nodes`` and ``signals`` of the trace, and those for reading them.
     """
 
     policies: tuple[str, ...] = ()
@@ -71,6 +73,7 @@ class TraceStudy:
     overrides: tuple[Override, ...] = ()
     replicates: tuple[Path, ...] = ()
     by_size: bool = False
+    cluster: dict[str, Any] = field(default_factory=dict, hash=False)
 
     @property
     def buys_nodes(self) -> bool:
@@ -160,21 +163,15 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
     A trace is a folder, a cluster dump, or a name that :func:`ksched.traces.load_trace` knows. The experiment's paths
     are absolute, so that a copy works from any folder.
     """
-    name = str(path)
+    name = trace_name(path, data)
+    if not name:
+        return None
     fragment: dict[str, Any] = {"path": str(path.resolve())}
-    if (path / MANIFEST).is_file() or (path.is_dir() and is_cluster_dump(path)):
-        name = path.resolve().name
-        folder = path
-    elif is_cluster_dump(path):
-        name = path.name.split(".")[0]
-        folder = path.parent
-    elif is_known_trace(name):
-        name = provide_trace(name, data)
+    folder = path.parent if path.is_file() else path
+    if not ((path / MANIFEST).is_file() or is_cluster_dump(path)):
         path = Path(name)
         fragment = {"name": name}
         folder = Path()
-    else:
-        return None
     if study.replicates:
         fragment = {"path": [str(trace.resolve()) for trace in (path, *study.replicates)]}
         name = shared_name(fragment["path"])
@@ -182,6 +179,8 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
     _set_policies(keys, study)
     _set_traffic(keys, study)
     _set_energy(keys, study)
+    for key, value in study.cluster.items():
+        keys.set(f"--{IMPORT_OPTIONS[key].parameter.replace('_', '-')}", ("trace", key), value)
     if study.metrics:
         keys.set("--metric", ("primary",), list(study.metrics))
     if study.by_size:
@@ -194,6 +193,15 @@ def experiment_of_trace(path: Path, study: TraceStudy, data: Path | None = None)
         return read_experiment(keys, folder / FILE)
     reserved = keys.options | {("trace", key): "the argument" for key in ("path", "name")}
     return read_experiment(Overridden(keys, study.overrides, reserved), folder / FILE)
+
+
+def trace_name(path: Path, data: Path | None) -> str:
+    """Name the trace in a folder or a cluster dump, or provide the public one that a path spells; "" if it is none."""
+    if (path / MANIFEST).is_file() or (path.is_dir() and is_cluster_dump(path)):
+        return path.resolve().name or "trace"
+    if is_cluster_dump(path):
+        return path.name.split(".")[0] or "trace"
+    return provide_trace(str(path), data) if is_known_trace(str(path)) else ""
 
 
 def experiment_name(name: str) -> str:

@@ -64,7 +64,7 @@ class GivenTrace:
         try:
             self.trace = workloads.edited(self.keys)
         except InputError:
-            if experiment.prices and self.keys.edit.nodes is None:
+            if experiment.prices and not self.keys.edits(experiment.folder).node_sources():
                 _check_prices(source, self.keys.edit.located(experiment.folder).prices, experiment)
             raise
         self.traits = study_traits(self.trace)

@@ -9,8 +9,8 @@ from fnmatch import fnmatchcase
 import pandas as pd
 
 from ksched.common.power import EnergyOptions, NodePower
-from ksched.common.signals import CARBON, PRICE
-from ksched.report.data.power import energy_options, hardware, signal_rates
+from ksched.common.signals import CARBON, PRICE, signals_of
+from ksched.report.data.power import energy_options, hardware
 from ksched.report.data.results import RunTables
 
 _OF_POWER = ("machines", "gpus", "switch_off_empty", "overhead")
@@ -57,7 +57,10 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
     if options.overhead is not None and (nodes["pue"] != 1).any():
         replaced.append("the nodes' PUE")
     given = [name for name in (CARBON, PRICE) if getattr(options, name) is not None]
-    replaced += [f"the signal {name}" for name in given if name in signal_rates(modelled[0].replay)]
+    run = modelled[0].run
+    for name, signal in signals_of(run.arrow("signals") if "signals" in run.counts else None).items():
+        if name in given:
+            replaced.append(f"the node column {signal.column}" if signal.is_node_column else f"the signal {name}")
     return PowerModel(
         nodes=len(nodes),
         default_nodes=int((~has_pattern & ~has_watts).sum()),

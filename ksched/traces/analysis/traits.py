@@ -10,7 +10,7 @@ from ksched.question import TraceTraits
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.named.named_workloads import named_workload_of
+from ksched.traces.named.named_workloads import as_published
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.dependencies import has_dependencies, has_transfers
@@ -27,7 +27,7 @@ _SIZES = {"gpu": "gpu_count", "cpu": "cpu_milli", "memory": "memory_b"}
 
 def question_traits(trace: Trace) -> TraceTraits:
     """Describe a trace for :func:`ksched.question.workload_of`."""
-    named = named_workload_of(trace)
+    named = as_published(trace)
     return TraceTraits(
         own_metric="" if named is None else named.metric,
         is_cluster=is_cluster(trace),

@@ -15,7 +15,7 @@ from ksched.traces.analysis.load import RESOURCES, Curve, Intervals, capacities,
 from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster, obstacle, wanted_labels
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.check.room import Room, room, stays
-from ksched.traces.named.named_workloads import named_workload_of
+from ksched.traces.named.named_workloads import as_published
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes, node_changes
 from ksched.traces.replaying.specs import priority_classes
 from ksched.traces.trace import Trace, column
@@ -27,6 +27,7 @@ UNEVEN = 1.2
 """The factor by which the load on some nodes must exceed the cluster's to be reported."""
 Scheduler = Callable[[Sequence[PodSpec], Sequence[Node]], Sequence[bool]]
 """Decides whether each pod fits any of the empty nodes."""
+_MAX_OBSTACLES = 4
 
 
 def offered(trace: Trace) -> Iterator[Finding]:
@@ -51,7 +52,7 @@ def offered(trace: Trace) -> Iterator[Finding]:
     levels = ", ".join(f"{_amount(r, curves[r].peak)} ({peaks[r]:.1%})" for r in RESOURCES if r in peaks)
     text = f"replayed by timestamp at most {_amount('pods', curves['pods'].peak)} run at once, requesting {levels}"
     found = room(trace)
-    named = named_workload_of(trace)
+    named = as_published(trace)
     if found.always and named is not None and named.metric != MEAN_WAIT:  # its question needs no waits
         yield Finding("offered-load", "info", text, numbers)
     elif found.always:
@@ -178,6 +179,28 @@ def invalid(trace: Trace) -> Iterator[Finding]:
             if problem := violations(default(obj)):
                 yield Finding("invalid", "error", f"{obj.KIND} {obj.name!r} is invalid: {problem.text}", {})
                 break
+
+
+def unfit_shapes(trace: Trace) -> list[tuple[str, int]]:
+    """Describe the first pod of each template that fits no node even when it is empty, and count those like it."""
+    cluster = empty_cluster(trace)
+    takes = cluster.takes.any(axis=1)
+    later = later_nodes(trace)
+    if later and not takes.all():
+        takes = takes | EmptyCluster(trace, later).takes.any(axis=1)
+    shapes = cluster.shapes
+    found: dict[int, tuple[str, int]] = {}
+    for shape in sorted(np.flatnonzero(~takes).tolist(), key=lambda shape: shapes.first[shape]):
+        # Beyond a few, the pods are only counted.
+        template = int(shapes.template[shape])
+        if template not in found and len(found) == _MAX_OBSTACLES:
+            template = next(reversed(found))
+        if template not in found:
+            reason = obstacle(shapes.spec(shape), [*cluster.kinds, *later])
+            found[template] = (f"{pod_row(trace, int(shapes.first[shape]))} {reason}", 0)
+        text, pods = found[template]
+        found[template] = (text, pods + int(shapes.count[shape]))
+    return list(found.values())
 
 
 def infeasible(trace: Trace, scheduler: Scheduler | None = None) -> Iterator[Finding]:

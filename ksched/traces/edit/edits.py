@@ -15,14 +15,15 @@ from ksched.errors import InputError
 from ksched.traces.edit.cells import cell_of
 from ksched.traces.edit.daemons import version_rows
 from ksched.traces.edit.jobs import chosen, joined, sampled
-from ksched.traces.edit.machines import other_machines, resized
+from ksched.traces.edit.machines import resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
+from ksched.traces.edit.own_cluster import OwnCluster, is_node_count, other_nodes, unfit_pods, with_signal_files
 from ksched.traces.edit.prices import priced
 from ksched.traces.edit.requests import RequestFactors, scaled_requests
 from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
-from ksched.traces.signals.coverage import shifted_signals
+from ksched.traces.signals.coverage import is_tied_to_signals, shifted_signals
 from ksched.traces.times import has_sampled_services, last_time
 from ksched.traces.trace import Trace, column, workload_rows
 from ksched.traces.usage_windows import copy_windows
@@ -34,9 +35,6 @@ def faster(tables: Tables, factor: float) -> Change:
 
     A pod's usage moves with it. The table pod_events is dropped, since it was recorded at the original rate.
     """
-    if "signals" in tables:
-        hint = "change the load with the edits nodes or sample, or leave out the signals"
-        raise InputError("jobs would arrive at other times of day, but the signals keep theirs", hint=hint)
     submit = column(tables["workloads"], "t_submit")
     by = np.rint(submit / factor).astype(np.int64) - submit
     owners = workload_rows(tables)
@@ -52,6 +50,8 @@ def faster(tables: Tables, factor: float) -> Change:
         for time in times if name in result else ():
             was = column(result[name], time)
             result[name] = moved(result[name], (time,), np.rint(was / factor).astype(np.int64) - was)
+    if "signals" in tables:  # the first job meets the same values as before
+        result["signals"] = shifted_signals(tables["signals"], int(by[submit.argmin()]))
     result = with_moved_absences(result, lambda time: time / factor)
     result = always_admitting(result)
     span = (submit.max() - submit.min()) / US_PER_HOUR
@@ -85,6 +85,7 @@ class TraceEdits(Options):
     ``join``: traces whose jobs are added. ``begin``, ``to``: a time window, shifted to 0, including jobs running at its
     start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
     multiplier. ``requests``: the factor of CPU and memory requests.
+    ``cluster``: other nodes, and signals.
     ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
     single kinds. ``mark_jobs``: labels, selectors, preferences and tolerations. ``prices``: node prices.
     ``cell``: a share of the jobs and nodes. ``draw``: a workload resampled from the result.
@@ -113,6 +114,10 @@ class TraceEdits(Options):
     requests: RequestFactors = Field(
         default_factory=RequestFactors,
         description="scale the requests, and keep usage and limits: `50%`, or `{cpu: 1/3, memory: 0.8}`",
+    )
+    cluster: OwnCluster = Field(
+        default_factory=OwnCluster,
+        description="a node table and signals; the keys of the same names in a trace set these for any workload",
     )
     nodes: str | None = Field(
         None, description="`50` or `50%` of the nodes, pools in proportion; or those of a list (CSV) or another trace"
@@ -160,7 +165,16 @@ class TraceEdits(Options):
         prices = self.prices
         if prices and isinstance(prices, str):
             prices = str((folder / prices).resolve())
-        return self.model_copy(update={"join": tuple(map(place, self.join)), "nodes": nodes, "prices": prices})
+        located = {"join": tuple(map(place, self.join)), "nodes": nodes, "prices": prices}
+        return self.model_copy(update=located | {"cluster": self.cluster.located(folder)})
+
+    def node_sources(self) -> list[str]:
+        """List the node tables, traces and counts that replace or resize the nodes, in their order; internal."""
+        return [source for source in (self.cluster.model_dump()["nodes"], self.nodes) if source is not None]
+
+    def replaces_nodes(self) -> bool:
+        """Return whether the trace gets the nodes of a table or of another trace; internal."""
+        return not all(map(is_node_count, self.node_sources()))
 
 
 def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> Trace:
@@ -200,11 +214,13 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         if not tables["pods"].num_rows:
             raise InputError(f"{name}: no job is left", where=trace.where)
         if manifest.epoch_unix_us is not None:
-            manifest = manifest.model_copy(update={"epoch_unix_us": manifest.epoch_unix_us + change.zero})
+            manifest = manifest.model_copy(
+                update={"epoch_unix_us": manifest.epoch_unix_us + change.zero + change.later_us}
+            )
         manifest = manifest.with_notes(change.notes)
         descriptions.append(f"{name}: {change.summary}")
         # After any other edit, the recorded times describe a different system.
-        if edit not in (window, priced):
+        if edit not in (window, priced, with_signal_files):
             applied = applied.altered()
         if change.replaces_nodes:
             applied = applied.altered(has_other_nodes=True)
@@ -215,7 +231,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
             applied = applied.model_copy(update={"warnings": (*applied.warnings, *warnings)})
 
     # A price names a pool of the nodes that are replayed. The trace's own get theirs before a window drops some.
-    if edits.prices and edits.nodes is None:
+    if edits.prices and not edits.node_sources():
         apply("prices", priced, edits.prices)
     for source in edits.join:
         apply(f"join {Path(source).name}", joined, manifest, source, data)
@@ -233,9 +249,9 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"requests {edits.requests}", scaled_requests, factors)
         products = {resource: applied.requests.get(resource, 1) * factor for resource, factor in factors.items()}
         applied = applied.altered(requests=applied.requests | products)
-    if edits.nodes is not None:
-        apply(f"nodes {Path(edits.nodes).name}", other_machines, manifest, edits.nodes, data)
-    if edits.prices and edits.nodes is not None:
+    for source in edits.node_sources():
+        apply(f"nodes {Path(source).name}", other_nodes, manifest, source, edits.cluster, data)
+    if edits.prices and edits.node_sources():
         apply("prices", priced, edits.prices)
     for number, mark in enumerate(edits.mark_nodes):
         apply(f"mark nodes {mark}", marked_nodes, mark, [edits.seed, 1, number])
@@ -243,6 +259,15 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"count of {kind} nodes {count}", resized, kind, count)
     for number, job_mark in enumerate(edits.mark_jobs):
         apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
+    if edits.replaces_nodes():
+        manifest = manifest.with_notes(unfit_pods(Trace(manifest, trace.where, tables.get)))
+    if edits.cluster.model_dump()["signals"]:
+        apply("signals", with_signal_files, manifest, edits.cluster)
+    if edits.load != 1 and is_tied_to_signals(manifest, tables.get("signals")):
+        problem = (
+            f"load {edits.load:g}: jobs would arrive at other times of day, but their dates tie them to the signals"
+        )
+        raise InputError(problem, hint="change the load with the edits nodes or sample, or leave out the jobs' dates")
     if edits.cell is not None:
         apply(f"cell {edits.cell[0]} of {edits.cell[1]}", cell_of, *edits.cell)
         applied = applied.altered(is_cell=True)

@@ -1,50 +1,26 @@
-"""Resize or replace the nodes of a trace."""
+"""Change the number of nodes of a trace."""
 
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 
 from ksched.common import limits
-from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import texts_of
 from ksched.traces.edit.scaling import NodeCounts, scaled
-from ksched.traces.edit.tables import Change, Tables, keep_nodes
+from ksched.traces.edit.tables import Change, Tables
 from ksched.traces.pools import NodePools, described, pool_label
 from ksched.traces.replaying.nodes import partition_label
-from ksched.traces.schema import NODES, Manifest
-from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, column
-from ksched.traces.validate import conform
 
 ALL_NODES = "all"
 _MOST_NAMED = 3
 _KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
-
-
-def other_machines(tables: Tables, manifest: Manifest, wanted: str, data: Path | None) -> Change:
-    """Resize the cluster to ``50`` or ``50%`` nodes, or take those of a node table or trace."""
-    nodes = tables["nodes"]
-    there = int(column(nodes, "count").sum())
-    number = wanted.strip().removesuffix("%")
-    if not number.replace(".", "", 1).isdigit():
-        if "speeds" in tables:
-            hint = "import the jobs again, with these nodes and --run-times"
-            raise InputError("the trace's run times are those of its own nodes", hint=hint)
-        other, notes = _listed(wanted, manifest.reference_mips, data)
-        # Another list has other kinds anyway, so only the GPU models that it lacks are named.
-        models = _gpu_models(nodes)
-        gone = _gone(nodes, (column(nodes, "gpu_count") > 0) & ~np.isin(models, _gpu_models(other)), models)
-        summary = f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}"
-        result = keep_nodes(tables, nodes.slice(0, 0)) | {"nodes": other}
-        return Change(result, summary, notes=notes, replaces_nodes=True, is_warning=bool(gone))
-    return resized(tables, ALL_NODES, wanted)
 
 
 def resized(tables: Tables, kind: str, wanted: str) -> Change:
@@ -116,6 +92,12 @@ def _origin(name: str, mentioned: set[str]) -> str:
     return name
 
 
+def lost_gpu_models(before: pa.Table, after: pa.Table) -> str:
+    """Describe the GPU models that other nodes lack. They have other kinds anyway, so nothing else is named."""
+    models = _gpu_models(before)
+    return _gone(before, (column(before, "gpu_count") > 0) & ~np.isin(models, _gpu_models(after)), models)
+
+
 def _gone(before: pa.Table, is_gone: Array, kinds: Array) -> str:
     """Describe the kinds of the nodes that are gone, each by its first node; empty if there are none."""
     gone: dict[object, int] = {}
@@ -135,20 +117,3 @@ def _described(node: dict[str, Any]) -> str:
 def _gpu_models(nodes: pa.Table) -> Array:
     rows = nodes.select(["gpu_count", "gpu_model"]).to_pylist()
     return np.array([repr(row["gpu_count"] and row["gpu_model"]) for row in rows])
-
-
-def _listed(name: str, reference_mips: float | None, data: Path | None) -> tuple[pa.Table, tuple[WarningRecord, ...]]:
-    """Return the nodes of a file or a trace, and the notes on how the file was read."""
-    if not Path(name).is_file():
-        other = load_trace(name, data=data)
-        if other.manifest.reference_mips != reference_mips:
-            raise InputError("the speeds of its nodes are on another scale", where=name, hint="give a node table")
-        return other.nodes, ()
-
-    from ksched.traces.jobs.node_list import listed_nodes, read_nodes
-    from ksched.traces.jobs.node_speeds import other_speeds
-    from ksched.traces.table_reader.cells import Clock
-
-    table, taken = read_nodes(name, {}, {})
-    nodes, notes = listed_nodes(table, taken, Clock(), 0, other_speeds(table, taken, reference_mips))
-    return conform(nodes, NODES, name), tuple(notes)

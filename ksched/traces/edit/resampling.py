@@ -23,6 +23,7 @@ from ksched.traces.edit.tables import ENDLESS, POD_TIMES, WORKLOAD_TIMES, Change
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
 from ksched.traces.schema import WorkloadKind
+from ksched.traces.signals.coverage import changes_with_time
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
 from ksched.traces.usage_windows import copy_windows
 
@@ -76,14 +77,14 @@ def describe_parts(tables: Tables, by: Unit) -> dict[str, int]:
 
 def _require_whole_days(tables: Tables, offsets: Array, days: int) -> None:
     """Raise InputError if a trace with signals has fewer ``days``, so that a draw moves jobs by shorter steps."""
-    if "signals" in tables and offsets.max() < (days - 1) * _DAY:
+    if changes_with_time(tables.get("signals")) and offsets.max() < (days - 1) * _DAY:
         problem = f"with signals, a draw must keep each job's time of day, which takes arrivals on {days} days"
         raise InputError(problem, hint="use windows or seeds instead of draws")
 
 
 def covers_draws(tables: Tables) -> bool:
     """Return whether the signals of a trace, if it has any, last until its longest job ends in every draw of days."""
-    if "signals" not in tables:
+    if not changes_with_time(tables.get("signals")):
         return True
     submit = column(tables["pods"], "t_submit")
     last_arrival_us = submit.min() + math.ceil((np.ptp(submit) + 1) / _DAY) * _DAY

@@ -53,6 +53,8 @@ class Change(NamedTuple):
     """Whether every run repeats the summary."""
     warnings: tuple[str, ...] = ()
     """Further warnings that every run repeats."""
+    later_us: int = 0
+    """By how much the dates of the trace have moved."""
 
 
 POD_TIMES = ("t_submit", "t_eligible", "t_sched", "t_start", "t_end")

@@ -83,21 +83,21 @@ def _read(path: Path, variant: str) -> Trace:
     return import_dump([path], variant)
 
 
-def load_dump(paths: Sequence[Path]) -> Trace:
+def load_dump(paths: Sequence[Path], *, gets_nodes: bool = False) -> Trace:
     """Import a dump, unless it is the unchanged file or folder of the last call: a sweep loads it several times."""
     if len(paths) > 1 or is_pipe(paths[0]):
-        return import_dump(paths)
+        return import_dump(paths, gets_nodes=gets_nodes)
     files = dump_files_in(paths[0]) if paths[0].is_dir() else paths
     try:
         digests = tuple(map(file_sha256, files))
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", where=str(error.filename)) from None
-    return _cached_dump(paths[0], digests)
+    return _cached_dump(paths[0], digests, gets_nodes)
 
 
 @lru_cache(maxsize=1)
-def _cached_dump(path: Path, digests: tuple[str, ...]) -> Trace:
-    return import_dump([path])
+def _cached_dump(path: Path, digests: tuple[str, ...], gets_nodes: bool) -> Trace:
+    return import_dump([path], gets_nodes=gets_nodes)
 
 
 def dump_name(paths: Sequence[Path]) -> str:
@@ -108,10 +108,13 @@ def dump_name(paths: Sequence[Path]) -> str:
 
 
 @no_collections()
-def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
-    """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object."""
+def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: bool = False) -> Trace:
+    """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object.
+
+    A dump without Nodes keeps its selectors only if it ``gets_nodes`` afterwards, since no proposed node matches them.
+    """
     dump = DumpFiles(paths)
-    record, drops = ClusterRecord(), Counter[str]()
+    record, drops = ClusterRecord(keep_selectors=gets_nodes), Counter[str]()
     objects = read_dump(dump, record)
     origin = SURVIVORS
     if not (dump.bound_pods or has_run(objects)):

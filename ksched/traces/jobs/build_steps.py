@@ -11,10 +11,11 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.signals import Signal
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.check.empty_nodes import usable_nodes
-from ksched.traces.jobs.assumed_units import assumed_node_units, with_shared_unit
+from ksched.traces.jobs.assumed_units import with_shared_unit
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.gpu_memory import request_gpu_memory
@@ -32,6 +33,7 @@ from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usage_files import read_usage
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
 from ksched.traces.schema import Manifest, SourceFile
+from ksched.traces.signals.coverage import with_signal_table
 from ksched.traces.table_reader.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import USED
@@ -55,6 +57,7 @@ class BuiltNodes(NamedTuple):
     table: pa.Table
     notes: list[WarningRecord]
     cpu_scale: int
+    constants: dict[str, Signal]
 
 
 class BuiltTables(NamedTuple):
@@ -134,15 +137,14 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
 def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, options: ImportOptions) -> BuiltNodes:
     """Build the listed nodes or propose some, and round the requests so that exact fits stay exact."""
     notes: list[WarningRecord] = []
+    constants: dict[str, Signal] = {}
     if listed is None:
         nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
     else:
         _check_assumed_usage(jobs, measured, listed.largest)
-        stated = dict(listed.taken)
-        nodes, notes = listed_nodes(
+        nodes, constants, notes = listed_nodes(
             listed.table, listed.taken, jobs.clock, jobs.zero, listed.speeds, options.dropped_columns
         )
-        notes += assumed_node_units(listed.taken, stated)
         if options.infers and "disk" not in listed.taken:
             reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
             jobs.changed(jobs.disk > 0, reason)
@@ -152,7 +154,7 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
     scale = cpu_scale(jobs, nodes)
     if scale > 1:
         nodes = scale_cpu(jobs, nodes, scale)
-    return BuiltNodes(nodes, notes, scale)
+    return BuiltNodes(nodes, notes, scale, constants)
 
 
 def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str, float]) -> None:
@@ -237,7 +239,7 @@ def build_tables(
         tables = with_matrix(tables, jobs, listed.speeds.matrix)
     kept = kept_job_columns(matched.table, jobs.rows, jobs.taken, options.dropped_columns)
     tables["pods"] = with_kept(tables["pods"], kept, jobs.row)
-    return BuiltTables(tables, fit, list(usage_notes), tuple(kept))
+    return BuiltTables(with_signal_table(tables, nodes.constants), fit, list(usage_notes), tuple(kept))
 
 
 def describe(

@@ -40,6 +40,7 @@ def from_jobs(
     edges: Table | None = None,
     bandwidth: str | float | None = None,
     signals: Table | Sequence[Table] | None = None,
+    move_jobs: bool = False,
     time_format: str | None = None,
     timezone: str | None = None,
     decimal: str | None = None,
@@ -77,6 +78,7 @@ def from_jobs(
         bandwidth: The speed at which those bytes are sent, such as "10MB/s", or a number of bytes per second.
         signals: A table of values that change with time, such as carbon intensity, or a list of such tables. It has a
             time, and may have a column such as ``zone``, or a column for each zone.
+        move_jobs: Move the jobs by whole days to the start of the signals, if their dates do not overlap.
         time_format: The ``strptime`` format of dates.
         timezone: The zone of dates without an offset.
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
@@ -141,7 +143,7 @@ def from_jobs(
         return trace
     from ksched.traces.signals.attaching import with_signals  # that package uses the readers of this one
 
-    return with_signals(trace, signals, clock, decimal, zero_us)
+    return with_signals(trace, signals, clock, decimal, zero_us, move_jobs)
 
 
 def _finish(trace: Trace, meanings: Collection[str], notes: list[WarningRecord], options: ImportOptions) -> Trace:

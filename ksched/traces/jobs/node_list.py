@@ -18,12 +18,14 @@ import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
 from ksched.common.csv_files import column_key, refuse_values_as_header
+from ksched.common.signals import Signal
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.analysis.load import concurrency
 from ksched.traces.build import masked, table_of
+from ksched.traces.jobs.assumed_units import assumed_node_units
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
@@ -130,14 +132,26 @@ def _label_values(rows: Rows, taken: Taken) -> list[str | None]:
     return [distinct[code] for code in codes]
 
 
+class ListedNodes(NamedTuple):
+    """The table ``nodes``, the signals among its columns, and the notes on how it was read."""
+
+    table: pa.Table
+    constants: dict[str, Signal]
+    notes: list[WarningRecord]
+
+
 def listed_nodes(
     table: InputTable, taken: dict[str, Taken], clock: Clock, zero: int, speeds: Speeds, dropped: Collection[str] = ()
-) -> tuple[pa.Table, list[WarningRecord]]:
-    """Build the table ``nodes`` from a user's, with all its columns but those ``dropped``; also return its notes."""
+) -> ListedNodes:
+    """Build the table ``nodes`` from a user's, with all its columns but those ``dropped``."""
+    from ksched.traces.signals.constants import constant_signals  # that package uses the readers of this one
+
+    stated = dict(taken)
     kept = kept_node_columns(table, dropped)
     labels = node_labels(table, taken, kept) | speeds.labels()
     nodes = node_table(table.rows, taken, clock, zero, kept, labels, speeds.of_nodes)
-    return nodes, list(node_notes(table, taken, kept=kept))
+    constants = constant_signals(table.rows, kept)
+    return ListedNodes(nodes, constants, [*node_notes(table, taken, kept=kept), *assumed_node_units(taken, stated)])
 
 
 def node_table(

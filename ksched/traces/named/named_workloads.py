@@ -361,6 +361,11 @@ def named_workload_of(trace: Trace) -> NamedWorkload | None:
     return None
 
 
+def as_published(trace: Trace) -> NamedWorkload | None:
+    """Return :func:`named_workload_of`, unless it has other nodes. What is known of the name then does not hold."""
+    return None if trace.manifest.applied.has_other_nodes else named_workload_of(trace)
+
+
 def origin_of(trace: Trace) -> str:
     """Return the :attr:`NamedWorkload.origin` of a named workload; "" for any other trace."""
     workload = named_workload_of(trace)

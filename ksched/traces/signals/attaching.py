@@ -1,56 +1,112 @@
-"""Add signals to an imported trace, on its clock."""
+"""Add signals to a trace, on its clock."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
-import pyarrow as pa
-
-from ksched.common.signals import BY_NODE, Signal, signal_table
-from ksched.common.warning_record import WarningRecord
+from ksched.common.signals import BY_NODE, Signal, signals_of
+from ksched.common.warning_record import Rank, WarningRecord
 from ksched.objects import Node
 from ksched.objects.own_cells import node_column_names
 from ksched.objects.wellknown import COLUMNS_ANNOTATION
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
-from ksched.traces.schema import SIGNALS
-from ksched.traces.signals.coverage import missing_series, require_series, series_key, shifted_signals
+from ksched.traces.schema import SourceFile
+from ksched.traces.signals.coverage import (
+    MOVED_JOBS,
+    UNDATED_SIGNALS,
+    earliest_end,
+    missing_series,
+    require_series,
+    series_key,
+    time_text,
+    with_signal_table,
+)
 from ksched.traces.signals.places import NodeValues
 from ksched.traces.signals.reading import import_signals
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.table_files import Table
+from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace
-from ksched.traces.validate import conform
+from ksched.units import US_PER_HOUR
+
+_US_PER_DAY = 24 * US_PER_HOUR
+
+
+class Attached(NamedTuple):
+    """All signals of a trace on its clock, how its new ones were read, and by how much its dates have moved (us)."""
+
+    signals: dict[str, Signal]
+    notes: tuple[WarningRecord, ...]
+    sources: Sequence[SourceFile]
+    moved_us: int
 
 
 def with_signals(
-    trace: Trace, given: Table | Sequence[Table], clock: Clock, decimal: str | None, zero_us: int
+    trace: Trace, given: Table | Sequence[Table], clock: Clock, decimal: str | None, zero_us: int, may_move: bool
 ) -> Trace:
-    """Read signals and add them to a trace. ``zero_us`` is the trace's zero on the clock of its job table."""
+    """Return a trace with the signals of :func:`attach_signals`."""
+    attached = attach_signals(trace, given, clock, decimal, zero_us, may_move)
+    tables = with_signal_table(trace.tables(), attached.signals)
+    manifest = trace.manifest
+    changed = {
+        "rows": manifest.rows | {"signals": tables["signals"].num_rows},
+        "source_files": (*manifest.source_files, *attached.sources),
+        "epoch_unix_us": manifest.epoch_unix_us and manifest.epoch_unix_us + attached.moved_us,
+    }
+    return Trace(manifest.with_notes(attached.notes).model_copy(update=changed), trace.where, tables.get)
+
+
+def attach_signals(
+    trace: Trace, given: Table | Sequence[Table], clock: Clock, decimal: str | None, zero_us: int, may_move: bool
+) -> Attached:
+    """Read signals for the nodes of a trace. They replace those of the same name.
+
+    Args:
+        trace: The trace.
+        given: The tables of signals.
+        clock: How their times are read.
+        decimal: Their decimal mark, unless it is inferred.
+        zero_us: The trace's zero on the clock of its source.
+        may_move: Whether jobs move to the signals' start by whole days, if their dates do not overlap.
+    """
     nodes = [*cluster_nodes(trace), *later_nodes(trace)]
     signals, is_dated, notes, sources = import_signals(given, node_values(nodes), clock, decimal)
     require_series(signals, nodes, ", ".join(source.name for source in sources) or "signals")
+    earlier = signals_of(trace.table("signals"))
     for name, signal in signals.items():
         if problem := missing_series(name, signal, nodes):
             notes.append(WarningRecord("missing-signal", problem, name))
+        if name in earlier and earlier[name].is_node_column:
+            text = f"the metrics do not use the node column {earlier[name].column}, since the signal {name} replaces it"
+            notes.append(WarningRecord("replaced-column", text, name, Rank.DECISIVE))
 
     has_dates = trace.manifest.epoch_unix_us is not None
+    first_us = first_submission(trace)
+    moved_us = 0
     if is_dated and not has_dates:
-        zero_us = _common_start_us(signals)
+        zero_us = _common_start_us(signals) - first_us
         text = "the signals have dates and the jobs have none, so the first job arrives when the signals begin"
         notes.append(WarningRecord("undated-jobs", text, "signals", hint="date the jobs to choose the time"))
     elif has_dates and not is_dated:
-        zero_us = 0
+        zero_us = -first_us
         text = "the jobs have dates and the signals have none, so the signals count from the first arrival"
-        notes.append(WarningRecord("undated-signals", text, "signals"))
+        notes.append(WarningRecord(UNDATED_SIGNALS, text, "signals"))
+    elif has_dates and may_move and not _overlap(signals, zero_us + first_us, zero_us + earliest_end(trace)):
+        moved_us = -((zero_us + first_us - _common_start_us(signals)) // _US_PER_DAY) * _US_PER_DAY
+        text = "the dates of the jobs and the signals do not overlap, so the jobs move by whole days: the first "
+        text += f"arrives at {time_text(trace, first_us + moved_us)} instead of {time_text(trace, first_us)}"
+        notes.append(WarningRecord(MOVED_JOBS, text, "signals"))
 
-    table = signal_table(signals)
-    del signals  # long signals are not to be in memory three times
-    pa.default_memory_pool().release_unused()
-    table = conform(shifted_signals(table, -zero_us), SIGNALS, "signals")
-    manifest = trace.manifest
-    changed = {"rows": manifest.rows | {"signals": table.num_rows}, "source_files": (*manifest.source_files, *sources)}
-    tables = trace.tables() | {"signals": table}
-    return Trace(manifest.with_notes(notes).model_copy(update=changed), trace.where, tables.get)
+    for name, signal in signals.items():
+        series = {key: one.shifted(-zero_us - moved_us) for key, one in signal.series.items()}
+        earlier[name] = Signal(signal.column, series)
+    return Attached(earlier, tuple(notes), sources, moved_us)
+
+
+def _overlap(signals: Mapping[str, Signal], begin_us: int, end_us: int) -> bool:
+    last_us = min(series.end_us for signal in signals.values() for series in signal.series.values())
+    return begin_us < last_us and end_us >= _common_start_us(signals)
 
 
 def node_values(nodes: Sequence[Node]) -> NodeValues:

@@ -13,10 +13,15 @@ from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Signal, lo
 from ksched.errors import InputError
 from ksched.objects import Node
 from ksched.objects.own_cells import node_text
+from ksched.traces.schema import SIGNALS, Manifest
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, valid
+from ksched.traces.validate import conform
 from ksched.units import US_PER_HOUR
 
+MOVED_JOBS = "moved-jobs"
+UNDATED_SIGNALS = "undated-signals"
+"""The kinds of the warnings that the jobs meet the signals at other dates than their own."""
 _MAX_NAMED = 5
 _TOLERANCE_US = 60_000_000
 """A job that ends with a signal may overrun it by the time that its pod takes to start."""
@@ -74,6 +79,8 @@ def require_span(trace: Trace, end_us: int, *, is_over: bool = False) -> None:
             if is_over:
                 raise InputError(problem, hint="give a longer signal, since jobs that wait end later")
             hint = "give a longer signal, check --timezone, or keep only a part of the jobs (edit: {from, to})"
+            if trace.manifest.epoch_unix_us is not None and (end_us < first_us or series.end_us < begin_us):
+                hint = "give --move-jobs (move_jobs: true) to move the jobs to the signals' start by whole days"
             if trace.manifest.applied.is_draw:
                 hint = "a draw can move a long job to the end; give a longer signal, or use windows as replicates"
             raise InputError(problem, where=trace.where, hint=hint)
@@ -99,6 +106,26 @@ def shifted_signals(table: pa.Table, by_us: int) -> pa.Table:
     shifted = pa.ListArray.from_arrays(times.offsets, pc.add(times.values, by_us))
     table = table.set_column(table.schema.get_field_index("times"), "times", shifted)
     return table.set_column(table.schema.get_field_index("t_end"), "t_end", pc.add(table["t_end"], by_us))
+
+
+def with_signal_table(tables: Mapping[str, pa.Table], signals: Mapping[str, Signal]) -> dict[str, pa.Table]:
+    """Return the tables of a trace with these signals in place of its own."""
+    others = {name: table for name, table in tables.items() if name != "signals"}
+    if not signals:
+        return others
+    return others | {"signals": conform(signal_table(signals), SIGNALS, "signals")}
+
+
+def changes_with_time(table: pa.Table | None) -> bool:
+    """Return whether a table ``signals`` has one that is not constant."""
+    return table is not None and bool((column(table, "t_end") < ENDLESS_US // 2).any())
+
+
+def is_tied_to_signals(manifest: Manifest, table: pa.Table | None) -> bool:
+    """Return whether the dates of a trace's jobs decide which values of its signals they meet."""
+    if manifest.epoch_unix_us is None or not changes_with_time(table):
+        return False
+    return not any(record.kind in (MOVED_JOBS, UNDATED_SIGNALS) for record in manifest.records)
 
 
 def replayed_signals(trace: Trace, duration_us: int) -> pa.Table:

@@ -76,47 +76,47 @@ class _SignalHeaders(frozenset[str]):
 USUAL_HEADERS = _SignalHeaders(["time"])
 
 
-def _words(header: str) -> str:
+def words_of(header: str) -> str:
     """Write a header in lower case, with spaces between its words."""
     return " ".join(re.sub(r"[_.()\[\]-]", " ", units.split_camel_case(header)).split())
 
 
 def is_time(header: str) -> bool:
     """Return whether a header names a time, which may be the end of an interval."""
-    if header == ROW_NAMES or _TIME.search(_words(header)):
+    if header == ROW_NAMES or _TIME.search(words_of(header)):
         return True
-    words = _words(re.sub(r"[(\[].*", "", header))
-    return _words(header) in _TIME_UNITS or words == "hour" or bool(_BOUND.fullmatch(words))
+    words = words_of(re.sub(r"[(\[].*", "", header))
+    return words_of(header) in _TIME_UNITS or words == "hour" or bool(_BOUND.fullmatch(words))
 
 
 def is_start(header: str) -> bool:
     """Return whether a header says that its time is the start of the row's interval."""
-    return bool(_START.search(_words(header)))
+    return bool(_START.search(words_of(header)))
 
 
 def is_end(header: str) -> bool:
     """Return whether a header says that its time is the end of the row's interval."""
-    return bool(_END.search(_words(header))) and not is_start(header)
+    return bool(_END.search(words_of(header))) and not is_start(header)
 
 
 def is_publication(header: str) -> bool:
     """Return whether a time says when the row was written."""
-    return bool(_PUBLICATION.search(_words(header)))
+    return bool(_PUBLICATION.search(words_of(header)))
 
 
 def is_hour(header: str) -> bool:
     """Return whether a header may name the number of an hour of the day."""
-    return bool(_HOUR.search(_words(header))) and quantity_of(header) is None
+    return bool(_HOUR.search(words_of(header))) and quantity_of(header) is None
 
 
 def numbers_intervals(header: str) -> bool:
     """Return whether a header may name the number of an interval within a day or an hour."""
-    return bool(re.search(r"\b(period|interval)$", _words(header)))
+    return bool(re.search(r"\b(period|interval)$", words_of(header)))
 
 
 def is_utc(header: str) -> bool:
     """Return whether a header names UTC, or an offset from it. Unlike a local time, that is never ambiguous."""
-    return bool(re.search(r"\b(utc|gmt)\b", _words(header)))
+    return bool(re.search(r"\b(utc|gmt)\b", words_of(header)))
 
 
 def time_units(header: str) -> list[str]:
@@ -124,7 +124,7 @@ def time_units(header: str) -> list[str]:
     bracketed = [_BRACKETED_TIME_UNITS.get(word) for word in _bracketed_words(re.sub(r"\w+/\w+", "", header))]
     if any(bracketed):
         return list(dict.fromkeys(filter(None, bracketed)))
-    stated = re.search(r"(\w+)( (since|from|after) .*| ending| beginning)?$", _words(header))
+    stated = re.search(r"(\w+)( (since|from|after) .*| ending| beginning)?$", words_of(header))
     return [_TIME_UNITS[stated[1]]] if stated and stated[1] in _TIME_UNITS else []
 
 
@@ -148,32 +148,32 @@ def _bracketed_words(header: str) -> list[str]:
 
 def names_place(header: str) -> bool:
     """Return whether a header names a node, a zone or the like."""
-    return bool(_PLACE.search(_words(header)))
+    return bool(_PLACE.search(words_of(header)))
 
 
 def names_zone(column: str) -> bool:
     """Return whether a column or a label of the nodes says where they are."""
-    return bool(_NODE_ZONE.search(_words(column)))
+    return bool(_NODE_ZONE.search(words_of(column)))
 
 
 def is_forecast(header: str) -> bool:
     """Return whether a header names predicted values."""
-    return bool(re.search(r"forecast|predict", _words(header)))
+    return bool(re.search(r"forecast|predict", words_of(header)))
 
 
 def is_component(header: str) -> bool:
     """Return whether a header names one term of a locational price."""
-    return bool(re.search(r"component|congestion|\bloss|system energy", _words(header)))
+    return bool(re.search(r"component|congestion|\bloss|system energy", words_of(header)))
 
 
 def is_vague(header: str) -> bool:
     """Return whether a header, such as ``value``, leaves open what is measured."""
-    return bool(_VAGUE.fullmatch(_words(header)))
+    return bool(_VAGUE.fullmatch(words_of(header)))
 
 
 def quantity_of(header: str) -> Quantity | None:
     """Recognize carbon intensity or the price of electricity."""
-    words = _words(header)
+    words = words_of(header)
     mass = units.mass_per_energy(header)
     if _CARBON.search(words) or (mass.amount and mass.kwh and not _is_price_in_pounds(words)):
         if _NOT_INTENSITY.search(words) or _is_amount(words, mass):

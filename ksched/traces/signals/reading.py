@@ -20,7 +20,7 @@ from ksched.common.nouns import count, first_of
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal
 from ksched.common.warning_record import Rank, WarningRecord, inference
 from ksched.errors import InputError
-from ksched.traces.rows import Array
+from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import SourceFile
 from ksched.traces.signals import headers
 from ksched.traces.signals.headers import Quantity
@@ -312,10 +312,10 @@ def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, fl
     unstated = [header for header, quantity in quantities.items() if quantity.factor is None]
     medians = [np.nanmedian(np.abs(_thinned(table.values[header]))) for header in unstated]
     usual = float(np.median(medians)) if medians else 0.0
-    return {header: _factor(table, header, quantity, usual) for header, quantity in quantities.items()}
+    return {header: unit_factor(table.rows, header, quantity, usual) for header, quantity in quantities.items()}
 
 
-def _factor(table: Samples, header: str, quantity: Quantity, usual: float) -> float:
+def unit_factor(rows: Rows, header: str, quantity: Quantity, usual: float) -> float:
     """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
     if quantity.name not in (CARBON, PRICE):
         return 1.0
@@ -324,8 +324,8 @@ def _factor(table: Samples, header: str, quantity: Quantity, usual: float) -> fl
         if quantity.name == PRICE:
             examples = "'price (EUR/MWh)' or 'price (ct/kWh)'"
         problem = f"column {header}: its unit is incomplete or unknown"
-        raise InputError(problem, where=table.rows.where, hint=f"convert it to a unit such as in {examples}")
-    warn = partial(table.rows.warn, header, "unit")
+        raise InputError(problem, where=rows.where, hint=f"convert it to a unit such as in {examples}")
+    warn = partial(rows.warn, header, "unit")
     if quantity.unit.assumption:
         warn(quantity.unit.assumption)
     factor = quantity.factor
@@ -343,7 +343,7 @@ def _factor(table: Samples, header: str, quantity: Quantity, usual: float) -> fl
         return 1.0
     unit = "carbon intensity in g/kWh" if quantity.name == CARBON else "the price per kWh"
     scaled = "" if factor in (None, 1) else f", after multiplying by {factor:.4g}"
-    table.rows.note(header, f"read as {unit}{scaled}")
+    rows.note(header, f"read as {unit}{scaled}")
     return factor or 1.0
 
 

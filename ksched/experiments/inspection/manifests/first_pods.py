@@ -165,10 +165,13 @@ def _replicas(given: Manifests, workload: KubeObject) -> Iterator[PodToExplain]:
     elif isinstance(workload, DaemonSet):
         digest = template_hash(workload.spec.template, None)
         eligible = DaemonNodes(workload.spec.template.spec)
-        for node in given.every(Node):
-            if eligible.on(node)[0]:
-                pod = default(daemon_pods.new_pod(workload, digest, node.name))
-                yield PodToExplain(_named(pod, f"{workload.name}-{node.name}"))
+        nodes = given.every(Node)
+        names = [node.name for node in nodes if eligible.on(node)[0]]
+        if not nodes:  # one pod keeps its template for the nodes that a study adds
+            names = ["node"]
+        for name in names:
+            pod = default(daemon_pods.new_pod(workload, digest, name))
+            yield PodToExplain(_named(pod, f"{workload.name}-{name}"))
     else:
         target = next_pod(given, workload)
         for number in range(wanted_pods(workload) or 0):

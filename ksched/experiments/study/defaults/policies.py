@@ -31,7 +31,7 @@ from ksched.runs.policies.names import (
     WITH_PREFERENCES,
     fragment_of_names,
 )
-from ksched.traces.named.named_workloads import is_named_workload
+from ksched.traces.named.named_workloads import as_published
 
 _PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PACKING}}}}
 _SIZING_RIVALS = ("VerticalPodAutoscaler", "KRR")
@@ -256,7 +256,7 @@ def _measures_panel(request: Request, question: Question) -> bool:
         return False
     if request.studied and not request.schedulers:  # only quotas are studied
         return False
-    return not any(is_named_workload(given.trace) for given in request.traces)
+    return not any(as_published(given.trace) for given in request.traces)
 
 
 def _ranked_panel(

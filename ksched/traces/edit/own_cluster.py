@@ -1,0 +1,128 @@
+"""Join a workload with the user's own cluster: a table of nodes, and signals."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pyarrow as pa
+
+from ksched.common.nouns import count
+from ksched.common.options import Options
+from ksched.common.signals import Signal, signals_of
+from ksched.common.warning_record import Rank, WarningRecord
+from ksched.errors import InputError
+from ksched.traces.edit.machines import ALL_NODES, lost_gpu_models, resized
+from ksched.traces.edit.tables import Change, Tables, keep_nodes
+from ksched.traces.schema import NODES, Manifest
+from ksched.traces.signals.coverage import with_signal_table
+from ksched.traces.sources import load_trace
+from ksched.traces.table_source import with_cluster_keys
+from ksched.traces.trace import Trace, column, with_column
+from ksched.traces.validate import conform
+
+NO_POD_FITS = "no-pod-fits"
+"""The kind of the warning that no pod can run on the new nodes."""
+
+
+@with_cluster_keys
+class OwnCluster(Options):
+    """The nodes and signals with which a workload is replayed, and how their tables are read."""
+
+    def located(self, folder: Path) -> OwnCluster:
+        """Return a copy with the paths of the files in ``folder`` made absolute."""
+        keys = self.model_dump(include={"nodes", "signals"})
+        if keys["nodes"] and (folder / keys["nodes"]).exists():  # otherwise it may name a trace
+            keys["nodes"] = str((folder / keys["nodes"]).resolve())
+        keys["signals"] = [str((folder / path).resolve()) for path in keys["signals"]]
+        return self.model_copy(update=keys)
+
+
+def is_node_count(wanted: str) -> bool:
+    """Return whether the edit ``nodes`` is a number or a share, and so keeps the kinds of the nodes."""
+    return wanted.strip().removesuffix("%").replace(".", "", 1).isdigit()
+
+
+def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnCluster, data: Path | None) -> Change:
+    """Resize the cluster to ``50`` or ``50%`` nodes, or take those of a node table or of another trace."""
+    if is_node_count(wanted):
+        return resized(tables, ALL_NODES, wanted)
+    if "speeds" in tables:
+        hint = "import the jobs again, with these nodes and --run-times"
+        raise InputError("the trace's run times are those of its own nodes", hint=hint)
+    if Path(wanted).is_file() or Path(wanted).suffix in (".csv", ".parquet", ".xlsx"):
+        nodes, constants, notes = _read_nodes(wanted, manifest, cluster)
+    else:
+        nodes, constants, notes = _nodes_of_trace(wanted, manifest, data)
+
+    if placed := tables["pods"].num_rows - tables["pods"]["node_id"].null_count:
+        text = f"the recorded nodes of {count(placed, 'pod', ',')} are dropped, so each policy places them afresh"
+        notes.append(WarningRecord("dropped-placements", text, count=placed))
+    result = keep_nodes(tables, tables["nodes"].slice(0, 0)) | {"nodes": nodes}
+    timed = {name: one for name, one in signals_of(tables.get("signals")).items() if not one.is_node_column}
+    result = with_signal_table(result, constants | timed)
+
+    gone = lost_gpu_models(tables["nodes"], nodes)
+    summary = f"{int(column(nodes, 'count').sum()):,} instead of {int(column(tables['nodes'], 'count').sum()):,}{gone}"
+    return Change(result, summary, notes=tuple(notes), replaces_nodes=True, is_warning=bool(gone))
+
+
+def _read_nodes(
+    path: str, manifest: Manifest, cluster: OwnCluster
+) -> tuple[pa.Table, dict[str, Signal], list[WarningRecord]]:
+    """Read a node table in the units of a trace. Also return its constant signals, and the notes on its reading."""
+    # These import pandas.
+    from ksched.traces.jobs.node_list import listed_nodes, read_nodes
+    from ksched.traces.jobs.node_speeds import other_speeds
+    from ksched.traces.table_reader.cells import Clock
+
+    keys = cluster.model_dump()
+    table, taken = read_nodes(path, keys["node_columns"], keys["node_units"], keys["decimal"])
+    speeds = other_speeds(table, taken, manifest.reference_mips)
+    clock = Clock(keys["time_format"], keys["timezone"])
+    listed = listed_nodes(table, taken, clock, manifest.epoch_unix_us or 0, speeds, keys["drop_columns"])
+    nodes = conform(listed.table, NODES, path)
+    if manifest.importer == "ksched.traces.from_jobs" and manifest.cpu_unit == "normalised":
+        # The import of the jobs has multiplied their CPU, to keep it in whole millicores.
+        nodes = with_column(nodes, "cpu_milli", column(nodes, "cpu_milli") * round(manifest.cpu_scale / 1000))
+    return nodes, listed.constants, listed.notes
+
+
+def _nodes_of_trace(
+    name: str, manifest: Manifest, data: Path | None
+) -> tuple[pa.Table, dict[str, Signal], list[WarningRecord]]:
+    other = load_trace(name, data=data)
+    if other.manifest.reference_mips != manifest.reference_mips:
+        raise InputError("the speeds of its nodes are on another scale", where=name, hint="give a node table")
+    constants = {name: one for name, one in signals_of(other.table("signals")).items() if one.is_node_column}
+    return other.nodes, constants, []
+
+
+def with_signal_files(tables: Tables, manifest: Manifest, cluster: OwnCluster) -> Change:
+    """Add the signals of some files. The jobs of a public trace move to their dates."""
+    from ksched.traces.signals.attaching import attach_signals  # imports pandas
+    from ksched.traces.table_reader.cells import Clock
+
+    keys = cluster.model_dump()
+    trace = Trace(manifest, manifest.name, tables.get)
+    clock = Clock(keys["time_format"], keys["timezone"])
+    # The dates of a cluster's snapshot are no times of arrival.
+    may_move = keys["move_jobs"] or bool(manifest.licence) or manifest.replay_mode != "timestamp"
+    attached = attach_signals(trace, keys["signals"], clock, keys["decimal"], manifest.epoch_unix_us or 0, may_move)
+    summary = ", ".join(attached.signals)
+    return Change(
+        with_signal_table(tables, attached.signals), summary, notes=attached.notes, later_us=attached.moved_us
+    )
+
+
+def unfit_pods(trace: Trace) -> list[WarningRecord]:
+    """Warn of the pods that fit no node, for each reason: their size, their selectors or a taint."""
+    from ksched.traces.check.demand import unfit_shapes
+
+    reasons = unfit_shapes(trace)
+    unfit = sum(pods for _, pods in reasons)
+    if not unfit:
+        return []
+    text = f"{unfit:,} of {count(trace.pods.num_rows, 'pod', ',')} fit none of the new nodes: "
+    text += "; ".join(reason if pods == 1 else f"{reason} (and {pods - 1:,} more)" for reason, pods in reasons)
+    kind = NO_POD_FITS if unfit == trace.pods.num_rows else "unfit-pods"
+    return [WarningRecord(kind, text, rank=Rank.DECISIVE, count=unfit)]
