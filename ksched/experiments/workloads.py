@@ -81,7 +81,7 @@ class TraceFragment(Options):
         return [named] if isinstance(named, str) else named
 
     def edits(self, folder: Path) -> TraceEdits:
-        """Return its edits, with absolute paths. They give a workload other than a job table its cluster; internal."""
+        """Return its edits, with absolute paths. They give a workload other than a job table its cluster."""
         if self.jobs is not None or not (options := import_options(self)):
             return self.edit.located(folder)
         cluster = self.edit.cluster.model_copy(update=options)

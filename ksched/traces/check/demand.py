@@ -18,7 +18,7 @@ from ksched.traces.check.room import Room, room, stays
 from ksched.traces.named.named_workloads import as_published
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes, node_changes
 from ksched.traces.replaying.specs import priority_classes
-from ksched.traces.trace import Trace, column
+from ksched.traces.trace import Trace, column, workload_rows
 from ksched.units import RESOURCE_UNITS
 
 ENOUGH = 0.9
@@ -197,7 +197,8 @@ def unfit_shapes(trace: Trace) -> list[tuple[str, int]]:
             template = next(reversed(found))
         if template not in found:
             reason = obstacle(shapes.spec(shape), [*cluster.kinds, *later])
-            found[template] = (f"{pod_row(trace, int(shapes.first[shape]))} {reason}", 0)
+            name = trace.workloads["name"][int(workload_rows(trace)[shapes.first[shape]])]
+            found[template] = (f"{name} {reason}", 0)
         text, pods = found[template]
         found[template] = (text, pods + int(shapes.count[shape]))
     return list(found.values())

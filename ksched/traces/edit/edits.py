@@ -169,11 +169,11 @@ class TraceEdits(Options):
         return self.model_copy(update=located | {"cluster": self.cluster.located(folder)})
 
     def node_sources(self) -> list[str]:
-        """List the node tables, traces and counts that replace or resize the nodes, in their order; internal."""
+        """List the node tables, traces and counts that replace or resize the nodes, in their order."""
         return [source for source in (self.cluster.model_dump()["nodes"], self.nodes) if source is not None]
 
     def replaces_nodes(self) -> bool:
-        """Return whether the trace gets the nodes of a table or of another trace; internal."""
+        """Return whether the trace gets the nodes of a table or of another trace."""
         return not all(map(is_node_count, self.node_sources()))
 
 

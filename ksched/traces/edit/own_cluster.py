@@ -105,8 +105,9 @@ def with_signal_files(tables: Tables, manifest: Manifest, cluster: OwnCluster) -
     keys = cluster.model_dump()
     trace = Trace(manifest, manifest.name, tables.get)
     clock = Clock(keys["time_format"], keys["timezone"])
+    is_public = manifest.licence != Manifest.model_fields["licence"].default
     # The dates of a cluster's snapshot are no times of arrival.
-    may_move = keys["move_jobs"] or bool(manifest.licence) or manifest.replay_mode != "timestamp"
+    may_move = keys["move_jobs"] or is_public or manifest.replay_mode != "timestamp"
     attached = attach_signals(trace, keys["signals"], clock, keys["decimal"], manifest.epoch_unix_us or 0, may_move)
     summary = ", ".join(attached.signals)
     return Change(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from ksched.common.signals import BY_NODE, Signal, signals_of
+from ksched.common.signals import BY_NODE, Signal, local_date, signals_of
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.objects import Node
 from ksched.objects.own_cells import node_column_names
@@ -19,7 +19,6 @@ from ksched.traces.signals.coverage import (
     missing_series,
     require_series,
     series_key,
-    time_text,
     with_signal_table,
 )
 from ksched.traces.signals.places import NodeValues
@@ -94,8 +93,9 @@ def attach_signals(
         notes.append(WarningRecord(UNDATED_SIGNALS, text, "signals"))
     elif has_dates and may_move and not _overlap(signals, zero_us + first_us, zero_us + earliest_end(trace)):
         moved_us = -((zero_us + first_us - _common_start_us(signals)) // _US_PER_DAY) * _US_PER_DAY
-        text = "the dates of the jobs and the signals do not overlap, so the jobs move by whole days: the first "
-        text += f"arrives at {time_text(trace, first_us + moved_us)} instead of {time_text(trace, first_us)}"
+        before, after = (local_date(zero_us + first_us + by_us, trace.manifest.tz) for by_us in (0, moved_us))
+        text = "the dates of the jobs and the signals do not overlap, so the jobs move by whole days"
+        text += f", from {before:%Y-%m-%d} to {after:%Y-%m-%d}"
         notes.append(WarningRecord(MOVED_JOBS, text, "signals"))
 
     for name, signal in signals.items():
