@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -15,8 +15,9 @@ from ksched.common.files import scratch_folder
 from ksched.common.import_options import IMPORT_OPTIONS
 from ksched.common.options import Options
 from ksched.common.plugin_warnings import mark_printed
+from ksched.common.readings import print_readings, stored_readings
 from ksched.common.terminal import Console
-from ksched.common.warning_record import Rank, WarningRecord
+from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.experiments.file import FILE
 from ksched.experiments.inline import Inputs
@@ -55,7 +56,8 @@ def compared_input(
     if all(map(is_job_table, sources)):
         options, study = _with_import_overrides(options, study)
         _check_replicates(sources, options, study)
-        traces = _read_tables(sources, options, verbose=verbose, buys_nodes=study.buys_nodes)
+        traces = _read_tables(sources, options)
+        manifests = [trace.manifest for trace in traces]
         names = [trace.name for trace in traces]
     else:
         _refuse_table_options(sources, options, study)
@@ -64,7 +66,7 @@ def compared_input(
         if is_one_path and not cluster:
             yield first, study
             return
-        workload = _read_workload(first if is_one_path else sources, cluster, data, verbose=verbose)
+        workload, manifests = _read_workload(first if is_one_path else sources, cluster, data)
         names = [trace_name(first, data) if is_one_path else workload.name]
         if not is_one_path:
             traces = [workload]
@@ -75,6 +77,10 @@ def compared_input(
         if override.path == ("name",):
             name = experiment_name(str(override.value))
     store = ResultStore(scratch_folder() if dry_run else output or default_output(name))
+    _print_import(dict(zip(sources, manifests, strict=False)), store, verbose=verbose)
+    if not study.buys_nodes and not cluster:
+        for table, manifest in zip(sources, manifests, strict=False):
+            _require_a_fitting_job(manifest, table)
     # Each version has its own folder, since stored results or a running comparison may need the previous one.
     inputs = store.inputs_folder(name)
     folders = [inputs / _digest(trace) / own_name for trace, own_name in zip(traces, names, strict=False)]
@@ -90,17 +96,21 @@ def compared_input(
             raise
 
 
-def _read_workload(source: Path | Sequence[Path], cluster: TableOptions, data: Path | None, *, verbose: bool) -> Trace:
-    """Load a trace or a dump, and say how the tables of its cluster are read. The runs join the two again."""
+def _read_workload(
+    source: Path | Sequence[Path], cluster: TableOptions, data: Path | None
+) -> tuple[Trace, list[Manifest]]:
+    """Load a trace or a dump. Also read its cluster, if it gets one, and return what that adds to its manifest."""
     edits = validated(TraceEdits, Document({"cluster": Inputs().cluster(cluster)}, "options"))
     workload = load_to_edit(source, data, gets_nodes=edits.replaces_nodes())
     if not cluster:
         require_nodes(workload)
-        return workload
+        return workload, []
     with Console(stderr=True).status("reading the tables"):
-        joined = edit_trace(workload, edits, data=data)
-    _print_records(joined.manifest.records[len(workload.manifest.records) :], set(), "", verbose=verbose)
-    return workload
+        joined = edit_trace(workload, edits, data=data).manifest
+    added = {
+        key: getattr(joined, key)[len(getattr(workload.manifest, key)) :] for key in ("records", "notes", "readings")
+    }
+    return workload, [joined.model_copy(update=added | {"changes": {}, "drops": {}, "unknown_values": {}})]
 
 
 def _with_import_overrides(options: TableOptions, study: TraceStudy) -> tuple[TableOptions, TraceStudy]:
@@ -146,17 +156,9 @@ def _check_replicates(tables: Sequence[Path], options: TableOptions, study: Trac
             raise InputError(problem, where=str(named[0]), hint=f"{OTHER_TABLES}; or rename it")
 
 
-def _read_tables(tables: Sequence[Path], options: TableOptions, *, verbose: bool, buys_nodes: bool) -> list[Trace]:
-    traces: list[Trace] = []
-    printed: set[str] = set()
-    for table in tables:
-        with Console(stderr=True).status("reading the tables"):
-            trace = from_jobs(table, **options)
-        _print_reading(trace.manifest, printed, f"{table}: " if traces else "", verbose=verbose)
-        if not buys_nodes:
-            _require_a_fitting_job(trace.manifest, table)
-        traces.append(trace)
-    return traces
+def _read_tables(tables: Sequence[Path], options: TableOptions) -> list[Trace]:
+    with Console(stderr=True).status("reading the tables"):
+        return [from_jobs(table, **options) for table in tables]
 
 
 def _require_a_fitting_job(manifest: Manifest, table: Path) -> None:
@@ -185,25 +187,26 @@ def _refuse_table_options(sources: Sequence[Path], options: TableOptions, study:
         raise
 
 
-def _print_reading(manifest: Manifest, printed: set[str], prefix: str, *, verbose: bool) -> None:
-    """Say how a table was read, before any time is spent on a wrong column or unit. Skip the ``printed`` lines."""
-    columns = "columns: " + ", ".join(f"{meaning}={column}" for meaning, column in manifest.columns.items())
-    _print_line(columns, printed, prefix)
-    _print_records(manifest.import_records(first_ignored=True), printed, prefix, verbose=verbose)
+def _print_import(manifests: Mapping[Path, Manifest], store: ResultStore, *, verbose: bool) -> None:
+    """Say how the tables were read, before any time is spent on a wrong column or unit.
 
+    If the stored results have read the same tables in the same way, only the warnings are repeated.
+    """
+    readings = [reading for manifest in manifests.values() for reading in manifest.readings]
+    known = [] if verbose else stored_readings(store.plan())
+    is_unchanged = bool(readings) and set(known).issuperset(readings)
+    print_readings(readings, known)
 
-def _print_records(records: Sequence[WarningRecord], printed: set[str], prefix: str, *, verbose: bool) -> None:
-    for record in sorted(records, key=lambda record: record.rank):
-        _print_line(record.note, printed, prefix)
-        # Only verbose output repeats notes, and a marked one would keep the report from being cached.
-        if verbose or record.rank > Rank.NOTE:
-            mark_printed(record)
-
-
-def _print_line(line: str, printed: set[str], prefix: str) -> None:
-    if line not in printed:
-        Console(stderr=True, highlight=False, soft_wrap=True).print(prefix + line, markup=False)
-    printed.add(line)
+    console = Console(stderr=True, highlight=False, soft_wrap=True)
+    printed: set[str] = set()
+    for number, (table, manifest) in enumerate(manifests.items()):
+        for record in sorted(manifest.import_records(first_ignored=True), key=lambda record: record.rank):
+            if record.note not in printed and (record.rank > Rank.NOTE or not is_unchanged):
+                console.print(f"{table}: {record.note}" if number else record.note, markup=False)
+            printed.add(record.note)
+            # Only verbose output repeats notes, and a marked one would keep the report from being cached.
+            if verbose or record.rank > Rank.NOTE:
+                mark_printed(record)
 
 
 def _digest(trace: Trace) -> str:

@@ -306,7 +306,7 @@ def compare(
         if not only and (obstacle := why_no_verdict(plan, primary)):
             _warn(obstacle)
         if dry_run or not verbose:  # a verbose run prints all notes
-            _print_call_reading(plan)
+            _print_readings(plan, output)
         if dry_run:
             _show_plan(plan, output)
             return
@@ -456,8 +456,14 @@ def _run(
     return sweep
 
 
-def _print_call_reading(plan: Plan) -> None:
-    """Say how the calls were read, before any time is spent on a wrong column."""
+def _print_readings(plan: Plan, output: Path | None) -> None:
+    """Say how the calls and the tables of an experiment file were read, before any time is spent on a wrong column."""
+    from ksched.common.readings import print_readings, stored_readings
+    from ksched.common.result_directory.layout import ResultDirectory
+    from ksched.experiments.sweep import default_output
+
+    stored = ResultDirectory(output or default_output(plan.experiment.name)).plan()
+    print_readings((one for imported in plan.imports.values() for one in imported.readings), stored_readings(stored))
     records = (record for imported in plan.imports.values() for record in imported.records)
     for record in dict.fromkeys(records):
         if record.kind == CALL_READING:

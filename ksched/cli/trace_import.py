@@ -15,6 +15,7 @@ from ksched.cli.options import Force
 from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
 from ksched.cli.table_options import TableOptions, with_table_flags
+from ksched.common.readings import distinct, reading_lines
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
@@ -100,7 +101,9 @@ def contents(trace: Trace) -> str:
 def print_import_notes(manifest: Manifest) -> None:
     """Print how each column was read, and how many rows were changed or dropped for each reason."""
     console = Console(highlight=False)
-    if manifest.columns:
+    if manifest.readings:
+        console.print("\n".join(reading_lines(distinct(manifest.readings))), markup=False, soft_wrap=True)
+    elif manifest.columns:
         table = Table("read as", "column", box=None)
         for meaning, column in manifest.columns.items():
             table.add_row(meaning, column)

@@ -83,6 +83,7 @@ def edit(
     Columns for --where: state, user, queue, app, name, kind, priority, pods, cpu, memory, gpus, model, run, submit.
     """
     from ksched.common.documents import Document, load_documents, validated
+    from ksched.common.readings import print_readings
     from ksched.experiments.inline import Inputs
     from ksched.traces import write_trace
     from ksched.traces.edit import TraceEdits, edit_trace
@@ -115,6 +116,7 @@ def edit(
     console = Console(soft_wrap=True, highlight=False)
     for line in manifest.edits:
         console.print(line)
+    print_readings(manifest.readings[len(source.manifest.readings) :])
     for record in manifest.records[len(source.manifest.records) :]:
         console.print(record.note, markup=False)
     print_written(output, made, manifest)

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from ksched.common.documents import validated
 from ksched.common.power.options import EnergyOptions, energy_config
+from ksched.common.readings import Reading
 from ksched.common.result_directory.axes import axis_filter
 from ksched.common.result_directory.layout import (
     FOLLOW_UPS,
@@ -70,6 +71,7 @@ class ImportNotes(NamedTuple):
     is_dump: bool = False
     origin: str = ""
     """Where the jobs of a named workload come from, and what is invented about them."""
+    readings: tuple[Reading, ...] = ()
 
     @property
     def notes(self) -> tuple[str, ...]:
@@ -79,7 +81,8 @@ class ImportNotes(NamedTuple):
     def to_json(self) -> dict[str, Any]:
         """Return the entry in plan.json."""
         warnings = [vars(record) | {"note": record.note} for record in self.records if record.about]
-        return self._asdict() | {"records": list(map(vars, self.records)), "notes": self.notes, "warnings": warnings}
+        entry = self._asdict() | {"records": list(map(vars, self.records)), "notes": self.notes, "warnings": warnings}
+        return entry | {"readings": [reading.model_dump(mode="json") for reading in self.readings]}
 
 
 @dataclass(frozen=True)
@@ -414,10 +417,11 @@ class _Resolver:
         )
 
     def _add_import_notes(self, trace: TraceSummary, records: Collection[WarningRecord]) -> None:
-        if records or trace.columns:
+        if records or trace.columns or trace.readings:
             earlier = self.imports.get(trace.name, ImportNotes({}, ()))
             merged = tuple(dict.fromkeys([*earlier.records, *records]))
-            self.imports[trace.name] = ImportNotes(trace.columns, merged, trace.is_dump, trace.origin)
+            readings = tuple(dict.fromkeys([*earlier.readings, *trace.readings]))
+            self.imports[trace.name] = ImportNotes(trace.columns, merged, trace.is_dump, trace.origin, readings)
 
     def _policy(self, fragment: Fragment, kubernetes: str, traits: ClusterTraits) -> _Policy:
         """Read a policy, and complete it for a workload."""

@@ -15,6 +15,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import is_about_plugin, mark_printed, not_printed
+from ksched.common.readings import print_readings
 from ksched.common.terminal import Console
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import Plan
@@ -34,6 +35,7 @@ _MAX_OVERRUN = 1.5
 def show_import_notes(plan: Plan) -> None:
     """Print the notes of a plan's traces to standard error, once per process."""
     for name, imported in plan.imports.items():
+        print_readings(imported.readings)
         notes = tuple(record.note for record in not_printed(imported.records))
         if (name, notes) not in _shown:
             _shown.add((name, notes))

@@ -16,6 +16,7 @@ from pydantic import Field
 
 from ksched.common.documents import validated
 from ksched.common.options import Options
+from ksched.common.readings import Reading
 from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, TABLE, WARMED_UP, ResultDirectory
 from ksched.common.signals import ENDLESS_US, signals_of
 from ksched.common.warning_record import WarningRecord
@@ -126,6 +127,7 @@ class TraceSummary:
     """The calls that come with it."""
     dates: str = ""
     """When it begins, and in which time zone. Its tables do not say, but a run may depend on the time of day."""
+    readings: tuple[Reading, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True)
@@ -350,6 +352,7 @@ class Workloads:
             assumed=_assumed(trace) | _generator_seed(source, trace),
             dates="" if start_unix_us(trace) is None else f"{start_unix_us(trace)} {trace.manifest.tz}",
             has_all_time_limits=not trace.workloads.column("requested_runtime_us").null_count,
+            readings=trace.manifest.readings,
             has_warm_up=replicates.warm_up_us(trace, None) is not None,
         )
 

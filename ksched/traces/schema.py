@@ -19,6 +19,7 @@ from pydantic import Field
 from ksched.common import nouns
 from ksched.common.files import file_sha256
 from ksched.common.options import Options
+from ksched.common.readings import Reading
 from ksched.common.stored_notes import note_records
 from ksched.common.warning_record import WarningRecord, inference
 from ksched.objects.wellknown import POWER_ANNOTATIONS
@@ -577,6 +578,9 @@ class Manifest(Options):
     replay_mode: ReplayMode = Field(default="timestamp", description="The mode a replay should use.")
     columns: dict[str, str] = Field(
         default_factory=dict, description="The source column and unit of each imported field."
+    )
+    readings: tuple[Reading, ...] = Field(
+        default=(), description="The first rows of each of the user's tables, as they were read."
     )
     changes: dict[str, int] = Field(
         default_factory=dict, description="What an import guessed or changed, with the number of rows."

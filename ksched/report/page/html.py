@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from markupsafe import Markup, escape
 
 from ksched._compat import renamed_argument
+from ksched.common.readings import distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.report import charts
 from ksched.report.analysis.axes import varied_axes
@@ -114,6 +115,7 @@ def render(
         warnings=validity.warnings(comparison),
         import_notes=validity.import_notes(comparison),
         imports=comparison.results.plan.get("imports", {}),
+        readings=distinct(stored_readings(comparison.results.plan)),
         baseline=comparison.baseline,
         description=known[comparison.baseline],
         policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MOST_CARDS + 1]],

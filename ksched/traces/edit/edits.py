@@ -218,6 +218,8 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
                 update={"epoch_unix_us": manifest.epoch_unix_us + change.zero + change.later_us}
             )
         manifest = manifest.with_notes(change.notes)
+        if change.reading is not None:
+            manifest = manifest.model_copy(update={"readings": (*manifest.readings, change.reading)})
         descriptions.append(f"{name}: {change.summary}")
         # After any other edit, the recorded times describe a different system.
         if edit not in (window, priced, with_signal_files):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
@@ -19,6 +20,9 @@ from ksched.traces.sources import load_trace
 from ksched.traces.table_source import with_cluster_keys
 from ksched.traces.trace import Trace, column, with_column
 from ksched.traces.validate import conform
+
+if TYPE_CHECKING:
+    from ksched.traces.jobs.node_list import ListedNodes
 
 NO_POD_FITS = "no-pod-fits"
 """The kind of the warning that no pod can run on the new nodes."""
@@ -49,10 +53,12 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
     if "speeds" in tables:
         hint = "import the jobs again, with these nodes and --run-times"
         raise InputError("the trace's run times are those of its own nodes", hint=hint)
+    reading = None
+    notes: list[WarningRecord] = []
     if Path(wanted).is_file() or Path(wanted).suffix in (".csv", ".parquet", ".xlsx"):
-        nodes, constants, notes = _read_nodes(wanted, manifest, cluster)
+        nodes, constants, notes, reading = _read_nodes(wanted, manifest, cluster)
     else:
-        nodes, constants, notes = _nodes_of_trace(wanted, manifest, data)
+        nodes, constants = _nodes_of_trace(wanted, manifest, data)
 
     if placed := tables["pods"].num_rows - tables["pods"]["node_id"].null_count:
         text = f"the recorded nodes of {count(placed, 'pod', ',')} are dropped, so each policy places them afresh"
@@ -63,13 +69,11 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
 
     gone = lost_gpu_models(tables["nodes"], nodes)
     summary = f"{int(column(nodes, 'count').sum()):,} instead of {int(column(tables['nodes'], 'count').sum()):,}{gone}"
-    return Change(result, summary, notes=tuple(notes), replaces_nodes=True, is_warning=bool(gone))
+    return Change(result, summary, notes=tuple(notes), reading=reading, replaces_nodes=True, is_warning=bool(gone))
 
 
-def _read_nodes(
-    path: str, manifest: Manifest, cluster: OwnCluster
-) -> tuple[pa.Table, dict[str, Signal], list[WarningRecord]]:
-    """Read a node table in the units of a trace. Also return its constant signals, and the notes on its reading."""
+def _read_nodes(path: str, manifest: Manifest, cluster: OwnCluster) -> ListedNodes:
+    """Read a node table in the units of a trace."""
     # These import pandas.
     from ksched.traces.jobs.node_list import listed_nodes, read_nodes
     from ksched.traces.jobs.node_speeds import other_speeds
@@ -84,17 +88,15 @@ def _read_nodes(
     if manifest.importer == "ksched.traces.from_jobs" and manifest.cpu_unit == "normalised":
         # The import of the jobs has multiplied their CPU, to keep it in whole millicores.
         nodes = with_column(nodes, "cpu_milli", column(nodes, "cpu_milli") * round(manifest.cpu_scale / 1000))
-    return nodes, listed.constants, listed.notes
+    return listed._replace(table=nodes)
 
 
-def _nodes_of_trace(
-    name: str, manifest: Manifest, data: Path | None
-) -> tuple[pa.Table, dict[str, Signal], list[WarningRecord]]:
+def _nodes_of_trace(name: str, manifest: Manifest, data: Path | None) -> tuple[pa.Table, dict[str, Signal]]:
     other = load_trace(name, data=data)
     if other.manifest.reference_mips != manifest.reference_mips:
         raise InputError("the speeds of its nodes are on another scale", where=name, hint="give a node table")
     constants = {name: one for name, one in signals_of(other.table("signals")).items() if one.is_node_column}
-    return other.nodes, constants, []
+    return other.nodes, constants
 
 
 def with_signal_files(tables: Tables, manifest: Manifest, cluster: OwnCluster) -> Change:

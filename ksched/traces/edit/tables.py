@@ -13,6 +13,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.readings import Reading
 from ksched.common.times import parse_duration
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
@@ -53,6 +54,8 @@ class Change(NamedTuple):
     """Whether every run repeats the summary."""
     warnings: tuple[str, ...] = ()
     """Further warnings that every run repeats."""
+    reading: Reading | None = None
+    """How a table was read."""
     later_us: int = 0
     """By how much the dates of the trace have moved."""
 

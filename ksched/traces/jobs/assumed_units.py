@@ -22,42 +22,36 @@ from ksched.traces.table_reader.vocabulary import UNITS
 
 _COUNTING_WORDS = {"cpus", "vcpu", "vcpus", "core", "cores", "processors", "procs", "num", "count"}
 _SIZE_UNITS = ("bytes", "kib", "mib", "gib", "tib")
+_WRITTEN_SIZES: dict[str | None, str] = {unit.lower(): unit for unit in ("KiB", "MiB", "GiB", "TiB", "MB", "GB")}
 _OTHER_UNITS = {
     "length": "CloudSim's lengths are instructions, which have to be divided by a speed first",
     "realtime": "Nextflow writes milliseconds, for which give --unit run=ms",
 }
 
 
-def assumed_units(jobs: JobRows, stated: Mapping[str, Taken]) -> Iterator[WarningRecord]:
-    """Name the columns whose unit no header, cell or other column shows. ``stated`` has the headers' units."""
+def assumed_times(jobs: JobRows, stated: Mapping[str, Taken]) -> dict[str, str]:
+    """Map the times whose unit no header, cell or other column shows to that unit. ``stated`` has the headers'."""
     assumed: dict[str, str] = {}
     for name in ("submit", "start", "end", "deadline"):
         if name in jobs.taken and jobs.taken[name].column in jobs.clock.assumed:
             assumed[name] = jobs.clock.assumed[jobs.taken[name].column]
-    for name in ("run", "relative_deadline"):
+    for name in ("run", "relative_deadline", "think_time"):
         if name in stated and _has_bare_numbers(jobs, stated[name]):
             assumed[name] = jobs.taken[name].unit or "s"
     # Run times that equal end minus start need a unit on only one side.
     if _run_matches_ends(jobs) and not {"run", "end"} <= assumed.keys():
         assumed = {name: unit for name, unit in assumed.items() if "deadline" in name}
-    yield from _contradictions(jobs, assumed)
-
-    if _assumes_cores(jobs.taken.get("cpu"), stated.get("cpu")):
-        assumed["cpu"] = "cores"
-    if assumed:
-        columns = tuple(jobs.taken[name].column for name in assumed)
-        units = ", ".join(f"{jobs.taken[name].column} in {unit}" for name, unit in assumed.items())
-        options = " ".join(f"--unit {name}=UNIT" for name in assumed)
-        text = f"jobs, assumed units: {units}; for others, give {options}"
-        yield WarningRecord("assumed-units", text, rank=Rank.NOTE, names=columns)
+    return assumed
 
 
-def assumed_node_units(read: Mapping[str, Taken], stated: Mapping[str, Taken]) -> Iterator[WarningRecord]:
-    """Say if the nodes' CPU is assumed to be in cores."""
-    if _assumes_cores(read.get("cpu"), stated.get("cpu")):
-        column = read["cpu"].column
-        text = f"nodes, assumed units: {column} in cores; for others, give --unit nodes.cpu=UNIT"
-        yield WarningRecord("assumed-units", text, rank=Rank.NOTE, names=(column,))
+def assumed_amounts(read: Mapping[str, Taken], stated: Mapping[str, Taken]) -> dict[str, str]:
+    """Map the requests, sizes and usages whose unit neither a header, a cell nor an option states to that unit."""
+    assumed = {"cpu": "cores"} if _assumes_cores(read.get("cpu"), stated.get("cpu")) else {}
+    for name, column in read.items():
+        is_bare_size = column.meaning.kind == "memory" and name in stated and stated[name].unit is None
+        if column.has_assumed_unit or (is_bare_size and column.unit in UNITS["memory"]):
+            assumed[name] = _WRITTEN_SIZES.get(column.unit, column.unit or "")
+    return assumed
 
 
 def with_shared_unit(rows: Rows, request: Taken, node_rows: Rows, size: Taken, largest: float) -> Taken:
@@ -119,7 +113,7 @@ def _run_matches_ends(jobs: JobRows) -> bool:
     return bool(differs_from_recorded(jobs.run / US_PER_S, jobs.recorded)[known].mean() < 0.5)
 
 
-def _contradictions(jobs: JobRows, assumed: Mapping[str, str]) -> Iterator[WarningRecord]:
+def unit_contradictions(jobs: JobRows, assumed: Mapping[str, str]) -> Iterator[WarningRecord]:
     run = jobs.taken.get("run")
     if run is None:
         return

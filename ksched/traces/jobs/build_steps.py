@@ -11,13 +11,15 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.readings import Reading
 from ksched.common.signals import Signal
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.check.empty_nodes import usable_nodes
-from ksched.traces.jobs.assumed_units import with_shared_unit
+from ksched.traces.jobs.assumed_units import assumed_amounts, assumed_times, with_shared_unit
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
+from ksched.traces.jobs.first_rows import job_reading, usage_reading
 from ksched.traces.jobs.gpu_memory import request_gpu_memory
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.image_columns import with_job_images
@@ -49,6 +51,7 @@ class Measured(NamedTuple):
     sources: tuple[SourceFile, ...]
     assumed: dict[Taken, str]
     """The columns of usage whose unit is assumed, each with its file."""
+    readings: tuple[Reading, ...]
 
 
 class BuiltNodes(NamedTuple):
@@ -58,6 +61,7 @@ class BuiltNodes(NamedTuple):
     notes: list[WarningRecord]
     cpu_scale: int
     constants: dict[str, Signal]
+    reading: Reading | None
 
 
 class BuiltTables(NamedTuple):
@@ -112,6 +116,7 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
     """Collect the samples of the job table and of the tables of usage."""
     table = matched.table
     parts = []
+    readings = []
     columns = dict(table.read_as)
     notes: list[WarningRecord] = []
     sources: list[SourceFile] = []
@@ -120,6 +125,7 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
     for other in matched.usage_tables:
         taken, samples = read_usage(other, jobs, names)
         parts.append(samples)
+        readings.append(usage_reading(other.rows, taken, samples))
         assumed |= {column: other.rows.where for column in taken.values() if column.has_assumed_unit}
         columns |= {column.option: str(column) for column in taken.values()}
         notes += [note for note in node_notes(other, taken, "usage") if jobs.clock.strict or note.rank > Rank.NOTE]
@@ -131,18 +137,19 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
         parts.append(joined_samples(jobs, own))
         table.samples = None
     every = pd.concat(parts, ignore_index=True) if parts else None
-    return Measured(every, columns, list(dict.fromkeys(notes)), tuple(sources), assumed)
+    return Measured(every, columns, list(dict.fromkeys(notes)), tuple(sources), assumed, tuple(readings))
 
 
 def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, options: ImportOptions) -> BuiltNodes:
     """Build the listed nodes or propose some, and round the requests so that exact fits stay exact."""
     notes: list[WarningRecord] = []
     constants: dict[str, Signal] = {}
+    reading = None
     if listed is None:
         nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
     else:
         _check_assumed_usage(jobs, measured, listed.largest)
-        nodes, constants, notes = listed_nodes(
+        nodes, constants, notes, reading = listed_nodes(
             listed.table, listed.taken, jobs.clock, jobs.zero, listed.speeds, options.dropped_columns
         )
         if options.infers and "disk" not in listed.taken:
@@ -154,7 +161,7 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
     scale = cpu_scale(jobs, nodes)
     if scale > 1:
         nodes = scale_cpu(jobs, nodes, scale)
-    return BuiltNodes(nodes, notes, scale, constants)
+    return BuiltNodes(nodes, notes, scale, constants, reading)
 
 
 def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str, float]) -> None:
@@ -240,6 +247,17 @@ def build_tables(
     kept = kept_job_columns(matched.table, jobs.rows, jobs.taken, options.dropped_columns)
     tables["pods"] = with_kept(tables["pods"], kept, jobs.row)
     return BuiltTables(with_signal_table(tables, nodes.constants), fit, list(usage_notes), tuple(kept))
+
+
+def first_rows(
+    jobs: JobRows, matched: MatchedJobs, nodes: BuiltNodes, measured: Measured, built: BuiltTables
+) -> tuple[Reading, ...]:
+    """Describe how the first rows of each table were read."""
+    assumed = {}
+    if matched.is_generic:  # a batch system's units are known
+        assumed = assumed_times(jobs, matched.taken) | assumed_amounts(jobs.taken, matched.taken)
+    of_jobs = job_reading(jobs, built.kept, assumed, nodes.cpu_scale)
+    return tuple(filter(None, [of_jobs, nodes.reading, *measured.readings]))
 
 
 def describe(

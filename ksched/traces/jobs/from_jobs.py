@@ -12,6 +12,7 @@ from ksched.traces.jobs.build_steps import (
     collect_samples,
     convert_jobs,
     describe,
+    first_rows,
     settle_reference_speed,
 )
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
@@ -56,7 +57,7 @@ def from_jobs(
     Without arrival times, all jobs are submitted at once. If run times are missing too, no pod ever ends.
 
     Columns without a meaning are kept for plugins and metrics, as are all columns of the nodes.
-    The manifest records how each column was read (``columns``, ``notes``) and which rows were changed or dropped.
+    The manifest records how each column was read (``readings``, ``notes``) and which rows were changed or dropped.
 
     Args:
         jobs: A data frame, Arrow table, list of records, or the path of a CSV, Parquet, Excel or ``sacct`` file,
@@ -132,6 +133,9 @@ def from_jobs(
     built = build_tables(converted, matched, listed, machines, measured, options)
     notes = import_notes(converted, matched, listed, machines, measured, built, options)
     description = describe(converted, matched, listed, machines, measured, options)
+    if options.infers:
+        readings = first_rows(converted, matched, machines, measured, built)
+        description = description.model_copy(update={"readings": readings})
 
     where = matched.rows.where
     meanings = set(converted.taken)

@@ -11,7 +11,7 @@ import pyarrow.compute as pc
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import doubts, millicore_doubts
-from ksched.traces.jobs.assumed_units import assumed_units
+from ksched.traces.jobs.assumed_units import assumed_times, unit_contradictions
 from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
 from ksched.traces.jobs.column_notes import column_notes, reading_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
@@ -61,7 +61,7 @@ def import_notes(
         notes += millicore_doubts(jobs, node_cpu, column(nodes.table, "cpu_milli").max(initial=0), given_units)
     notes += contradictions(jobs, built.fit, nodes.table)
     if matched.is_generic:
-        notes += assumed_units(jobs, matched.taken)
+        notes += unit_contradictions(jobs, assumed_times(jobs, matched.taken))
         notes += idle_columns(jobs, matched, listed, built.tables)
         notes += gpu_memory_offers(table, jobs.taken, listed)
     if matched.is_generic and listed is not None:

@@ -18,6 +18,7 @@ import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
 from ksched.common.csv_files import column_key, refuse_values_as_header
+from ksched.common.readings import Reading
 from ksched.common.signals import Signal
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
@@ -25,8 +26,9 @@ from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.analysis.load import concurrency
 from ksched.traces.build import masked, table_of
-from ksched.traces.jobs.assumed_units import assumed_node_units
+from ksched.traces.jobs.assumed_units import assumed_amounts
 from ksched.traces.jobs.column_notes import node_notes
+from ksched.traces.jobs.first_rows import node_reading
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
 from ksched.traces.jobs.node_power import power_columns
@@ -133,11 +135,12 @@ def _label_values(rows: Rows, taken: Taken) -> list[str | None]:
 
 
 class ListedNodes(NamedTuple):
-    """The table ``nodes``, the signals among its columns, and the notes on how it was read."""
+    """The table ``nodes``, the signals among its columns, and how it was read."""
 
     table: pa.Table
     constants: dict[str, Signal]
     notes: list[WarningRecord]
+    reading: Reading
 
 
 def listed_nodes(
@@ -151,7 +154,8 @@ def listed_nodes(
     labels = node_labels(table, taken, kept) | speeds.labels()
     nodes = node_table(table.rows, taken, clock, zero, kept, labels, speeds.of_nodes)
     constants = constant_signals(table.rows, kept)
-    return ListedNodes(nodes, constants, [*node_notes(table, taken, kept=kept), *assumed_node_units(taken, stated)])
+    reading = node_reading(table.rows, taken, nodes, kept, assumed_amounts(taken, stated))
+    return ListedNodes(nodes, constants, list(node_notes(table, taken, kept=kept)), reading)
 
 
 def node_table(

@@ -262,6 +262,8 @@ class Clock:
         """The unit of the first column of numbers."""
         self.assumed: dict[str, str] = {}
         """The unit of each column of numbers that states none."""
+        self.first_times: dict[str, tuple[Array, Array]] = {}
+        """The first rows of each column that was read."""
         if timezone is not None:
             try:
                 pd.Timestamp(0, tz=timezone)
@@ -274,6 +276,12 @@ class Clock:
         ``second`` selects the later of the two instants that share a local time when daylight saving ends.
         One format serves all tables of an import, so a column whose cells mostly do not fit it is read without it.
         """
+        times, is_present = self._read_in_some_format(rows, taken, second)
+        if not (taken.is_in_usage_table or taken.of_nodes):
+            self.first_times[taken.column] = (times[:2].copy(), is_present[:2].copy())
+        return times, is_present
+
+    def _read_in_some_format(self, rows: Rows, taken: Taken, second: bool) -> tuple[Array, Array]:
         share = _fitting_share(rows, taken.column, self.time_format) if self.time_format else 1
         if share < 0.5:
             with suppress(InputError):  # then the format is at fault, which is reported below

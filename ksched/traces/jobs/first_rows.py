@@ -1,0 +1,169 @@
+"""Describe the first rows of the tables as an import has read them, so that a wrong guess is seen at once."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+
+from ksched.common.readings import ReadColumn, Reading
+from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.rows import Rows
+from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.vocabulary import AT_ONCE
+from ksched.traces.trace import column, valid
+
+_ROWS = 2
+_MAX_OWN_COLUMNS = 8
+"""A note names them all."""
+_DURATIONS = ((2 * 86400, 86400, "days"), (2 * 3600, 3600, "h"), (120, 60, "min"), (0, 1, "s"))
+_SIZES = ((2**40, "TiB"), (2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB"), (1, "bytes"))
+_MEANINGS = {
+    "run": "run time",
+    "cpu": "CPU",
+    "gpu": "GPUs",
+    "cpu_used": "CPU usage",
+    "cpu_peak": "CPU peak",
+    "cpu_limit": "CPU limit",
+    "memory_used": "memory usage",
+    "relative_deadline": "due after",
+    "after": "waits for",
+}
+"""The meanings whose names do not say enough."""
+_OF_JOBS = {"time_limit": "limit", "think_time": "think"}
+"""The attributes of JobRows that are not named like their meaning."""
+_OF_NODES = {"cpu": "cpu_milli", "memory": "memory_b", "disk": "disk_b", "gpu": "gpu_count", "gpu_memory": "gpu_mem_b"}
+
+
+def job_reading(jobs: JobRows, own: Collection[str], assumed: Mapping[str, str], cpu_scale: int) -> Reading:
+    """Describe a job table. Requests are per pod. ``assumed`` has the units that nothing states, by meaning."""
+    head = _head(jobs.rows)
+    values: dict[str, list[str]] = {}
+    for name, taken in jobs.taken.items():
+        kind = taken.meaning.kind
+        if kind == "time":
+            values[name] = _times(jobs, name)
+        elif name == "run":
+            values[name] = _amounts(kind, np.where(jobs.has_run, jobs.run, np.nan)[:_ROWS] / US_PER_S)
+        elif kind in ("cpu", "memory", "gpu", "duration"):
+            read = jobs.measures.get(name, getattr(jobs, _OF_JOBS.get(name, name), None))
+            read = amounts(head, taken)[0] if read is None else read[:_ROWS]
+            values[name] = _amounts(kind, read / cpu_scale if name in ("cpu", "cpu_limit") else read)
+    return _reading(head, jobs.taken, values, own, assumed)
+
+
+def node_reading(
+    rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table, own: Collection[str], assumed: Mapping[str, str]
+) -> Reading:
+    """Describe a node table, given the trace's table ``nodes`` that was made from it."""
+    head = nodes.slice(0, _ROWS)
+    values = {}
+    for name, source in _OF_NODES.items():
+        if name in taken:
+            sizes = np.where(valid(head, source), column(head, source), np.nan)
+            values[name] = _amounts(taken[name].meaning.kind, sizes)
+    for name, unit in (("price", "per hour"), ("idle_watts", "W"), ("max_watts", "W")):
+        if name in taken:
+            values[name] = ["" if one is None else f"{number_text(one)} {unit}" for one in head[name].to_pylist()]
+    return _reading(_head(rows), taken, values, own, assumed)
+
+
+def usage_reading(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame) -> Reading:
+    """Describe a table of usage, given the samples that were read from it."""
+    measures = {name: one for name, one in taken.items() if one.meaning.kind in ("cpu", "memory") and name in samples}
+    values = {name: _amounts(one.meaning.kind, samples[name].to_numpy()[:_ROWS]) for name, one in measures.items()}
+    assumed = {name: one.unit or "" for name, one in taken.items() if one.has_assumed_unit}
+    return _reading(_head(rows), taken, values, (), assumed)
+
+
+def _head(rows: Rows) -> Rows:
+    """Return the first rows by themselves, so that reading them again adds no note to the table."""
+    columns = {key: cells.slice(0, _ROWS) for key, cells in rows.columns.items()}
+    return Rows(rows.where, columns, rows.names, source=rows.source, decimal=rows.decimal)
+
+
+def _reading(
+    head: Rows,
+    taken: Mapping[str, Taken],
+    values: Mapping[str, list[str]],
+    own: Collection[str],
+    assumed: Mapping[str, str],
+) -> Reading:
+    """Put the columns into the order of the file. Those without converted ``values`` show their cells."""
+
+    def texts(header: str, converted: list[str] | None = None) -> tuple[str, ...]:
+        cells = converted or [cell or "" for cell in head.text(header).to_pylist()]
+        return (*cells, *[""] * _ROWS)[: len(head)]
+
+    columns = []
+    for name, one in taken.items():
+        if one.column == AT_ONCE:
+            continue
+        meaning = _MEANINGS.get(name, name.replace("_", " "))
+        if name in assumed:
+            meaning += f", {assumed[name]}?"
+        option = one.option if name in assumed else ""
+        cells = texts(one.column, values.get(name))
+        columns.append(ReadColumn(header=one.column, meaning=meaning, values=cells, option=option))
+    shown = {one.header for one in columns}
+    headers = [header for header in own if header not in shown][:_MAX_OWN_COLUMNS]
+    columns += [ReadColumn(header=header, meaning="own column", values=texts(header)) for header in headers]
+
+    positions = {header: position for position, header in enumerate(head.names.values())}
+    columns.sort(key=lambda one: positions.get(one.header, len(positions)))
+    sha256 = "" if head.source is None else head.source.sha256
+    return Reading(name=Path(head.where).name, sha256=sha256, columns=tuple(columns))
+
+
+def _times(jobs: JobRows, name: str) -> list[str]:
+    times_us, is_known = jobs.clock.first_times.get(jobs.taken[name].column, (np.zeros(0), np.zeros(0)))
+    texts = []
+    for time_us, is_present in zip(times_us.tolist(), is_known.tolist(), strict=True):
+        if not is_present:
+            texts.append("")
+        elif jobs.clock.dates:
+            texts.append(date_text(time_us, jobs.clock.timezone))
+        else:
+            texts.append(f"at {duration_text(time_us)}")
+    return texts
+
+
+def _amounts(kind: str, values: Any) -> list[str]:
+    """Write millicores, bytes, GPUs or seconds with their unit."""
+    return ["" if np.isnan(value) else _amount(kind, value) for value in np.asarray(values, dtype=np.float64)]
+
+
+def _amount(kind: str, value: float) -> str:
+    if kind == "duration":
+        return duration_text(value * US_PER_S)
+    if kind == "memory":
+        size, unit = next((step for step in _SIZES if value >= step[0]), _SIZES[-1])
+        return f"{number_text(value / size)} {unit}"
+    amount, noun = (value / 1000, "core") if kind == "cpu" else (value, "GPU")
+    return f"{number_text(amount)} {noun}{'' if amount == 1 else 's'}"
+
+
+def date_text(unix_us: int, zone: str | None) -> str:
+    """Write a Unix time as a date in a zone, by default UTC."""
+    moment = pd.Timestamp(np.datetime64(unix_us, "us"), tz="UTC")
+    if moment.year > 9999:  # a wrong unit leads here, and time zones are not defined that late
+        return f"year {moment.year}"
+    return moment.tz_convert(zone or "UTC").strftime("%Y-%m-%d %H:%M:%S")
+
+
+def duration_text(microseconds: float) -> str:
+    """Write a duration in the unit that suits it."""
+    seconds = float(microseconds) / US_PER_S
+    _, size, unit = next((step for step in _DURATIONS if seconds >= step[0]), _DURATIONS[-1])
+    return f"{number_text(seconds / size)} {unit}"
+
+
+def number_text(value: float) -> str:
+    """Write a number with three digits, or as a whole number."""
+    return f"{value:,.0f}" if value >= 100 else np.format_float_positional(value, 3, fractional=False, trim="-")

@@ -1,0 +1,113 @@
+"""Commands and reports show how the first rows of a user's tables were read."""
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from typer.testing import CliRunner
+
+from ksched.cli.app import app
+from ksched.common import readings
+from ksched.common.readings import reading_lines
+from ksched.traces import from_jobs
+
+JOBS = "job,submit,run,cpu,mem_gb\na,0,100,2,1\nb,1,100,2,1\nc,2,10,4,1\n"
+NODES = "name,cpu,mem_gb\nn0,4,16\nn1,4,16\n"
+TABLE = """\
+jobs.csv  job  submit      run           cpu          mem_gb
+read as   job  submit, s?  run time, s?  CPU, cores?  memory
+          a    at 0 s      100 s         2 cores      1 GiB
+          b    at 1 s      100 s         2 cores      1 GiB
+nodes.csv  name  cpu          mem_gb
+read as    name  CPU, cores?  memory
+           n0    4 cores      16 GiB
+           n1    4 cores      16 GiB
+"""
+COMPARE = "compare jobs.csv --nodes nodes.csv --policy MostAllocated --rival none --draws 0 -j 1 --no-figures"
+
+
+@pytest.fixture(autouse=True)
+def files(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("jobs.csv").write_text(JOBS)
+    Path("nodes.csv").write_text(NODES)
+
+
+def command(line):
+    readings._printed.clear()  # as in a new process
+    result = CliRunner().invoke(app, line.split())
+    assert result.exit_code == 0, result.exception
+    return result.output
+
+
+def read(jobs, nodes=None, **options):
+    """Map each header to its meaning and values."""
+    tables = from_jobs(jobs, nodes, **options).manifest.readings
+    return {column.header: (column.meaning, *column.values) for table in tables for column in table.columns}
+
+
+@pytest.mark.slow
+def test_the_table_is_printed_until_it_is_unchanged():
+    assert command("traces import jobs.csv --nodes nodes.csv -o trace").startswith(TABLE)
+    first = command(COMPARE)
+    assert first.startswith(TABLE) and "columns:" not in first and "assumed units" not in first
+    assert "100 s" in Path("results/jobs/report/index.html").read_text().partition("How jobs.csv was read")[2]
+    assert "read as" not in command(COMPARE)
+    assert "2 cores" not in command(f"{COMPARE} --unit cpu=millicores").replace("0.002 cores", "")
+    Path("jobs.csv").write_text(f"{JOBS}d,3,10,1,1\n")
+    assert "0.002 cores" in command(f"{COMPARE} --unit cpu=millicores")
+
+
+@pytest.mark.slow
+def test_the_nodes_of_another_workload_are_shown_once():
+    command("traces import jobs.csv -o trace")
+    line = COMPARE.replace("jobs.csv", "trace")
+    assert "n0    4 cores      16 GiB" in command(line)
+    assert "read as" not in command(line)
+
+
+def test_values_are_those_of_the_trace():
+    jobs = pd.DataFrame(
+        {
+            "name": ["x", "y", "z"],
+            "arrival": ["03/04/2026 10:00", "04/04/2026 11:30", "25/04/2026 09:00"],
+            "duration (min)": [90, 600, 1],
+            "replicas": [4, 1, 1],
+            "cpu": ["500m", "2", "1"],
+            "memory": [2048, 512, 4096],
+            "site": ["north", None, "south"],
+        }
+    )
+    columns = read(jobs, totals=["memory"], timezone="Asia/Tokyo")
+    assert columns["arrival"] == ("submit", "2026-04-03 10:00:00", "2026-04-04 11:30:00")
+    assert columns["duration (min)"] == ("run time", "90 min", "10 h")
+    assert columns["cpu"] == ("CPU", "0.5 cores", "2 cores")
+    assert columns["memory"] == ("memory, MiB?", "512 MiB", "512 MiB")
+    assert columns["site"] == ("own column", "north", "")
+
+
+def test_a_stated_unit_is_not_marked():
+    columns = read("jobs.csv", units={"submit": "min", "run": "h", "cpu": "cores"})
+    assert [columns[name] for name in ("submit", "run")] == [
+        ("submit", "at 0 s", "at 60 s"),
+        ("run time", "4.17 days", "4.17 days"),
+    ]
+
+
+def test_dropped_rows_and_columns_are_not_shown():
+    jobs = pd.DataFrame({"job": list("abc"), "start": [50, 0, 5], "end": [10, 9, 8], "cpu": 1, "secret": "s"})
+    columns = read(jobs, drop_faulty=True, drop_columns=["secret"])
+    assert columns["job"] == ("job", "b", "c") and columns["end"][1:] == ("at 9 s", "at 8 s")
+    assert "secret" not in columns
+
+
+def test_usage_is_shown_in_cores():
+    usage = pd.DataFrame({"job": ["a", "a"], "time": [0, 50], "cpu_usage": [25, 50]})
+    columns = read("jobs.csv", usage=usage, usage_units={"cpu_used": "%request"})
+    assert columns["cpu_usage"] == ("CPU usage", "0.5 cores", "1 core")
+
+
+def test_a_wide_table_fits_eighty_columns():
+    own = {f"a_rather_long_header_of_column_{number}": "some text\nof two lines " * 9 for number in range(30)}
+    lines = reading_lines(from_jobs(pd.read_csv("jobs.csv").assign(**own)).manifest.readings)
+    assert max(map(len, lines)) <= 80 and len(lines) <= 24
