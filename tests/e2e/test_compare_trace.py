@@ -152,8 +152,9 @@ def test_a_recording_is_named_as_such_before_its_options_are_judged(cli):
 def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
     finding, progress = compare(cli, *words)
-    tie = r"mine has the same mean job wait as shortest-oracle\+Backfill \(.*?\), the best of 11 built-in policies"
+    tie = r"mine has the same mean job wait as shortest-oracle\+Backfill \(.*?\)"
     assert re.match(rf"{tie}\. mine is better than default", finding)
+    assert re.search(r"Of 11 built-in policies, .*shortest-oracle\+Backfill.* tie for the first place", finding)
     # Three policies replay the trace and six draws. Nine further members of the panel replay only the trace.
     assert "30 runs done" in progress
 
@@ -364,7 +365,7 @@ def single_replay(long_study, tmp_path_factory):
 @pytest.mark.slow
 def test_one_replay_names_its_rival_beside_the_result_and_no_windows(single_replay):
     single_replay.copy_here()
-    result = answer_lines(ksched.compare(ksched.open_results("out")))[0].plain
+    result = "\n".join(line.plain for line in answer_lines(ksched.compare(ksched.open_results("out")))[:2])
     assert "than default" in result and "no CI" in result and "Against fcfs" in result
     page = Path("out/report/index.html").read_text("utf-8")
     shown = re.sub(r"(?s)<script.*?</script>|<[^>]*>", " ", page)

@@ -69,7 +69,8 @@ def test_inputs_choose_the_metric_and_the_rival(study, case):
     added = ["default", rival] if "--baseline" in options else [rival]
     if case == "workflow":
         added.insert(0, "heft")
-    assert chosen == [metric, added]
+    assert chosen[0] == metric and chosen[1][: len(added)] == added
+    assert len(chosen[1]) <= len(added) + 1  # the panel may add its winner
     assert ("which decides the primary metric" in summary) == ("--metric" not in options)
     assert "no job waits" not in summary
     if case == "batch":  # 550 s of work at a total speed of 3 would take 183 s, but `urgent` alone needs 200 s

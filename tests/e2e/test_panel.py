@@ -69,7 +69,49 @@ def test_a_specialist_that_beats_the_usual_rival_is_shown(compared):
     ranking = stored_ranking(comparison.results)
     assert {"default", "edf", "mct"} <= set(ranking.policies)
     assert values[ranking.winners[0]] == min(one.value for one in ranking.standings) == 0 < values["edf"]
-    assert f"the best of {len(ranking.policies)} built-in policies" in summary
+    # Several members miss no deadline, so none is the best.
+    assert f"Of {len(ranking.policies)} built-in policies, " in summary and "the best of" not in summary
+    assert comparison.answer.panel_ties == tuple(one.policy for one in ranking.standings if one.value == 0)
+
+
+def day(seed, jobs=40, gap=6):
+    draw = np.random.default_rng(seed)
+    sizes = {"run": draw.integers(40, 90, jobs), "cpu": draw.choice([1, 3, 4, 8], jobs, p=[0.5, 0.2, 0.2, 0.1])}
+    return pd.DataFrame({"submit": np.arange(jobs) * gap} | sizes)
+
+
+def studied(tables, **keys):
+    Path("placebo.py").write_text(PLACEBO)
+    keys |= {"nodes": NODES, "defaults": "auto", "primary": ["job_wait_mean"], "progress": False, "jobs": 1}
+    return ksched.evaluate({"mine": "placebo.py"}, tables, **keys)
+
+
+def test_the_panel_is_ranked_on_the_mean_of_all_tables(cli):
+    result = studied([day(1, gap=500), day(2), day(3)])
+    ranking = stored_ranking(result.results)
+    means = result.summary("job_wait_mean")["job_wait_mean"]
+    assert (ranking.axes, ranking.replicate) == ({}, "")
+    for standing in ranking.standings:
+        assert standing.value > 0 and standing.value == pytest.approx(means.get(standing.policy, standing.value))
+
+
+@pytest.mark.parametrize("busiest", [0, 2])
+def test_of_costly_tables_the_panel_takes_the_baselines_worst_and_names_no_best(cli, monkeypatch, busiest):
+    monkeypatch.setattr("ksched.experiments.study.panel_replays._MAX_TOTAL_PODS", 500)
+    result = studied([day(number, gap=3 if number == busiest else 12) for number in range(3)])
+    (worst,) = {run.replicate_label for run in result.results.finished if run.axes["seed"] == str(busiest + 1)}
+    summary = str(result.comparison.answer)
+    assert f"were ranked on {worst} only" in summary and "the best of" not in summary
+
+
+@pytest.mark.parametrize("busy_first", [True, False])
+def test_of_a_long_trace_the_panel_takes_the_window_in_which_jobs_wait(cli, monkeypatch, busy_first):
+    monkeypatch.setattr("ksched.experiments.study.panel_replays.MAX_PODS", 60)
+    gaps = np.repeat([3, 500] if busy_first else [500, 3], 60)
+    result = studied(day(1, 120).assign(submit=np.cumsum(gaps)), replicates={"draws": 0})
+    ranking = stored_ranking(result.results)
+    assert ranking.replicate and min(one.value for one in ranking.standings) > 0
+    assert result.comparison.answer.best_built_in == ""
 
 
 def test_the_panel_has_the_values_of_the_study_if_periods_give_way_to_draws(cli):

@@ -14,11 +14,13 @@ from ksched.report.metrics.registry import all_metrics
 from tests.released.archives import VERSIONS, unpacked
 
 KEYS = ["policy", "workload", "seed", "run_id", "metric", "part"]
+TIME_AVERAGES = ("imbalance_mean", "stranded_mean", "usage_imbalance", "overloaded_time", "nodes_mean")
 CORRECTED = {
     "follow a job across its attempts": r"(pending|completion|job_completion|waiting_by_\w+)_(mean|p\d+|censored)",
     "an eviction is not a completion": r"finished_pods|makespan",
     "exact integrals instead of samples": r"(allocation|imbalance)_(mean|max)",
     "relative to the nominal run time": r"slowdown_\w+|finish_time_fairness_\w+",
+    "lasts until the slowest policy has finished": "|".join(TIME_AVERAGES),
     "counts every lost attempt": r"wasted_work",
 }
 """Metrics that releases computed wrongly, by correction. They keep their keys; all others keep their values too."""

@@ -11,7 +11,7 @@ from ksched.common import limits
 from ksched.common.accounting import states
 from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.counting import common_periods, time_within
+from ksched.report.data.counting import common_periods, longest_run, time_within
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.power import stays_on
 from ksched.report.data.results import RunTables
@@ -101,7 +101,9 @@ def nodes_mean(run: RunTables) -> float:
     duration_us = sum(end - begin for begin, end in periods)
     if costs is None or not duration_us:
         return math.nan
-    is_kept = costs["node"].isin(run.nodes["node"][stays_on(run.replay)]) & (costs["t_to_us"] >= run.run.t_end_us)
+    is_kept = costs["t_to_us"] >= run.run.t_end_us
+    if longest_run(run.run).t_end_us > run.run.t_end_us:
+        is_kept &= costs["node"].isin(run.nodes["node"][stays_on(run.replay)])
     released = costs["t_to_us"].mask(is_kept, periods[-1][1])
     return float(time_within(periods, costs["t_from_us"], released).sum()) / duration_us
 

@@ -182,10 +182,12 @@ def _measured(run: RunTables, table: str = "traffic") -> pd.DataFrame | None:
 
 def _until_common_end(run: RunTables, rows: pd.DataFrame) -> pd.DataFrame:
     """Continue the last interval until the slowest policy has finished, if no pod ended in it."""
-    begin_us = int(rows["t_us"].max())
     end_us = run.run.t_end_us
     common_end_us = longest_run(run.run).t_end_us
-    if not begin_us < end_us < common_end_us or (run.replay.replicas["t_end_us"] >= begin_us).any():
+    if end_us == common_end_us:
+        return rows
+    begin_us = int(rows["t_us"].max())
+    if begin_us == end_us or (run.replay.replicas["t_end_us"] >= begin_us).any():
         return rows
     stretch = np.where(rows["t_us"] == begin_us, (common_end_us - begin_us) / (end_us - begin_us), 1.0)
     return rows.assign(**{name: rows[name] * stretch for name in _AMOUNTS if name in rows})

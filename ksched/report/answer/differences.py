@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from statistics import fmean
@@ -29,6 +29,12 @@ from ksched.report.statistics import trace_bootstrap
 Row = Mapping[str, Any]
 VERDICTS = ("better", "worse", "higher", "lower")
 """Those of a significant difference."""
+_WITHOUT_TEST = (
+    Significance.ONE_SEED,
+    Significance.ONE_RUN,
+    Significance.ONE_REPLAY,
+    Significance.CONTRADICTED,
+)
 
 
 def significance(comparison: Comparison, row: Row) -> Significance:
@@ -171,7 +177,16 @@ def from_rival(
     names = variants or [own.policy]
     tests = {name: change_between(comparison, [own.workload], key, name, rival.policy) for name in names}
     p_variants = corrected_p(own.metric, tests)
-    return with_test(difference, tests[own.policy], choices, p_variants.get(own.policy, math.nan), len(p_variants))
+    tested = with_test(difference, tests[own.policy], choices, p_variants.get(own.policy, math.nan), len(p_variants))
+    return with_obstacle_of(tested, [own, rival])
+
+
+def with_obstacle_of(difference: Difference, parts: Iterable[Difference]) -> Difference:
+    """Give an untested difference the reason for which one of those that it is made from has no test."""
+    reasons = [part.evidence for part in parts if part.evidence.significance in _WITHOUT_TEST]
+    if difference.evidence.significance is not Significance.UNTESTED or not reasons:
+        return difference
+    return replace(difference, evidence=Evidence(reasons[0].significance, reasons[0].reason))
 
 
 def with_test(difference: Difference, test: PairedTest, tests: int, p_variants: float, variants: int) -> Difference:

@@ -22,7 +22,7 @@ from ksched.report.analysis.conflicts import lacks_input, rule_conflict
 from ksched.report.analysis.estimates import typical_of
 from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.variants import PairedTest, corrected_p
-from ksched.report.answer.differences import from_baseline, from_rival, with_test
+from ksched.report.answer.differences import from_baseline, from_rival, with_obstacle_of, with_test
 from ksched.report.answer.leaders import gains, gaps_beside, mostly_did_less, overtakers
 from ksched.report.answer.record import Difference, Evidence, GridResult, MetricColumn, Significance
 from ksched.report.page.numbers import Change
@@ -34,12 +34,6 @@ _OVERALL_COLUMNS = [
     "typical", "typical_lo", "typical_hi", "typical_is_relative", "n", "p_holm", "p_variants", "verdict",
     "workloads", "opposite", "depends_on",
 ]  # fmt: skip
-_WITHOUT_TEST = (
-    Significance.ONE_SEED,
-    Significance.ONE_RUN,
-    Significance.ONE_REPLAY,
-    Significance.CONTRADICTED,
-)
 
 
 class _Mean(NamedTuple):
@@ -187,11 +181,8 @@ def _qualified(result: GridResult) -> Difference:
     if not differing:
         return replace(overall, verdict="equal", evidence=Evidence(Significance.EQUAL))
     agreeing = [cell for cell in differing if cell not in result.opposite]
-    if overall.evidence.significance is Significance.UNTESTED:
-        untested = (cell.evidence for cell in differing if cell.evidence.significance in _WITHOUT_TEST)
-        own = next(untested, overall.evidence)
-        overall = replace(overall, evidence=Evidence(own.significance, own.reason))
-    elif overall.evidence.significance is Significance.SHOWN:
+    overall = with_obstacle_of(overall, differing)
+    if overall.evidence.significance is Significance.SHOWN:
         if any(cell.overall or cell.evidence.reason is Reason.NOT_OVERALL for cell in agreeing):
             overall = withdrawn(overall, Reason.NOT_OVERALL)
         elif result.depends_on:

@@ -248,7 +248,7 @@ def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> lis
     sentences += _details(answer, finding, _money(finding))
     if finding.named_costs:
         opening = "It also has" if result.is_worse else "Trade-off:"
-        sentences.append(f"{opening} {costs_text(finding.named_costs, with_values=with_values)}.")
+        sentences.append(f"{opening} {_named_costs(finding, with_values)}.")
     if finding.gain:
         sentences.append(f"Its largest gain is {costs_text([finding.gain], with_values=with_values)}.")
     sentences += _details(answer, finding, _risk(answer, finding))
@@ -258,6 +258,10 @@ def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> lis
             f"Over all jobs, with those that are not measured, it has {change} ({_values(result.overall)})."
         )
     return sentences
+
+
+def _named_costs(finding: Finding, with_values: bool) -> str:
+    return costs_text(finding.named_costs, with_values=with_values, rivals=finding.rival_costs)
 
 
 def _money(finding: Finding) -> list[str]:
@@ -307,7 +311,7 @@ def _in_brief(answer: Answer, finding: Finding, with_values: bool) -> list[Sente
     if caveat(result) and not _failed_test(result):
         text += f": {caveat(result)}"
     if finding.named_costs:
-        text += f"; it has {costs_text(finding.named_costs, with_values=with_values)}"
+        text += f"; it has {_named_costs(finding, with_values)}"
     if finding.gain:
         text += f"; its largest gain is {costs_text([finding.gain], with_values=with_values)}"
     details = _details(answer, finding, [*_money(finding), *_risk(answer, finding)])
@@ -564,8 +568,10 @@ def _too_few(evidence: Evidence) -> str:
     return f"too many ties for a verdict ({evidence.replicates - evidence.ties} replicates differ; {need})"
 
 
-def costs_text(regressions: Sequence[Difference], *, with_values: bool = True) -> str:
-    """Name some changes: "higher mean JCT (9 s against 7 s) and more lost jobs (2 against 0)"."""
+def costs_text(
+    regressions: Sequence[Difference], *, with_values: bool = True, rivals: Sequence[Difference] = ()
+) -> str:
+    """Name some changes: "higher mean JCT (9 s against 7 s)". A loss to one of the ``rivals`` adds its value."""
     texts = []
     for regression in regressions:
         counted = regression.overall or regression
@@ -575,7 +581,8 @@ def costs_text(regressions: Sequence[Difference], *, with_values: bool = True) -
         elif regression.is_of_subset:
             text += " where both have a value"
         if with_values:
-            text += f" ({_values(counted)})"
+            beside = (f"; {one.other}: {_value_texts(one)[1]}" for one in rivals if one.column == regression.column)
+            text += f" ({_values(counted)}{''.join(beside)})"
         texts.append(text)
     return listed(texts)
 

@@ -60,11 +60,10 @@ class Timeline(NamedTuple):
 
 
 @dataclass
-class ComparedRuns:
-    """The runs of one workload. The ``timeline`` is read once, from the ``first``, so that all have the same."""
+class SharedTimeline:
+    """The ``timeline`` of the runs on one workload. It is read once, from the ``first``, so that all have the same."""
 
     first: Run
-    longest: Run
     timeline: Timeline | None = None
 
 
@@ -80,18 +79,15 @@ def with_common_periods(runs: list[Run]) -> list[Run]:
         seed = None if run.is_window_of_replay else run.axes.get("seed")
         return run.trace.get("content_hash"), seed, horizon_us(run), str(run.facts.get("start"))
 
-    groups: dict[tuple[object, ...], ComparedRuns] = {}
-    for run in runs:
-        alone = replace(run, _compared=None)
-        group = groups.setdefault(workload(run), ComparedRuns(alone, alone))
-        if run.t_end_us > group.longest.t_end_us:
-            group.longest = alone
-    return [replace(run, _compared=groups[workload(run)]) for run in runs]
+    alone = [replace(run, _longest=None, _shared=None) for run in runs]
+    shared = {workload(run): SharedTimeline(run) for run in reversed(alone)}
+    longest = {workload(run): run for run in sorted(alone, key=lambda run: run.t_end_us)}
+    return [replace(run, _longest=longest[workload(run)], _shared=shared[workload(run)]) for run in runs]
 
 
 def longest_run(run: Run) -> Run:
     """Return the run that ends last among those with which one is compared."""
-    return run if run._compared is None else run._compared.longest
+    return run._longest or run
 
 
 # --- jobs -----------------------------------------------------------------------------------------------------------
@@ -265,13 +261,13 @@ def timeline_of(tables: RunTables) -> Timeline:
     """Return the timeline of a run's input."""
     from ksched.report.data.results import RunTables
 
-    compared = tables.run._compared
-    if compared is None:
+    shared = tables.run._shared
+    if shared is None:
         return _read_timeline(tables.replay)
-    if compared.timeline is None:
-        first = tables if compared.first.path == tables.run.path else RunTables(compared.first)
-        compared.timeline = _read_timeline(first.replay)
-    return compared.timeline
+    if shared.timeline is None:
+        first = tables if shared.first.path == tables.run.path else RunTables(shared.first)
+        shared.timeline = _read_timeline(first.replay)
+    return shared.timeline
 
 
 def _read_timeline(replay: RunTables) -> Timeline:

@@ -20,6 +20,7 @@ import numpy as np
 
 from ksched.common.cache_files import code_digest, read_cached, write_cached
 from ksched.common.files import file_sha256
+from ksched.report.data.counting import longest_run
 from ksched.report.data.results import Results, Run
 
 FILE = "measurements.cache"
@@ -74,8 +75,7 @@ def kept(run: Run, key: object, measure: Callable[[], T]) -> T:
         return measure()
     if run._missed_faults:  # a further seed may reach one
         key = (key, "missed faults")
-    compared = run._compared
-    period = None if compared is None else (compared.first.run_id, compared.longest.t_end_us)
+    period = (run._shared and run._shared.first.run_id, longest_run(run).t_end_us)
     name = hashlib.sha256(json.dumps([run.replicate, period, _encode(key)]).encode()).hexdigest()[:24]
     text = measurements.used.get(name) or measurements.stored.get(name) or json.dumps(_encode(measure()))
     measurements.used[name] = text

@@ -99,7 +99,9 @@ class Run:
     """The experiment file that the results were opened with."""
     _measurements: RunMeasurements | None = field(default=None, repr=False, compare=False, kw_only=True)
     _run_code: bool | None = field(default=None, repr=False, compare=False, kw_only=True)
-    _compared: counting.ComparedRuns | None = field(default=None, repr=False, compare=False, kw_only=True)
+    _longest: Run | None = field(default=None, repr=False, compare=False, kw_only=True)
+    """The run on the same workload that ends last."""
+    _shared: counting.SharedTimeline | None = field(default=None, repr=False, compare=False, kw_only=True)
     _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
     _missed_faults: bool = field(default=False, repr=False, compare=False, kw_only=True)
     """Whether its setting has faults that no run reached, so that the metrics of faults have no value."""

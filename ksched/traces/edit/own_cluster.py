@@ -55,7 +55,7 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
         raise InputError("the trace's run times are those of its own nodes", hint=hint)
     reading = None
     notes: list[WarningRecord] = []
-    if Path(wanted).is_file() or Path(wanted).suffix in (".csv", ".parquet", ".xlsx"):
+    if Path(wanted).is_file():
         nodes, constants, notes, reading = _read_nodes(wanted, manifest, cluster)
     else:
         nodes, constants = _nodes_of_trace(wanted, manifest, data)

@@ -40,8 +40,8 @@ def packed():
     return ksched.evaluate({"default": {}, "packed": "FirstFit"}, jobs(), defaults="fixed", **QUIET).results
 
 
-# A broken rule bars a policy instead. Columns and forecasts are inputs of a policy, and have no metric.
-@pytest.mark.parametrize("feature", sorted(set(features.NAMES) - {"rules", "columns", "forecast"}))
+# A broken rule bars a policy instead. Columns, forecasts and round trips are inputs, and have no metric.
+@pytest.mark.parametrize("feature", sorted(set(features.NAMES) - {"rules", "columns", "forecast", "round_trips"}))
 def test_a_saving_is_stated_with_a_loss_in_a_features_main_metric(packed, feature):
     metric = all_metrics()[MAIN_METRICS[feature]]
     part = "rack" if feature == "topology" else ""

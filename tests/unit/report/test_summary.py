@@ -85,7 +85,7 @@ def test_the_headline_counts_actual_tests_and_keeps_to_the_first_metric_that_dif
     comparison = invented({policy: dict(zip(names, rows, strict=True)) for policy, rows in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
     assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p_typical"]) == 3
-    assert finding(replace(comparison, declared=True)) == Mentions("3 metrics", "p99")
+    assert finding(replace(comparison, declared=True)) == Mentions("3 tests", "p99")
     assert answer_column(replace(comparison, declared=False)).metric == "pending_p99"
 
 
@@ -96,7 +96,12 @@ def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
     row = comparison.row("other", "demo", "pending_mean")
     assert row["typical_hi"] < 0 and (row["p_typical"], row["p_holm"]) == (2 / 64, 4 / 64)
     cell = metric_cell(comparison, "other", "demo", MetricColumn("pending_mean", "", ""))
-    assert cell.verdict == Mentions("Holm", "0.062")
+    assert cell.verdict == Mentions("too few replicates", "2 tests need 7")
+    assert finding(comparison) == Mentions("Too few replicates", "2 tests need 7")
+
+    # With one more seed, the correction could have been passed.
+    values = {"default": (range(10, 17), range(5, 12)), "other": ([8] * 6 + [16.1], [6, 5, 8, 7, 10, 9, 12])}
+    comparison = invented({p: {"pending_mean": wait, "makespan": span} for p, (wait, span) in values.items()})
     assert finding(comparison) == Mentions("Holm", "0.062")
 
 
@@ -224,7 +229,7 @@ def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
         "a": workload_with_gain(50, 1),
         "b": workload_with_gain(30, 1),
         "c": workload_with_gain(-40, 1),
-        "d": workload_with_gain(1, 60),
+        "d": workload_with_gain(1, 20),
     }
     text = finding(invented(workloads))
     assert text == Mentions(

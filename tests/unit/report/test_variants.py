@@ -113,15 +113,15 @@ def test_a_cheap_variant_that_did_less_work_is_not_chosen_and_dominates_nothing(
 def test_a_lead_over_a_rival_names_its_cost():
     nodes = {"base": 2 * BASE, "rival": 1.2 * BASE, "mover": BASE}
     words = headline(compared(nodes, {"lost_pods": [0, 10, 108]}, focus=["mover"]).answer)
-    assert words.lead.startswith("mover is better than rival") and "(108 against 10)" in words.others
-    assert len(words.lead.split(". ")) == 4
+    assert words.lead.startswith("mover is better than rival") and "(108 against 0; rival: 10)" in words.lead
+    assert len(words.lead.splitlines()) == 3 and words.lead.count("33.5") == 1 and not words.others
 
 
 def test_several_policies_under_study_get_a_sentence_each():
     nodes = {"base": BASE, "a": 0.8 * BASE, "b": BASE * (1 + WOBBLE), "c": 1.3 * BASE}
-    first, second, third = headline(compared(nodes, {"lost_pods": [0, 7, 0, 0]}, focus=list("abc")).answer).lead.split(
-        ". "
-    )
+    first, second, third = headline(
+        compared(nodes, {"lost_pods": [0, 7, 0, 0]}, focus=list("abc")).answer
+    ).lead.splitlines()
     assert "a is better" in first and "7 against 0" in first
     assert second.startswith("Not significant") and "c is worse" in third
 

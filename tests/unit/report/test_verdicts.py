@@ -57,7 +57,7 @@ def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
     assert Reason.OPPOSITE_MEANS in finding(comparison) and "is better" not in finding(comparison)
 
 
-@pytest.mark.parametrize(("factor", "opening"), [(0.5, " Trade-off: "), (2, " It also has ")])
+@pytest.mark.parametrize(("factor", "opening"), [(0.5, "\nTrade-off: "), (2, "\nIt also has ")])
 def test_a_loss_is_a_cost_only_beside_a_gain(factor, opening):
     waits = 100.0 + np.arange(8)
     fifo = {"job_wait_mean": waits, "moved_pods": 2 * waits}

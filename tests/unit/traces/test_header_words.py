@@ -135,10 +135,12 @@ def test_a_coarse_clock_gives_way_to_the_run_time_or_is_warned_of():
 
 
 def test_only_assumed_units_are_called_assumed():
-    assert "assumed" not in str(imported(JOBS).notes)
-    assert "assumed units: duration in s, cpu in cores;" in str(
-        imported({"submit_s": [0], "duration": 5, "cpu": 1}).notes
-    )
+    def assumed(jobs):
+        (reading,) = imported(jobs).manifest.readings
+        return {column.option: column.meaning for column in reading.columns if column.option}
+
+    assert assumed(JOBS) == {}
+    assert assumed({"submit_s": [0], "duration": 5, "cpu": 1}) == {"run": "run time, s?", "cpu": "CPU, cores?"}
 
 
 def test_bare_times_beside_a_run_time_in_hours_get_a_hint_that_converts_them():
