@@ -86,6 +86,14 @@ def test_values_are_those_of_the_trace():
     assert columns["site"] == ("own column", "north", "")
 
 
+@pytest.mark.slow
+def test_the_report_shows_a_table_without_an_assumed_unit():
+    command(f"{COMPARE} --unit nodes.cpu=cores")
+    page = Path("results/jobs/report/index.html").read_text()
+    assert "How jobs.csv was read; ? marks" in page
+    assert "How nodes.csv was read</summary>" in page
+
+
 def test_a_stated_unit_is_not_marked():
     columns = read("jobs.csv", units={"submit": "min", "run": "h", "cpu": "cores"})
     assert [columns[name] for name in ("submit", "run")] == [
