@@ -59,6 +59,13 @@ def test_the_table_is_printed_until_it_is_unchanged():
 
 
 @pytest.mark.slow
+def test_the_report_explains_the_mark_only_where_a_unit_is_assumed():
+    command(f"{COMPARE} --unit nodes.cpu=cores")
+    page = Path("results/jobs/report/index.html").read_text()
+    assert "How jobs.csv was read; ? marks" in page and "How nodes.csv was read<" in page
+
+
+@pytest.mark.slow
 def test_the_nodes_of_another_workload_are_shown_once():
     command("traces import jobs.csv -o trace")
     line = COMPARE.replace("jobs.csv", "trace")
