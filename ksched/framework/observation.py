@@ -14,8 +14,10 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.framework.cycle import Cycle
+from ksched.framework.extra_observations import LONGEST_S, Extra, parse_extras
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NODE, WHOLE, NodeTable, NodeView, PodView
+from ksched.tables.arrays import AnyArray
 
 Float32Array = npt.NDArray[np.float32]
 
@@ -38,13 +40,17 @@ QUEUE_COLUMNS = ("cpu", "memory", "gpu", "pods")
 """Requests of other pending pods as shares of cluster capacity, and x / (1 + x) for x pending pods per node."""
 
 
-def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Array]:
+def observe(
+    cycle: Cycle, pod: PodView, nodes: NodeView, extra_observations: Iterable[str] = ()
+) -> dict[str, Float32Array]:
     """Encode the state for placing a pod as arrays of numbers between 0 and 1.
 
     Args:
         cycle: The scheduling cycle.
         pod: The pod to place.
         nodes: The candidate nodes.
+        extra_observations: Keys of further arrays, as for a :class:`~ksched.gym.JobChooser`. ``job:COLUMN`` has the
+            pod's value, float32[1], and any other is float32[n]. They may lie outside 0 to 1.
 
     Returns:
         ``nodes`` float32[n, 8]: free cpu, memory and GPU, the capacity of each, the free share of the least used GPU,
@@ -60,7 +66,23 @@ def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Arr
         >>> observe(Cycle(table, pod, now=0, seed=0), pod, ksched.tables.NodeView(table))["pod"].tolist()
         [0.25, 0.0, 0.0, 0.0]
     """
-    return {"nodes": of_nodes(cycle, nodes), "pod": of_pod(cycle, pod), "queue": of_queue(cycle)}
+    state = {"nodes": of_nodes(cycle, nodes), "pod": of_pod(cycle, pod), "queue": of_queue(cycle)}
+    for extra in parse_extras(extra_observations):
+        state[extra.key] = extra.encode(_read(extra, cycle, pod, nodes))
+    return state
+
+
+def _read(extra: Extra, cycle: Cycle, pod: PodView, nodes: NodeView) -> AnyArray:
+    if extra.kind == "job":
+        return np.array([pod.column(extra.name)])
+    if extra.kind == "run_times":
+        return nodes.run_time(pod)
+    if extra.kind == "busy_s":
+        running = cycle.running
+        busy_s = np.zeros(nodes.total_nodes)
+        np.maximum.at(busy_s, running.rows, np.fmin(running.estimated_left_s, LONGEST_S))
+        return busy_s[nodes.rows]
+    return extra.of_nodes(nodes)
 
 
 def of_nodes(cycle: Cycle, nodes: NodeView) -> Float32Array:

@@ -54,7 +54,8 @@ def make(
         policy: For a workload, a policy as in :func:`ksched.evaluate`. Its filters define the mask of nodes, and it
             places the pods of chosen jobs. For an experiment, a policy's name (default: the first).
         reward: "waiting" (per step; sums to minus the mean wait in seconds), a function of a :class:`Step`, or a metric
-            such as "pending_p99" or "imbalance_mean.gpu" (at the end; negated if lower is better).
+            such as "pending_p99" or "imbalance_mean.gpu" (at the end; negated if lower is better). "step:" before a
+            part of imbalance_mean or usage_imbalance pays the same sum step by step, as in "step:usage_imbalance.cpu".
         candidates: Limit the choice of nodes to this many with the policy's highest scores.
         window: The number of waiting jobs to choose from (default: 32).
         only: ``axis=value`` selectors for an experiment; each episode samples one matching run.
@@ -62,14 +63,14 @@ def make(
         cluster: Cluster options for a workload.
         data: The folder of public traces (default: $KSCHED_DATA).
         defaults: For a workload, "auto" makes the choices of ``ksched compare``, such as replaying measured usage.
-        extra_observations: With jobs, further parts of the state, such as "run_times": see :class:`JobChooser`.
+        extra_observations: Further parts of the state, such as "usage:cpu" or "run_times": see :class:`JobChooser`.
         node_slots: With jobs, the most nodes that the cluster will have (default: those of the trace).
 
     Returns:
         A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
 
     Raises:
-        InputError: An argument is invalid, or does not apply to the action.
+        InputError: An argument is invalid, or does not apply to the action or the workload.
 
     Examples:
         >>> import ksched.gym
@@ -90,7 +91,7 @@ def make(
     }
     own: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
     for name in own:
-        if (name == "candidates") != (action == "node"):
+        if name != "extra_observations" and (name == "candidates") != (action == "node"):
             raise InputError(f"{name}= does not apply to action={action!r}", where=CALLER)
     if action != "node":
         own["action"] = action

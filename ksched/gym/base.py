@@ -20,13 +20,14 @@ from ksched.errors import InputError
 from ksched.experiments.evaluation.search import plan_search, search_experiment
 from ksched.experiments.file import FILE, Experiment
 from ksched.experiments.identity import canonical_json
-from ksched.experiments.plan import make_plan
+from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.loading import load_experiment
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
-from ksched.framework.jobs.extra_observations import LARGEST
+from ksched.framework.extra_observations import LARGEST, Extra
 from ksched.framework.jobs.job_choice import is_valid
-from ksched.gym.rewards import Episode, OfResults, Step, reward_of
+from ksched.gym.imbalance import Imbalance
+from ksched.gym.rewards import WAITING, Episode, OfResults, Reference, Step, StepImbalance, imbalance_reward, reward_of
 from ksched.runs.direct.cluster import full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
 from ksched.runs.feature import Setup
@@ -63,6 +64,8 @@ class Episodes:
         only: Iterable[str],
         policy: Mapping[str, Any] | str | None,
         data: Path | str | None,
+        reward: str | Callable[[Step], float] = WAITING,
+        extras: Iterable[Extra] = (),
     ) -> None:
         chosen = [*only]
         given = {key: value for key, value in keys.items() if value}
@@ -85,6 +88,8 @@ class Episodes:
         if plan.ignores_usage and experiment.defaults is None:
             text = 'episodes ignore the measured usage: defaults="auto" replays it, and "fixed" ends this warning'
             print_warning("fixed-defaults", text)
+        _require_inputs(extras, plan)
+        self.reward = reward_of(reward, plan)
         self.keys = dict(experiment.document.data)
         """Those of the experiment."""
         self.imported = [record for imported in plan.imports.values() for record in imported.records]
@@ -110,6 +115,14 @@ def _is_experiment(path: Path) -> bool:
     return (path / FILE).is_file()
 
 
+def _require_inputs(extras: Iterable[Extra], plan: Plan) -> None:
+    """Raise InputError for an observation that would always be zero."""
+    for extra in extras:
+        if extra.kind == "usage" and "usage" not in plan.features:
+            hint = 'defaults="auto" replays the measured usage of a trace, and cluster={"usage": {}} takes the requests'
+            raise InputError(f"{extra.key} needs usage, which these episodes lack", where=CALLER, hint=hint)
+
+
 def _workload_experiment(
     workload: Any, nodes: Any, policy: Any, keys: dict[str, Any], data: Path | str | None
 ) -> Experiment:
@@ -126,6 +139,7 @@ class PausedRun:
         mask: The valid actions, or None once the run is over.
         decision: The result of the last action, if that was to choose a node.
         job: The job that the last action started.
+        imbalance: Follows the run, if the reward needs that.
     """
 
     def __init__(self, simulation: Simulation) -> None:
@@ -137,6 +151,7 @@ class PausedRun:
         self._since, self._waited = self._kernel.now, 0
         self.decision: Decision | None = None
         self.job: str | None = None
+        self.imbalance: Imbalance | None = None
         simulation.retry_in_bulk()
         jobs, recorder = simulation.scheduler.jobs, simulation.recorder
         if jobs is not None and not (recorder.takes_samples or jobs.reports.as_attempts):
@@ -153,6 +168,8 @@ class PausedRun:
     def _next_event(self) -> bool:
         """Process an event, and return whether the run goes on. The events that pause it take no time."""
         waiting, before = self.waiting(), self._kernel.now
+        if self.imbalance is not None:
+            self.imbalance.before_event()
         goes_on = self.simulation.step()
         self._waited += waiting * (self._kernel.now - before)
         return goes_on
@@ -185,14 +202,12 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
 
     metadata = {"render_modes": []}  # noqa: RUF012  Gymnasium's own declaration
 
-    def __init__(
-        self, episodes: Episodes, reward: str | Callable[[Step], float], actions: int, render_mode: str | None
-    ) -> None:
+    def __init__(self, episodes: Episodes, actions: int, render_mode: str | None) -> None:
         if render_mode is not None:
             raise InputError(f"there is no render mode {render_mode!r}", where=CALLER)
         self.render_mode = None
         self.action_space = gymnasium.spaces.Discrete(actions)
-        self._episodes, self._reward, self._actions = episodes, reward_of(reward), actions
+        self._episodes, self._reward, self._actions = episodes, episodes.reward, actions
         self._run: RunT | None = None
         self._setups: dict[int, Setup] = {}
         self._needs_full_model = False
@@ -236,6 +251,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             self._setups[number] = setup = setup_of(self._with_agent(spec))
             setup.trace().kept_results = {}
         self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
+        self._reference = Reference(self._spec, self._episodes.keys)
         self._number = number
         try:
             with watching_for_handovers():
@@ -274,7 +290,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
 
     def __getstate__(self) -> dict[str, Any]:
         """Leave out the simulation, which cannot be copied. A copy repeats the episode's actions instead."""
-        return vars(self) | {"_run": None, "_setups": {}, "_is_running": self._run is not None}
+        return vars(self) | {"_run": None, "_reference": None, "_setups": {}, "_is_running": self._run is not None}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         is_running = state.pop("_is_running")
@@ -296,6 +312,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 self._run = run = self._paused(simulation)
                 for action in self._taken:
                     run.advance(action)
+        if isinstance(self._reward, StepImbalance):
+            run.imbalance = self._reward.follow(simulation)
         return run
 
     def _step(self, run: RunT, action: int) -> Transition:
@@ -315,12 +333,14 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 job=run.job,
             )
             reward = self._reward.after(step)
+            if run.imbalance is not None:
+                reward = imbalance_reward(run.imbalance, self._reference)
         (state, info), over = self._observe(run), run.mask is None
         info["invalid_action"] = invalid
         truncated = over and simulation.reached_horizon
         if over:
             self._warn(simulation)
-            episode = Episode(self._spec, simulation, self._earned + reward, truncated, self._episodes.keys)
+            episode = Episode(simulation, self._earned + reward, truncated, self._reference)
             reward += self._reward.at_end(episode)
             simulation.copy.print_warnings()
             info["run_seed"] = self._spec.seed
@@ -336,7 +356,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
     def _observe(self, run: RunT) -> tuple[State, dict[str, Any]]:
         info = {"time_s": run.simulation.cluster.kernel.now / SECOND, "action_mask": self.action_masks()}
         if run.mask is None and run.simulation.reached_horizon:  # learners bootstrap from this state
-            with ignoring_division_by_zero:
+            with ignoring_division_by_zero, run.simulation.showing_features():
                 return run.observe_at_horizon(), info
         if run.mask is None:
             return {name: np.zeros(shape, dtype=np.float32) for name, shape in self._shapes.items()}, info

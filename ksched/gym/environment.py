@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ from ksched.cluster.scheduler.stepper import Stepper
 from ksched.errors import InputError
 from ksched.framework import Cycle, Outcome, Status
 from ksched.framework.decisions import Ranking
+from ksched.framework.extra_observations import Extra, parse_extras
 from ksched.framework.jobs.job_choice import is_valid
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
@@ -29,8 +30,11 @@ _NOT_CHOSEN = Status.unschedulable("the agent chose a node that cannot run the p
 class _NodeRun(PausedRun):
     """Pauses at each pod that has a feasible node. ``rows`` are the nodes of the first slots, in the node table."""
 
-    def __init__(self, simulation: Simulation, slots: int, *, by_rank: bool) -> None:
+    def __init__(self, simulation: Simulation, slots: int, extras: Sequence[Extra], *, by_rank: bool) -> None:
         super().__init__(simulation)
+        self._keys = [extra.key for extra in extras]
+        self._of_nodes = ["nodes", *(extra.key for extra in extras if extra.kind != "job")]
+        """The parts of the state that have a row for each slot."""
         self._scheduler, self._slots, self._by_rank = simulation.scheduler, slots, by_rank
         self._stepper = Stepper(self._scheduler)
         self._go_on()
@@ -94,9 +98,10 @@ class _NodeRun(PausedRun):
         return self._state(framework.new_cycle(pod, now=now), pod, nodes)
 
     def _state(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> State:
-        state = observe(cycle, pod, nodes)
+        state = observe(cycle, pod, nodes, self._keys)
         if unused := self._slots - len(nodes):
-            state["nodes"] = np.concatenate([state["nodes"], np.zeros((unused, len(NODE_COLUMNS)), dtype=np.float32)])
+            for key in dict.fromkeys(self._of_nodes):
+                state[key] = np.concatenate([state[key], np.zeros((unused, *state[key].shape[1:]), np.float32)])
         return state
 
 
@@ -104,10 +109,10 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
     """A Gymnasium environment with one run per episode. The agent places every pod that has a feasible node. The
     scheduler handles the others, preemption included, and PodGroups.
 
-    **State**: ``nodes`` float32[slots, 8], ``pod`` and ``queue`` float32[4], all between 0 and 1, as
-    :func:`ksched.framework.observation.observe` builds them. **Action**: a slot. Slots are the nodes in the order of
-    the scheduler's table, or with ``candidates`` those with the policy's highest scores, best first; slots
-    without a node are 0.
+    **State**: ``nodes`` float32[slots, 8], ``pod`` and ``queue`` float32[4], all between 0 and 1, and the
+    ``extra_observations``, as :func:`ksched.framework.observation.observe` builds them. **Action**: a slot. Slots are
+    the nodes in the order of the scheduler's table, or with ``candidates`` those with the policy's highest scores, best
+    first; slots without a node are 0.
     ``action_masks()`` and ``info["action_mask"]`` mark the feasible slots.
 
     **An action whose mask is False** places the pod nowhere: it goes back to the queue as unschedulable, is retried by
@@ -134,17 +139,22 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
         data: Path | str | None = None,
         render_mode: str | None = None,
         defaults: str | None = None,
+        extra_observations: Iterable[str] = (),
     ) -> None:
+        self._extras = parse_extras(extra_observations)
         if candidates is not None and candidates < 1:
             raise InputError(f"candidates={candidates}: must be at least 1", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
-        episodes = Episodes(source, keys, nodes=nodes, only=only, policy=policy, data=data)
+        episodes = Episodes(
+            source, keys, nodes=nodes, only=only, policy=policy, data=data, reward=reward, extras=self._extras
+        )
         self._by_rank, slots = candidates is not None, candidates or episodes.nodes
-        super().__init__(episodes, reward, slots, render_mode)
-        self._set_shapes(nodes=(slots, len(NODE_COLUMNS)), pod=(len(POD_COLUMNS),), queue=(len(QUEUE_COLUMNS),))
+        super().__init__(episodes, slots, render_mode)
+        extras = {extra.key: (1,) if extra.kind == "job" else (slots,) for extra in self._extras}
+        self._set_shapes(extras, nodes=(slots, len(NODE_COLUMNS)), pod=(len(POD_COLUMNS),), queue=(len(QUEUE_COLUMNS),))
 
     def _paused(self, simulation: Simulation) -> _NodeRun:
-        return _NodeRun(simulation, self._actions, by_rank=self._by_rank)
+        return _NodeRun(simulation, self._actions, self._extras, by_rank=self._by_rank)
 
     def node_names(self) -> list[str]:
         """Return the node names of the occupied slots for the pending decision."""

@@ -12,7 +12,7 @@ from typing import Any
 from ksched.errors import InputError
 from ksched.framework import JobTable
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.jobs.extra_observations import NODE_COLUMNS, parse_extras
+from ksched.framework.extra_observations import parse_extras
 from ksched.framework.jobs.job_choice import (
     CLUSTER_COLUMNS,
     JOB_COLUMNS,
@@ -22,6 +22,7 @@ from ksched.framework.jobs.job_choice import (
     JobNodeChooser,
     is_valid,
 )
+from ksched.framework.jobs.node_observer import NODE_COLUMNS
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.run_spec import RunSpec
@@ -99,7 +100,7 @@ class _JobRun(PausedRun):
         planner = self.simulation.scheduler.jobs.planner
         agent: Agent = planner.policies[-1].instance
         agent.ask = lambda question: None
-        with planner.plugin_values.paused(), self.simulation.showing_features():
+        with planner.plugin_values.paused():
             plan, jobs = planner.plan(self._kernel.now)  # admission policies decide which jobs the agent sees
             return agent._state_of(plan, jobs, NodeView(planner.capacity.table))
 
@@ -154,7 +155,9 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
-        episodes = Episodes(source, keys, nodes=nodes, only=only, policy=policy, data=data)
+        episodes = Episodes(
+            source, keys, nodes=nodes, only=only, policy=policy, data=data, reward=reward, extras=extras
+        )
         for run in episodes.runs:
             _check_run(run)
         fewest = max(episodes.nodes, 1)
@@ -173,7 +176,7 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         if action == "job-node":
             shapes["nodes"] = (slots, len(NODE_COLUMNS))
             starts *= slots
-        super().__init__(episodes, reward, starts + 1, render_mode)
+        super().__init__(episodes, starts + 1, render_mode)
         self._set_shapes({extra.key: extra.shape(window, slots) for extra in extras}, **shapes)
 
     def _with_agent(self, spec: RunSpec) -> RunSpec:

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.experiments.plan import Plan
+from ksched.experiments.study.metrics import require_values
 from ksched.framework import Decision
+from ksched.gym.imbalance import Imbalance, UsageImbalance
 from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.means import depends_on_period, search_values
-from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.primary import NamedMetrics, find_name
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
 from ksched.report.analysis.work import WorkMeter, did_all_work
-from ksched.report.data.counting import measured_alike
+from ksched.report.data.counting import common_periods, is_measured, measured_alike
 from ksched.report.data.results import InMemoryRun, RunTables
+from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, simulate
@@ -24,6 +28,8 @@ from ksched.tables import NodeView
 
 WAITING = "waiting"
 _PENALTY = 10
+_EACH_STEP = "step:"
+_IMBALANCES = {"imbalance_mean": Imbalance, "usage_imbalance": UsageImbalance}
 
 
 @dataclass(frozen=True)
@@ -52,29 +58,41 @@ class Step:
 
 
 @dataclass
+class Reference:
+    """The run of an episode without the agent. ``experiment`` has further keys, such as the power model."""
+
+    spec: RunSpec
+    experiment: Mapping[str, Any]
+
+    @cached_property
+    def tables(self) -> RunTables:
+        """Its result tables, for which it is simulated."""
+        return self.measured(simulate(self.spec, lambda done, total: None))
+
+    def measured(self, output: RunOutput) -> RunTables:
+        """Return the tables of this run, or of the agent's."""
+        run = InMemoryRun.of(self.spec, output, axes={})  # without a seed, it has all windows of its replay
+        return RunTables(measured_alike([replace(run, experiment=self.experiment)])[0])
+
+
+@dataclass
 class Episode:
     """An episode that has ended, and the sum of its rewards so far."""
 
-    spec: RunSpec
     simulation: Simulation
     earned: float
     is_truncated: bool
-    experiment: Mapping[str, Any] = field(default_factory=dict)
-    """The keys of its experiment, such as the power model."""
+    without_agent: Reference
 
     @cached_property
     def tables(self) -> RunTables:
         """Its result tables."""
-        return self._measured(self.simulation.output())
+        return self.without_agent.measured(self.simulation.output())
 
-    @cached_property
+    @property
     def reference(self) -> RunTables:
         """Those of the same run without the agent."""
-        return self._measured(simulate(self.spec, lambda done, total: None))
-
-    def _measured(self, output: RunOutput) -> RunTables:
-        run = InMemoryRun.of(self.spec, output, axes={})  # without a seed, it has all windows of its replay
-        return RunTables(measured_alike([replace(run, experiment=self.experiment)])[0])
+        return self.without_agent.tables
 
     def did_less_work(self, *, only_services: bool = False) -> bool:
         """Return whether a timed replay delivered less than the reference, which is simulated only if it may have."""
@@ -167,15 +185,36 @@ class OfResults(Reward):
 
     def _signed(self, tables: RunTables) -> float:
         values = self.metric(tables)
-        if self.part not in values:
-            parts = ", ".join(f"{self.metric.name}.{part}" for part in values)
-            raise InputError(
-                f"the metric {self.metric.name!r} has several parts", where="reward", hint=f"one of {parts}"
-            )
-        value = values[self.part]
+        if values and self.part not in values:
+            raise _several_parts(self.metric, values)
+        value = values.get(self.part, math.nan)
         if math.isnan(value):
             raise InputError(f"the metric {self.metric.name!r} is not defined for this run", where="reward")
         return -value if self.metric.better == "lower" else value
+
+
+class StepImbalance(OfResults):
+    """A mean imbalance, of which each step gets the part that falls into its time: see :func:`imbalance_reward`."""
+
+    def follow(self, simulation: Simulation) -> Imbalance:
+        """Begin to measure a run."""
+        return _IMBALANCES[self.metric.name](simulation, self.part)
+
+    def at_end(self, episode: Episode) -> float:
+        """Settle what no step has covered, such as a penalty, or the time until a slower reference ends."""
+        return super().at_end(episode) - episode.earned
+
+
+def imbalance_reward(imbalance: Imbalance, reference: Reference) -> float:
+    """Return minus the imbalance (%) since the last step, weighted by its share of the reference's measured time.
+
+    That time is the same for every agent, so none can dilute its imbalance by taking longer.
+    """
+    run = reference.tables.run
+    period_us = sum(end - begin for begin, end in common_periods(run))
+    times_ns, areas_ns = imbalance.take()
+    measured_us = float(areas_ns[is_measured(run, times_ns // 1000)].sum()) / 1000
+    return -100 * measured_us / max(period_us, 1)
 
 
 def _penalized(own: float, reference: float) -> float:
@@ -183,14 +222,16 @@ def _penalized(own: float, reference: float) -> float:
     return min(own, reference) - _PENALTY * max(abs(own), abs(reference), 1.0)
 
 
-def reward_of(given: str | Callable[[Step], float]) -> Reward:
-    """Resolve a reward; raise InputError if it is unknown or a metric without a direction."""
+def reward_of(given: str | Callable[[Step], float], plan: Plan) -> Reward:
+    """Resolve a reward; raise InputError if it is unknown, has no direction, or needs what a plan's runs lack."""
     if callable(given) and not isinstance(given, Metric):
         return PerStep(given)
     if given == WAITING:
         return Waiting()
     if not isinstance(given, str | Metric):
         raise InputError(f"expected {WAITING!r}, a metric or a function of the step, not {given!r}", where="reward")
+    if isinstance(given, str) and given.startswith(_EACH_STEP):
+        return _step_imbalance(given.removeprefix(_EACH_STEP), plan)
     metric, part = _metric_named(given) if isinstance(given, str) else (given, "")
     if metric.better == "none":
         raise InputError(
@@ -198,7 +239,28 @@ def reward_of(given: str | Callable[[Step], float]) -> Reward:
             where="reward",
             hint='define a custom metric with better="lower" or better="higher"',
         )
+    _require_value(metric, part, plan)
     return OfResults(metric, part)
+
+
+def _step_imbalance(name: str, plan: Plan) -> StepImbalance:
+    metric, part = _metric_named(name)
+    if metric.name not in _IMBALANCES:
+        raise InputError(f"only {' and '.join(_IMBALANCES)} can be paid at each step", where="reward")
+    _require_value(replace(metric, needs=(*metric.needs, TIMED)), part, plan)
+    return StepImbalance(metric, part)
+
+
+def _require_value(metric: Metric, part: str, plan: Plan) -> None:
+    name = f"{metric.name}.{part}".removesuffix(".")
+    require_values(plan, NamedMetrics({metric.name: metric}, (name,)), "reward")
+    if metric.parts and part not in metric.parts:
+        raise _several_parts(metric, metric.parts)
+
+
+def _several_parts(metric: Metric, parts: Iterable[str]) -> InputError:
+    names = ", ".join(f"{metric.name}.{part}" for part in parts)
+    return InputError(f"the metric {metric.name!r} has several parts", where="reward", hint=f"one of {names}")
 
 
 def _metric_named(name: str) -> tuple[Metric, str]:

@@ -9,8 +9,9 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.errors import PluginError
+from ksched.framework.extra_observations import LONGEST_S, parse_extras
 from ksched.framework.jobs.capacity import CapacityModel
-from ksched.framework.jobs.extra_observations import LONGEST_S, NodeObserver, parse_extras, resource_units
+from ksched.framework.jobs.node_observer import NodeObserver, resource_units
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.observation import Float32Array
@@ -69,6 +70,7 @@ class JobChooser:
     | `job:COLUMN` | [window] | an own column of the job table; `job:type=web` is 1 where it has that value |
     | `node:COLUMN` | [node_slots] | a column of the node table; `node:zone=a` is 1 where it has that value |
     | `signal:NAME` | [node_slots] | the present value of a signal, such as `carbon` |
+    | `usage:cpu`, `usage:memory` | [node_slots] | the used share of a node at the last scrape of the metrics server |
     | `run_times` | [window, node_slots] | the estimated seconds that each job needs on each node |
     | `busy_s` | [node_slots] | the estimated seconds until a node's last job ends, at most 30 days |
 

@@ -25,6 +25,9 @@ ARRAYS = ("hidden", "hidden_bias", "score")
 
 class LearnedScoreArgs(PluginArgs):
     """``weights``: the trained network, a ``.npz`` file with ``hidden`` [15, k], ``hidden_bias`` [k] and ``score`` [k].
+    A node's score is ``tanh(x @ hidden + hidden_bias) @ score``. Its 15 inputs ``x`` are those of
+    ``ksched.framework.observation.observe``: the node's 8 columns, the pod's 4, and the 3 amounts that would be left,
+    ``nodes[:, :3] - pod[:3]``. The highest score wins, but scores are rounded to 101 levels, whose ties are random.
     The default was trained on generated clusters of 30 nodes with GPUs."""
 
     weights: InputFile = str(Path(__file__).with_name("weights.npz"))

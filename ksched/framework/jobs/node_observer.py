@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
 
 import numpy as np
 
 from ksched.errors import InputError
+from ksched.framework.extra_observations import LONGEST_S, Extra
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import GPUS_PER_UNIT, JobTable
 from ksched.framework.observation import Float32Array
@@ -17,44 +17,6 @@ from ksched.tables.arrays import AnyArray, FloatArray, IntArray
 
 NODE_COLUMNS = ("exists", "free_cpu", "free_memory", "free_gpu", "busy")
 """Per node: 1, its free capacity, and the estimated time until its jobs have ended."""
-LONGEST_S = 30 * 86_400
-"""The longest time that a state tells from an unknown one."""
-LARGEST = float(np.finfo(np.float32).max)
-_NAMED = ("job", "node", "signal")
-_FORMS = '"job:COLUMN", "node:COLUMN", "signal:NAME", "run_times" or "busy_s"'
-
-
-class Extra(NamedTuple):
-    """One extra observation. For the ``key`` "node:site=edge", the other fields are its three words."""
-
-    key: str
-    kind: str
-    name: str
-    value: str | None
-
-    def shape(self, window: int, node_slots: int) -> tuple[int, ...]:
-        """Return the shape of its array."""
-        if self.kind == "job":
-            return (window,)
-        if self.kind == "run_times":
-            return window, node_slots
-        return (node_slots,)
-
-
-def parse_extras(keys: Iterable[str]) -> list[Extra]:
-    """Parse the keys of extra observations. They have no dot, which Stable-Baselines3 would refuse.
-
-    Raises:
-        InputError: A key has none of the known forms.
-    """
-    extras = []
-    for key in [keys] if isinstance(keys, str) else keys:
-        kind, _, rest = str(key).partition(":")
-        name, equals, value = rest.partition("=")
-        if key not in ("run_times", "busy_s") and not (kind in _NAMED and name):
-            raise InputError(f"unknown observation {key!r}", where="extra_observations", hint=f"expected {_FORMS}")
-        extras.append(Extra(key, kind, name, value if equals else None))
-    return extras
 
 
 class NodeObserver:
@@ -88,20 +50,16 @@ class NodeObserver:
 
     def extra(self, extra: Extra, rows: IntArray, window: int) -> Float32Array:
         """Return an extra observation, with the jobs of ``rows`` in the first slots."""
-        values = _as_numbers(self._read(extra, rows), extra)
-        finite = np.where(np.isfinite(values), values, 0).clip(-LARGEST, LARGEST)
-        return self.padded(finite.astype(np.float32), extra.shape(window, self.node_slots))
+        return self.padded(extra.encode(self._read(extra, rows)), extra.shape(window, self.node_slots))
 
     def _read(self, extra: Extra, rows: IntArray) -> AnyArray:
         if extra.kind == "job":
             return self._jobs.column(extra.name)[rows] if len(rows) else np.zeros(0)
-        if extra.kind == "node":
-            return self._nodes.column(extra.name)
-        if extra.kind == "signal":
-            return self._nodes.signal(extra.name)
         if extra.kind == "run_times":
             return self._jobs.run_times(rows)
-        return self._busy_s()
+        if extra.kind == "busy_s":
+            return self._busy_s()
+        return extra.of_nodes(self._nodes)
 
     def _busy_s(self) -> FloatArray:
         """Return the estimated seconds until the last job on each node ends."""
@@ -117,20 +75,3 @@ def resource_units(resources: Iterable[str]) -> FloatArray:
     """Return the cpu, memory and GPUs in one unit of each resource, float64[resources, 3]."""
     units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in resources]
     return np.array(units, np.float64).reshape(-1, 3)
-
-
-def _as_numbers(cells: AnyArray, extra: Extra) -> FloatArray:
-    """Return the cells, or 1 where they equal the value that the key names."""
-    is_text = cells.dtype.kind not in "fiub"
-    if extra.value is None and is_text:
-        hint = f'observe one of its values as 1 or 0, as in "{extra.key}={cells[0]}"'
-        raise InputError(f"the column {extra.name!r} has text", where="extra_observations", hint=hint)
-    if extra.value is None or not len(cells):
-        return cells.astype(np.float64)
-    if is_text:
-        return np.asarray(cells == extra.value, np.float64)
-    try:
-        return np.asarray(cells == float(extra.value), np.float64)
-    except ValueError:
-        problem = f"the column {extra.name!r} has numbers, but {extra.value!r} is none"
-        raise InputError(problem, where="extra_observations") from None
