@@ -1463,6 +1463,11 @@ def list_scheduling(s, rng):
     _estimates(s, rng)
 
 
+@feature(0.03, group="job_policy")
+def cyclic_assignment(s, rng):
+    s.enable("CyclicAssignment")
+
+
 @feature(0.3)
 def plugin_list(s, rng):
     s.policy["plugins"] = s.policy.pop("filter", [])

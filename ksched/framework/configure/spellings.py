@@ -8,6 +8,7 @@ from collections.abc import Iterable
 _SYNONYMS = {
     "BestFit": "bf",
     "BestFitDecreasing": "bfd",
+    "CyclicAssignment": "cyclic",
     "DominantResourceFairness": "drf",
     "Fifo": "first-in-first-out",
     "FirstFit": "ff",

@@ -1,4 +1,4 @@
-"""RoundRobin: cyclic assignment of pods to nodes, in the order of the node table."""
+"""RoundRobin: each pod takes the next node with free capacity, in the order of the node table."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from ksched.tables.arrays import Int64Array
 class RoundRobin:
     """Takes the nodes in turn, in the order of the node table, and skips those on which the pod does not fit.
 
-    Source: the cyclic assignment of CloudSim and of textbooks; not the time slicing of the same name
-    Claimed: equal numbers of pods on all nodes, without any knowledge of their load
+    A waiting pod takes the first node that becomes free. Under CyclicAssignment, it waits for its own.
+
+    Source: the load balancing of textbooks; not the time slicing of the same name
+    Claimed: equal numbers of pods on all nodes, for as long as none is full
     """
 
     name = "RoundRobin"
