@@ -45,7 +45,10 @@ Only = Annotated[
     typer.Option(metavar="AXIS=VALUE", help="Run only this value of an axis; repeat to add values or axes."),
 ]
 Jobs = Annotated[
-    int | None, typer.Option("-j", "--jobs", min=1, help="Number of worker processes.", show_default="one per CPU")
+    int | None,
+    typer.Option(
+        "-j", "--jobs", min=1, help="Number of worker processes.", show_default="one per CPU, if that is faster"
+    ),
 ]
 ExecutorName = Annotated[
     str, typer.Option("--executor", metavar="processes|dask://HOST:PORT", help="Where runs are computed.")
@@ -265,15 +268,15 @@ def compare(
     """Compare policies in an experiment, on a trace or on a job table. Print a summary and write an HTML report."""
     from ksched.cli.compare_input import compared_input
     from ksched.cli.report import report_if_changed
-    from ksched.common.result_directory.layout import SEPARATE_PERIOD
+    from ksched.common.result_directory.layout import SEPARATE_PERIOD, ResultDirectory
     from ksched.experiments.evaluation.run import why_no_verdict
-    from ksched.experiments.executors import default_jobs
     from ksched.experiments.file import FILE
     from ksched.experiments.study.facts import Purpose
     from ksched.experiments.study.first_replays import has_periods
     from ksched.experiments.study.flags import TraceStudy
     from ksched.experiments.study.metrics import experiment_metrics, require_values
     from ksched.experiments.study.overrides import parse_overrides
+    from ksched.experiments.study.running import divergence_jobs
     from ksched.report.analysis.precision import parse_target
 
     study = TraceStudy(
@@ -317,7 +320,7 @@ def compare(
             if sweep.result.done or sweep.result.kept:
                 details = figures is not False and (figures or plan.experiment.asks_for_figures)
                 figures = (plan.experiment.figures or None) if figures is None else figures
-                jobs = jobs or min(default_jobs(), len(plan.selected))
+                jobs = jobs or divergence_jobs(ResultDirectory(sweep.directory), sweep.plan)
                 report_if_changed(sweep, figures=figures, details=details, jobs=jobs, verbose=verbose)
     if policy or load or quota or autoscale or metric or price or baseline or calls or study.overrides:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
@@ -430,6 +433,7 @@ def _run(
     """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
     from ksched.experiments.executors import default_jobs
     from ksched.experiments.study.running import run_plan
+    from ksched.experiments.sweep import default_output
 
     makes_all_runs = not only and target is None
     outlook = planner.outlook if makes_all_runs else None
@@ -438,9 +442,10 @@ def _run(
     with exiting_on_interrupt():
         run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
         if not only:
-            planner.settle(run_first)
-            planner.try_requests(run_first, options["jobs"] or default_jobs())
-            planner.preview(run_first)
+            run_early = partial(run_first, is_last=False)
+            planner.settle(run_early, output or default_output(planner.experiment.name))
+            planner.try_requests(run_early, options["jobs"] or default_jobs())
+            planner.preview(run_early)
         plan = planner.plan(only or ())
         sweep = run_one(plan) if target is None else _until(target, run_one, plan)
         sweep = planner.finish(sweep, run_first)

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
+import time
 from abc import abstractmethod
-from contextlib import AbstractContextManager
+from collections.abc import Mapping
+from contextlib import AbstractContextManager, suppress
 from functools import partial
+from statistics import median
 
 from ksched.common.pool import Pool, Worker
 from ksched.errors import InputError
@@ -16,6 +21,8 @@ from ksched.runs.run_spec import RunOutcome
 _REPORT_EVERY_S = 0.2
 
 PROCESSES = "processes"
+WORKER_START_S = 1.5
+"""About how long a new worker imports modules before its first run."""
 
 
 class Executor(AbstractContextManager["Executor"]):
@@ -24,6 +31,9 @@ class Executor(AbstractContextManager["Executor"]):
     Leaving its context cancels the runs that have not started. One that has started is either killed, and can be
     computed again, or finishes and stores its result.
     """
+
+    def expect(self, runs: int, seconds_each: float) -> None:
+        """Learn how many runs will be submitted, and how long each may take."""
 
     @abstractmethod
     def room(self) -> list[str]:
@@ -113,17 +123,117 @@ class Processes(Executor):
         self._pool.__exit__(*exception)
 
 
+class WorkersIfWorthwhile(Executor):
+    """Does the tasks here, until the work that is left would pay for starting ``jobs`` workers."""
+
+    def __init__(self, jobs: int) -> None:
+        self._jobs = jobs
+        self._current: Executor = ThisProcess()
+        self._left = 0
+        self._seconds: list[float] = []
+        self._notice = CrashNotice()
+
+    def expect(self, runs: int, seconds_each: float) -> None:
+        """Start the workers at once, if they pay by that estimate."""
+        self._left = runs
+        self._choose(seconds_each)
+
+    def _choose(self, seconds_each: float) -> None:
+        jobs = worthwhile_jobs(self._left, seconds_each, self._jobs)
+        if jobs > 1:
+            self._current = Processes(jobs)
+
+    def room(self) -> list[str]:
+        """Those of the executor in use."""
+        return self._current.room()
+
+    def submit(self, task: Task) -> None:
+        """Pass it on."""
+        if isinstance(self._current, ThisProcess):
+            self._notice.set(task.spec.axes)
+        self._current.submit(task)
+
+    def completed(self, on_progress: OnProgress) -> list[RunOutcome]:
+        """Measure a run that is done here, and decide again."""
+        if not isinstance(self._current, ThisProcess):
+            return self._current.completed(on_progress)
+        started = time.monotonic()
+        outcomes = self._current.completed(on_progress)
+        self._notice.clear()
+        self._seconds.append(time.monotonic() - started)
+        self._left -= len(outcomes)
+        # The first run also imports modules, so only a longer time is evidence.
+        if sum(self._seconds) > WORKER_START_S / 2:
+            self._choose(median(self._seconds))
+        return outcomes
+
+    def __exit__(self, *exception: object) -> None:
+        self._notice.close()
+        self._current.__exit__(*exception)
+
+
+def worthwhile_jobs(tasks: int, seconds_each: float, jobs: int) -> int:
+    """Return how many of ``jobs`` workers to use for some tasks; 1 if they would save less time than they cost."""
+    jobs = min(jobs, tasks)
+    if jobs < 2 or tasks * seconds_each * (1 - 1 / jobs) < WORKER_START_S:
+        return 1
+    return jobs
+
+
+class CrashNotice:
+    """A small process that names the run during which this one has died, which nothing here could report."""
+
+    _PROGRAM = (
+        "import signal, sys; signal.signal(signal.SIGINT, signal.SIG_IGN); "
+        "sys.stderr.write(''.join(sys.stdin.readlines()[-1:]).lstrip())"
+    )
+
+    def __init__(self) -> None:
+        self._process: subprocess.Popen[str] | None = None
+
+    def set(self, axes: Mapping[str, str]) -> None:
+        """Note that a run begins."""
+        if self._process is None:
+            command = [sys.executable, "-I", "-S", "-X", "utf8", "-c", self._PROGRAM]
+            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, encoding="utf-8", bufsize=1)
+        run = " ".join(f"{axis}={value}" for axis, value in axes.items())
+        self._write(
+            f"error: the process died during the run {run} (it crashed, ran out of memory, or was killed). The "
+            "finished runs are kept. Repeat the command with -j 2 (jobs=2), so that only such runs fail."
+        )
+
+    def clear(self) -> None:
+        """Note that it has ended."""
+        self._write("")
+
+    def _write(self, line: str) -> None:
+        if self._process is not None and self._process.stdin is not None:
+            with suppress(OSError):  # the runs need not stop if somebody has ended it
+                self._process.stdin.write(f"{line}\n")
+
+    def close(self) -> None:
+        """End the process."""
+        if self._process is not None:
+            self._process.kill()
+            self._process.communicate()
+        self._process = None
+
+
 def _execute(task: Task, context: None, report: OnProgress) -> RunOutcome:
     report(task.spec.run_id, 0, 1)
     return task(at_most_every(_REPORT_EVERY_S, report))
 
 
-def make_executor(name: str, jobs: int, time_limit_s: float | None = None) -> Executor:
+def make_executor(name: str, jobs: int | None, time_limit_s: float | None = None) -> Executor:
     """Create an executor: "processes" with ``jobs`` workers, or "dask://HOST:PORT", which has no time limit.
 
-    A single worker is this process, unless it may have to be stopped for the time limit.
+    A single worker is this process, unless it may have to be stopped for the time limit. Without ``jobs``, there
+    is one for each CPU if the runs take long enough.
     """
+    if name == PROCESSES and jobs is None and time_limit_s is None:
+        return WorkersIfWorthwhile(default_jobs())
     if name == PROCESSES:
+        jobs = jobs or default_jobs()
         return Processes(jobs, time_limit_s) if jobs > 1 or time_limit_s is not None else ThisProcess()
     scheme, _, address = name.partition("://")
     if scheme == "dask" and address:

@@ -183,19 +183,20 @@ def make_plan(
     many: bool = False,
     workloads: Workloads | None = None,
     only_draws: bool = False,
+    resolved: Resolved | None = None,
 ) -> Plan:
     """Resolve an experiment.
 
     ``only`` selects runs as ``axis=value``; ``data`` is where outside traces are; ``many`` confirms more than
-    MANY_CELLS cells; ``workloads`` are those that earlier plans have resolved. A trace that is resampled or has
-    separate periods is also replayed itself, unless ``only_draws``. Raises InputError for a mistake in a fragment, a
-    plugin or a trace of a selected run.
+    MANY_CELLS cells; ``workloads`` and ``resolved`` come from earlier plans of the same study. A trace that is
+    resampled or has separate periods is also replayed itself, unless ``only_draws``. Raises InputError for a mistake
+    in a fragment, a plugin or a trace of a selected run.
     """
     if experiment.defaults == "auto":
         problem = "automatic defaults apply only to comparisons and searches of policies"
         raise InputError(problem, where=experiment.document.where(("defaults",)), hint="remove this key")
     check_size(experiment, many)
-    resolver = _Resolver(experiment, data, workloads or Workloads(experiment.folder, data))
+    resolver = _Resolver(experiment, data, workloads or Workloads(experiment.folder, data), resolved or Resolved())
     experiment = with_size_axis(experiment, resolver.workloads)
     experiment = experiment if only_draws else _with_recorded_seed(experiment, resolver.workloads)
     wanted = axis_filter(experiment.axis_values, only)
@@ -239,7 +240,7 @@ def make_plan(
 def with_follow_ups(plan: Plan, wanted: Iterable[FollowUp], workloads: Workloads) -> Plan:
     """Add runs to a plan. The axes of each follow-up are those of one cell."""
     experiment = plan.experiment
-    resolver = _Resolver(experiment, plan.selected[0].data, workloads)
+    resolver = _Resolver(experiment, plan.selected[0].data, workloads, Resolved())
     cells = {frozenset(cell.axes.items()): cell for cell in expand(experiment)}
     runs = list(plan.follow_ups)
     for follow_up in wanted:
@@ -321,18 +322,32 @@ class _Cluster:
     options: dict[str, Any]
     strategies: dict[str, str]
     hashes: dict[str, str]
+    features: tuple[str, ...]
+    input_records: tuple[WarningRecord, ...]
+
+
+@dataclass(frozen=True)
+class Resolved:
+    """The policies that have been loaded, and the clusters that have been checked, by their keys."""
+
+    policies: dict[str, _Policy] = field(default_factory=dict)
+    clusters: dict[str, _Cluster] = field(default_factory=dict)
+
+    def copy(self) -> Resolved:
+        """Return a copy, whose additions stay out of this one."""
+        return Resolved(dict(self.policies), dict(self.clusters))
 
 
 class _Resolver:
     """Resolves cells; equal fragments are resolved once."""
 
-    def __init__(self, experiment: Experiment, data: Path | None, workloads: Workloads) -> None:
+    def __init__(self, experiment: Experiment, data: Path | None, workloads: Workloads, resolved: Resolved) -> None:
         self._experiment = experiment
         self._data = data
-        self._policies: dict[str, _Policy] = {}
+        self._policies = resolved.policies
         self.workloads = workloads
         self._options: dict[str, tuple[ClusterOptions, ClusterOptions]] = {}
-        self._clusters: dict[str, _Cluster] = {}
+        self._clusters = resolved.clusters
         self.imports: dict[str, ImportNotes] = {}
         self.most_pods = 0
         self.ignores_usage = False
@@ -372,10 +387,13 @@ class _Resolver:
         self._add_import_notes(trace, trace.records)
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
-        key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash])
+        energy = repr(self._experiment.energy)
+        key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash, energy])
         if key not in self._clusters:
             self._clusters[key] = self._cluster(cell, policy, trace, replay)
         cluster = self._clusters[key]
+        self.features.update(cluster.features)
+        self._add_import_notes(trace, cluster.input_records)
         config = {
             "policy": policy.canonical,
             "replay": replay,
@@ -397,6 +415,7 @@ class _Resolver:
             run_id=self._run_ids[key, seed],
             seed=seed,
             axes=cell.axes,
+            pods=workload.window_pods or trace.pods,
             config=config,
             trace={
                 "name": trace.name,
@@ -491,12 +510,10 @@ class _Resolver:
         stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}
         references: dict[str, str] = {}
         for feature in features:
-            self.features.add(feature.name)
             feature.check(replay)
             references |= feature.references()
             if feature.key in stored:
                 stored[feature.key] = feature.stored_options(stored[feature.key], as_written[feature.key])
-        self._add_import_notes(trace, setup.input_records)
         instances = options.scheduler.instances
         check_scheduler_count(
             policy.configuration.declarations, instances, where=setup.where(("scheduler", "instances"))
@@ -506,7 +523,8 @@ class _Resolver:
             lambda: {key for node in setup.possible_nodes() for key in node.metadata.labels},
             where=cell.policy.where(),
         )
-        return _Cluster(stored, references, source_hashes(setup, features))
+        names = tuple(feature.name for feature in features)
+        return _Cluster(stored, references, source_hashes(setup, features), names, tuple(setup.input_records))
 
 
 def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfiguration) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
+from statistics import fmean, median
 
 from ksched.common.nouns import count
 from ksched.experiments.executors import Executor
@@ -16,6 +17,9 @@ from ksched.experiments.worker import Task, kept_outcome, record_failure
 from ksched.runs.run_spec import RunOutcome, RunSpec, Simulate
 
 _POLL_S = 0.2
+_MAX_TIMED = 50
+_SECONDS_PER_POD = 2e-4
+"""Of a plain replay. Any other kind takes longer, which its first run shows."""
 LOSSES_ALLOWED = 1
 """The number of worker crashes after which a run counts as failed."""
 
@@ -98,6 +102,7 @@ def _outcomes(
         else:
             _discard_outdated(spec, store)
             unfinished.append(spec)
+    executor.expect(len(unfinished), _expected_seconds(specs, unfinished, store))
     # A group keeps its place even if its first run is finished, so that every policy soon has a first value.
     places = {group: place for place, group in enumerate(dict.fromkeys(spec.group for spec in specs))}
     for spec in sorted(unfinished, key=lambda spec: places[spec.group]):
@@ -128,6 +133,16 @@ def _outcomes(
                 record_failure(spec, store, message, message + "\n")
                 yield RunOutcome(spec.run_id, "failed", message)
         watcher.tick()
+
+
+def _expected_seconds(specs: Sequence[RunSpec], unfinished: Sequence[RunSpec], store: ResultStore) -> float:
+    """Estimate a run's time from the finished ones of the same sweep, and otherwise from the size of its trace."""
+    if not unfinished:
+        return 0.0
+    earlier = [(store.timing(spec.run_id).get("wall_s"), spec.pods) for spec in specs[:_MAX_TIMED]]
+    measured = [seconds / max(pods, 1) for seconds, pods in earlier if seconds is not None]
+    per_pod = median(measured) if measured else _SECONDS_PER_POD
+    return float(per_pod * fmean(max(spec.pods, 1) for spec in unfinished))
 
 
 def _discard_outdated(spec: RunSpec, store: ResultStore) -> None:

@@ -145,7 +145,7 @@ def create_store(plan: Plan, root: Path) -> ResultStore:
 
 
 @contextmanager
-def opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultStore]:
+def opened_store(plan: Plan, root: Path, cache: Path | None, *, is_last: bool = True) -> Iterator[ResultStore]:
     """Prepare a result directory; afterwards index and cache its finished runs, even after an interruption."""
     store = create_store(plan, root)
     cached = {store.run_folder(spec.run_id): cache / spec.run_id for spec in plan.due} if cache else {}
@@ -153,8 +153,12 @@ def opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultS
         link_run(shared, own)
     try:
         yield store
+    except BaseException:
+        is_last = True
+        raise
     finally:
-        update_dataset(store)
+        if is_last:
+            update_dataset(store)
         for own, shared in cached.items():
             cache_run(own, shared)
 

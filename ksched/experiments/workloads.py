@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache, partial
@@ -53,6 +53,9 @@ from ksched.traces.table_source import import_options, refuse_job_options, table
 from ksched.traces.times import first_submission, start_unix_us
 from ksched.traces.trace import per_trace
 from ksched.traces.usage_windows import has_pod_usage
+
+_MAX_WINDOWS = 12
+"""The separate periods of a trace stay in memory while its policies are resolved. Together, they are about its size."""
 
 
 @with_import_keys
@@ -138,6 +141,8 @@ class RunWorkload:
     replay: dict[str, Any]
     seed: int
     replicate: dict[str, Any] | None = None
+    window_pods: int | None = None
+    """The number of pods, if only a window of the trace is replayed."""
 
 
 class Workloads:
@@ -147,7 +152,7 @@ class Workloads:
         self._folder = folder
         self._resolved: dict[str, RunWorkload] = {}
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
-        self._window = lru_cache(maxsize=1)(self._cut_window)
+        self._window = lru_cache(maxsize=_MAX_WINDOWS)(self._cut_window)
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
         self._has_rollouts = cache(lambda source: has_rollouts(self._build(source, "").workloads).any())
         self._parts = cache(lambda source, edits, unit: describe_parts(self._build(source, edits).tables(), unit))
@@ -374,7 +379,7 @@ class Workloads:
         if not timed and (not (options.draws or options.cells) or options.warm_up is not None):
             raise InputError("periods, windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
         if options.separate_periods:
-            return _separate_period(whole, trace, options, seed)
+            return _separate_period(whole, trace, options, seed, partial(self._window, summary.source, summary.edits))
         warm_up = replicates.warm_up_us(trace, options, _horizon_us(whole.replay)) or 0
         if options.draws:
             kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, warm_up)
@@ -393,6 +398,7 @@ class Workloads:
             trace = replicates.cut_window(trace, window.begin, window.end)
             part = TraceWindow(window.begin, window.end, summary.content_hash)
             summary = replace(summary, content_hash=trace.content_hash, window=part)
+            whole = replace(whole, window_pods=trace.pods.num_rows)
         start, end = replicates.measured_interval(trace, window) if timed else (0, None)
         if start and (horizon := whole.replay["horizon"]) is not None and horizon <= start * 1000:
             raise InputError(
@@ -401,7 +407,7 @@ class Workloads:
         replicate = {"kind": kind, "index": seed, "label": label, "measure_from_us": start, "measure_to_us": end}
         if options.cells:
             replicate["nodes"] = len(cluster_nodes(trace))
-        return RunWorkload(summary, whole.replay, seed, replicate)
+        return replace(whole, trace=summary, seed=seed, replicate=replicate)
 
 
 def _horizon_us(replay: dict[str, Any]) -> int | None:
@@ -493,7 +499,9 @@ def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str
     }
 
 
-def _separate_period(whole: RunWorkload, trace: Trace, options: ReplicateOptions, seed: int) -> RunWorkload:
+def _separate_period(
+    whole: RunWorkload, trace: Trace, options: ReplicateOptions, seed: int, cut_window: Callable[[TraceWindow], Trace]
+) -> RunWorkload:
     """Return the replay of one period, or that of the whole trace. All of them have the same clock."""
     measured = _windows_of_replay(trace, options, whole.replay)
     periods = measured.pop("windows")
@@ -509,11 +517,11 @@ def _separate_period(whole: RunWorkload, trace: Trace, options: ReplicateOptions
     # With a recorded start, a period is a shorter history, which begins with the pods and nodes that were there.
     keeps_times = whole.replay.get("start") != "recorded"
     window = TraceWindow(begin, end, whole.trace.content_hash, keeps_times)
-    cut = replicates.cut_window(trace, begin, end, keeps_times)
+    cut = cut_window(window)
     if not keeps_times:
         replicate |= {"measure_from_us": 0, "measure_to_us": end - begin - first_submission(cut)}
-    content_hash = cut.content_hash
-    return replace(whole, trace=replace(whole.trace, content_hash=content_hash, window=window), replicate=replicate)
+    summary = replace(whole.trace, content_hash=cut.content_hash, window=window)
+    return replace(whole, trace=summary, replicate=replicate, window_pods=cut.pods.num_rows)
 
 
 def _check_seed(seed: int, windows: int, noun: str = "windows", where: str | None = None) -> None:

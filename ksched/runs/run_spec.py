@@ -87,6 +87,8 @@ class RunSpec:
     """The plugins that are to run without the cache although they declare ``node_local``."""
     keeps_starts: bool = False
     """Whether ksched asks again for the starts that it dropped, because the job policy does not."""
+    pods: int = field(default=0, compare=False)
+    """About how many pods are replayed, from which the run's time is estimated."""
 
     @property
     def external(self) -> ExternalScheduler | None:

@@ -1,4 +1,4 @@
-"""Cost of a first comparison with default settings and one worker: one score on 150 or 3,000 jobs, and a small grid.
+"""Cost of a comparison with default settings: one score on 150 or 3,000 jobs, an edit of it, and a small grid.
 
     pytest tests/benchmarks/test_small_study.py --benchmark-columns=mean
 
@@ -76,6 +76,18 @@ def test_small_study(benchmark: BenchmarkFixture, tmp_path: Path, count: int, ga
     facts = [json.loads(file.read_text(encoding="utf-8")) for file in tmp_path.glob("out/runs/*/run.json")]
     benchmark.extra_info["runs"] = len(facts)
     assert {run["path_reason"] for run in facts} == {"the table loop covers the run"}
+
+
+def test_edit(benchmark: BenchmarkFixture, tmp_path: Path) -> None:
+    write_inputs(tmp_path, 400, 30)
+    command = "compare jobs.csv --nodes nodes.csv --policy mine.py -o out"
+    run_command(tmp_path, command)
+    earlier = set(tmp_path.glob("out/runs/*"))
+    (tmp_path / "mine.py").write_text(POLICY.replace('"memory"', '"cpu"'), encoding="utf-8")
+    cpu_s = benchmark.pedantic(run_command, (tmp_path, command), rounds=1)
+    benchmark.extra_info["cpu_s"] = round(cpu_s, 1)
+    new = [json.loads((run / "run.json").read_bytes()) for run in set(tmp_path.glob("out/runs/*")) - earlier]
+    assert {run["axes"]["policy"] for run in new} == {"mine"}
 
 
 def test_small_grid(benchmark: BenchmarkFixture, tmp_path: Path) -> None:

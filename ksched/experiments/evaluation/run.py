@@ -43,7 +43,6 @@ from ksched.runs.policies.names import WITH_PREFERENCES
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates", "by_size")
-_FEW_PODS = 200
 
 
 def evaluate(
@@ -73,8 +72,8 @@ def evaluate(
         metrics: Further metrics: functions of a run's tables, or their references.
         output: The result directory. By default results are deleted when Python exits.
         data: The folder of public traces (default: $KSCHED_DATA).
-        jobs: The number of worker processes; 1 runs in this process. The default is one per CPU, or 1 if all runs
-            together have at most 200 pods.
+        jobs: The number of worker processes; 1 runs in this process. The default is one per CPU, if the runs take
+            longer than starting them.
         executor: "processes" or "dask://HOST:PORT". Dask workers must be able to reach ``output``.
         progress: Whether to show progress and warnings.
         isolate: Whether each run gets its own copy of the policy. With False, your own objects run in this process,
@@ -156,8 +155,6 @@ def _lending(inputs: Inputs) -> Iterator[None]:
 def _run(
     plan: Plan, *, output: Path | str | None, jobs: int | None, executor: str, find_divergences: bool, **options: Any
 ) -> Sweep:
-    if jobs is None and executor == PROCESSES and _is_small(plan):
-        jobs = 1
     if output is None:
         return run_in_scratch(plan, jobs=jobs, executor=executor, **options)
     return run_plan(plan, output, jobs=jobs, executor=executor, find_divergences=find_divergences, **options)
@@ -180,12 +177,6 @@ def why_no_verdict(plan: Plan, metrics: NamedMetrics) -> str:
     count = len(seeds) - any("resampled" in one or one.get("kind") == SEPARATE_PERIOD for one in replicates)
     tests = len(primary) or (1 if kinds == {SEPARATE_PERIOD} else USUAL_TESTS)
     return unreachable(count, tests, replicates[0].get("kind", "seed"), all("resampled" in one for one in replicates))
-
-
-def _is_small(plan: Plan) -> bool:
-    """Return whether all runs together are likely to take less time than starting a worker process."""
-    is_plain = all(spec.external is None and spec.trace["mode"] != "inflate" for spec in plan.selected)
-    return is_plain and plan.most_pods * len(plan.selected) <= _FEW_PODS
 
 
 def check_jobs(jobs: object, caller: str) -> None:

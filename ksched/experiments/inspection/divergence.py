@@ -36,7 +36,7 @@ Runs with ``decisions: none`` are simulated again up to their first different bi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -129,7 +129,7 @@ def divergences(
     key = sha256(canonical_json([VERSION, [[p.run.run_id, p.baseline.run_id, dict(p.run.axes)] for p in pairs]]))
     kept = read_json(directory.root / FILE)
     if kept.get("key") != key:
-        entries = _entries(pairs[:MOST], jobs)
+        entries = _entries(pairs[:MOST], jobs, kept.get("entries", ()) if kept.get("version") == VERSION else ())
         kept = {"version": VERSION, "key": key, "left_out": max(0, len(pairs) - MOST), "entries": entries}
         store = ResultStore(directory.root)
         store.partial.mkdir(exist_ok=True)
@@ -159,10 +159,16 @@ def _pairs(directory: ResultDirectory, given: Mapping[str, str] | None) -> Itera
         yield Pair(cell, other, tuple(baseline))
 
 
-def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
+def _entries(pairs: list[Pair], jobs: int = 1, earlier: Iterable[dict[str, Any]] = ()) -> list[dict[str, Any]]:
+    """Build the entry of each pair. What ``earlier`` entries found for the same two runs still holds."""
+    by_runs = {(entry["run"], entry["baseline_run"]): entry for entry in earlier}
+    entries: dict[Pair, dict[str, Any]] = {}
     by_baseline: dict[str, list[Pair]] = {}
     for pair in pairs:
-        by_baseline.setdefault(pair.baseline.run_id, []).append(pair)
+        if known := by_runs.get((pair.run.run_id, pair.baseline.run_id)):
+            entries[pair] = known | _place(pair)
+        else:
+            by_baseline.setdefault(pair.baseline.run_id, []).append(pair)
     groups = list(by_baseline.values())
     if jobs > 1 and len(groups) > 1:
         # A separate process also keeps the simulations' memory out of this one.
@@ -174,7 +180,7 @@ def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
         found = [replies[number].value for number in range(len(groups))]
     else:
         found = [_entries_of_group(group) for group in groups]
-    entries = dict(zip(chain.from_iterable(groups), chain.from_iterable(found), strict=True))
+    entries |= dict(zip(chain.from_iterable(groups), chain.from_iterable(found), strict=True))
     return [entries[pair] for pair in pairs]
 
 
@@ -248,14 +254,21 @@ def _first_different_binding(run: RecordedRun, baseline: RecordedRun) -> Diverge
     return Divergence(None, time_us, pod, first["attempts"], nodes[side], nodes[1 - side], 0, (0, 0), note, ())
 
 
-def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
-    found: dict[str, Any] = dict.fromkeys(Divergence.__dataclass_fields__)
-    found |= {"rows": [], "note": ""} if divergence is None else asdict(divergence)
+def _place(pair: Pair) -> dict[str, Any]:
+    """Return the keys of an entry that say where its runs are in the experiment."""
     return {
         "policy": {axis: pair.run.axes[axis] for axis in pair.policy_axes},
         "baseline": {axis: pair.baseline.axes[axis] for axis in pair.policy_axes},
         "workload": {axis: value for axis, value in pair.run.axes.items() if axis not in (*pair.policy_axes, SEED)},
         "seed": int(pair.run.axes.get(SEED, pair.run.facts["seed"])),
+    }
+
+
+def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
+    found: dict[str, Any] = dict.fromkeys(Divergence.__dataclass_fields__)
+    found |= {"rows": [], "note": ""} if divergence is None else asdict(divergence)
+    return {
+        **_place(pair),
         "trace": str(pair.run.facts["trace"]["name"]),
         "run": pair.run.run_id,
         "baseline_run": pair.baseline.run_id,

@@ -105,7 +105,7 @@ class RunExplainer:
             raise self._failure[1]
         try:
             if self._session is None:
-                spec = spec_of(self._run, experiment=self._experiment, data=self._data)
+                spec = self._run.spec or spec_of(self._run, experiment=self._experiment, data=self._data)
                 self._session = RunSession(spec, self._choices, change_notes(self._run, spec))
             return self._session.run_to(decision=number)
         except InputError as error:

@@ -283,7 +283,9 @@ def recall(
     """
     if not run.omits_decisions:
         return run
-    spec = with_decisions(spec_of(run, experiment=experiment, data=data))
+    rebuilt = spec_of(run, experiment=experiment, data=data)
+    run = replace(run, spec=rebuilt)
+    spec = with_decisions(rebuilt)
     if next(full_model_reasons(setup_of(spec)), None) is None:
         with suppress(NeedsFullModel), watching_for_handovers():
             return replace(run, recalled=_decisions(run, spec, until_us, direct=True))

@@ -21,6 +21,7 @@ from ksched.common.result_directory.layout import ResultDirectory, planned_ids
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import describe_run
+from ksched.runs.run_spec import RunSpec
 from ksched.traces.replaying.specs import object_name
 
 RowFilter = Callable[[pa.RecordBatch], pa.BooleanArray]
@@ -35,6 +36,8 @@ class RecordedRun:
     axes: Mapping[str, str]
     recalled: pa.Table | None = field(default=None, repr=False)
     """Replaces the empty table ``decisions``; see :mod:`ksched.experiments.inspection.recorded_choices`."""
+    spec: RunSpec | None = field(default=None, repr=False)
+    """From which they were recovered."""
 
     @property
     def omits_decisions(self) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from statistics import fmean
@@ -11,10 +10,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from ksched.common.cache_files import code_digest
 from ksched.common.result_directory.layout import CELL, TABLE
 from ksched.errors import InputError, PluginError
-from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.file import SEED, plain_keys
+from ksched.experiments.identity import sha256
 from ksched.experiments.plan import Plan, PlannedRun
+from ksched.experiments.reuse import USED
 from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.draft import Draft, Setting
 from ksched.experiments.study.first_replays import whole_tables
@@ -22,7 +24,7 @@ from ksched.report.analysis.panel import Ranking, rank
 from ksched.report.data.counting import job_arrivals_us
 from ksched.report.data.results import POLICY_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import window_of
-from ksched.report.metrics.registry import Metric
+from ksched.report.metrics.registry import Metric, is_shipped
 from ksched.traces.replicates import RECORDED_SEED, equal_job_windows
 
 MAX_PODS = 4000
@@ -31,7 +33,7 @@ _MAX_TOTAL_PODS = 8000
 """What each member may replay in all tables and cells together, counting the overhead of each run."""
 _RUN_OVERHEAD_PODS = 300
 
-MakePlan = Callable[[Experiment, tuple[str, ...]], Plan]
+MakePlan = Callable[..., Plan]
 Axes = Mapping[str, str]
 
 
@@ -61,20 +63,27 @@ class _Part(NamedTuple):
 
 
 def rank_panel(
-    study: Study, metrics: Mapping[str, Metric], make_plan: MakePlan, run: Callable[[Plan], Results]
+    study: Study,
+    metrics: Mapping[str, Metric],
+    make_plan: MakePlan,
+    run: Callable[[Plan], Results],
+    stored: Mapping[str, Any] | None,
 ) -> tuple[Ranking | None, tuple[PlannedRun, ...]]:
-    """Rank the panel in the primary metric, and return its runs. There is no ranking if that would be too slow."""
+    """Rank the panel in the primary metric, and return its runs. There is no ranking if that would be too slow.
+
+    A ``stored`` ranking is returned if it was made from the same runs in the same way.
+    """
     if not study.panel:
         return None, ()
     name, _, part = study.question.metrics[0].partition(".")
     try:
-        return _rank_panel(study, _Goal(metrics[name], part), make_plan, run)
+        return _rank_panel(study, _Goal(metrics[name], part), make_plan, run, stored)
     except PluginError:  # the report names a faulty metric
         return None, ()
 
 
 def _rank_panel(
-    study: Study, goal: _Goal, make_plan: MakePlan, run: Callable[[Plan], Results]
+    study: Study, goal: _Goal, make_plan: MakePlan, run: Callable[[Plan], Results], stored: Mapping[str, Any] | None
 ) -> tuple[Ranking | None, tuple[PlannedRun, ...]]:
     own = make_plan(study.experiment, ())
     parts = _baseline_parts(study, own, run)
@@ -95,6 +104,9 @@ def _rank_panel(
         return None, ()
 
     runs = [one for one in plan.runs if any(_is_wanted(cell, wanted, study) for cell in one.cells)]
+    basis = _basis(plan, runs, goal, [one.run.run_id for one in parts])
+    if basis and stored and stored.get("basis") == basis:
+        return Ranking.from_json(stored), tuple(runs)
     if study.baseline.label not in study.panel and not _is_direct(plan, runs[0], run):
         return None, ()
     results = run(replace(plan, selected=tuple(one.spec for one in runs), places_again=False))
@@ -103,6 +115,8 @@ def _rank_panel(
     places = [one.place for one in chosen]
     finished = [one for one in results.finished if one.run_id in run_ids and _is_wanted(one.axes, places, study)]
     ranking = rank(replace(results, finished=finished), list(study.panel), goal.metric, goal.part)
+    if not any(USED in one.facts for one in finished):  # such a file may change while the run's ID stays
+        ranking = ranking._replace(basis=basis)
 
     if any(one.place not in places for one in parts):
         varied = {axis: value for axis, value in places[0].items() if any(one.place[axis] != value for one in parts)}
@@ -110,6 +124,15 @@ def _rank_panel(
     if is_cut or len(chosen) < sum(one.place in places for one in parts):
         ranking = ranking._replace(replicate=finished[0].replicate_label or f"seed {finished[0].axes[SEED]}")
     return ranking, tuple(runs)
+
+
+def _basis(plan: Plan, runs: Sequence[PlannedRun], goal: _Goal, baseline_runs: Sequence[str]) -> str:
+    """Hash all that a ranking depends on; "" for a user's metric, which may read anything."""
+    if not is_shipped(goal.metric):
+        return ""
+    keys = {key: value for key, value in plain_keys(plan.experiment).items() if key != "axes"}
+    members = [(one.spec.run_id, one.cells) for one in runs]
+    return sha256(ascii([code_digest(), keys, members, baseline_runs, goal.metric.name, goal.part]))
 
 
 def _baseline_parts(study: Study, plan: Plan, run: Callable[[Plan], Results]) -> list[_Part]:
@@ -185,8 +208,7 @@ def _plan_on(study: Study, make_plan: MakePlan, replicates: dict[str, Any] | Non
     # A member that cannot be planned is left out, since only the first is selected.
     only = (f"{POLICY_AXIS}={next(iter(study.panel))}",)
     try:
-        with warnings.catch_warnings(action="ignore"):  # those about the chosen rival come with the study's own plan
-            return make_plan(draft.experiment("# The panel of built-in policies.", ()), only)
+        return make_plan(draft.experiment("# The panel of built-in policies.", ()), only, is_silent=True)
     except InputError:
         return None
 

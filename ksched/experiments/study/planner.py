@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import sys
 import time
+import warnings
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -17,12 +18,12 @@ from ksched.common import features
 from ksched.common.files import scratch_folder
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import is_about_plugin
-from ksched.common.result_directory.layout import ResultDirectory
+from ksched.common.result_directory.layout import PANEL, ResultDirectory
 from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
-from ksched.experiments.plan import Plan, PlannedRun, check_size, make_plan, with_follow_ups
+from ksched.experiments.plan import Plan, PlannedRun, Resolved, check_size, make_plan, with_follow_ups
 from ksched.experiments.reuse import current_state, is_outdated
 from ksched.experiments.store import ResultStore
 from ksched.experiments.study.facts import PANELS, Fact, Message, Purpose
@@ -42,6 +43,8 @@ if TYPE_CHECKING:
 
 
 _LONG_WAIT_S = 1800
+_MAX_KEPT_PODS = 10_000
+"""A larger trace is freed between two plans, since the runs need its memory."""
 
 
 def to_stderr(text: Message) -> None:
@@ -87,6 +90,7 @@ class Planner:
         self._notify = notify
         self._notified: set[Message] = set()
         self._workloads = Workloads(given.folder, self._data)
+        self._resolved = Resolved()
         self._plans: dict[tuple[str, ...], Plan] = {}
         self._facts: dict[Fact, Any] = {}
         self._panel_runs: tuple[PlannedRun, ...] = ()
@@ -117,8 +121,12 @@ class Planner:
         ranking = self._facts.get(Fact.JOINED_PANEL) or self._facts.get(Fact.PANEL)
         return replace(plan, panel=ranking.to_json(), panel_runs=self._panel_runs) if ranking else plan
 
-    def settle(self, run: Callable[[Plan], Sweep]) -> None:
-        """Make the first replays with ``run``, until no choice rests on an assumption."""
+    def settle(self, run: Callable[[Plan], Sweep], directory: Path | None = None) -> None:
+        """Make the first replays with ``run``, until no choice rests on an assumption.
+
+        The panel's ranking in the result ``directory`` is kept if it rests on the same runs.
+        """
+        stored = None if directory is None else ResultDirectory(directory).plan().get(PANEL)
         while self.study is not None and self.study.open_facts:
             from ksched.experiments.study.first_replays import FirstReplays
             from ksched.experiments.study.panel_replays import rank_panel
@@ -128,7 +136,7 @@ class Planner:
             if fact in PANELS:
                 # A built-in policy that cannot run on this workload only loses its place in the panel.
                 run_panel = self._counting(run, may_fail=True)
-                self._facts[fact], self._panel_runs = rank_panel(self.study, metrics, self._plan, run_panel)
+                self._facts[fact], self._panel_runs = rank_panel(self.study, metrics, self._plan, run_panel, stored)
                 if self._facts.get(Fact.PERIODS) == "":  # they must suit the new rival too
                     del self._facts[Fact.PERIODS]
             else:
@@ -251,12 +259,20 @@ class Planner:
         self.study = resolve(self._request, self._facts)
         self._send(self.study.messages)
 
-    def _plan(self, experiment: Experiment, only: tuple[str, ...] = ()) -> Plan:
+    def _plan(self, experiment: Experiment, only: tuple[str, ...] = (), *, is_silent: bool = False) -> Plan:
+        """Plan an experiment once. What a silent plan resolves is not kept, so that its warnings come with the next."""
         key = (experiment.document.text, str(experiment.asks), *only)
-        if key not in self._plans:
-            self._plans[key] = make_plan(experiment, only=only, data=self._data, many=True, workloads=self._workloads)
+        if key in self._plans:
+            return self._plans[key]
+        resolved = self._resolved.copy() if is_silent else self._resolved
+        with warnings.catch_warnings(action="ignore") if is_silent else nullcontext():
+            plan = make_plan(
+                experiment, only=only, data=self._data, many=True, workloads=self._workloads, resolved=resolved
+            )
+        if plan.most_pods > _MAX_KEPT_PODS:
             self._workloads.release()
-        return self._plans[key]
+        self._plans[key] = plan
+        return plan
 
     def _send(self, messages: Iterable[Message]) -> None:
         for message in messages:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from ksched.common.result_directory.layout import ResultDirectory
 from ksched.errors import InputError
-from ksched.experiments.executors import PROCESSES, default_jobs, make_executor
+from ksched.experiments.executors import PROCESSES, default_jobs, make_executor, worthwhile_jobs
+from ksched.experiments.file import SEED
 from ksched.experiments.inspection.policy_ideas import write_policy_ideas
 from ksched.experiments.plan import Plan
 from ksched.experiments.progress import ConsoleWatcher, Outlook, show_import_notes
@@ -29,6 +32,7 @@ def run_plan(
     with_notes: bool = True,
     find_divergences: bool = True,
     outlook: Outlook | None = None,
+    is_last: bool = True,
 ) -> Sweep:
     """Run what a plan selects; see :func:`run_experiment`.
 
@@ -36,17 +40,18 @@ def run_plan(
     folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
     Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation. Without
     ``with_notes``, it prints the notes of the traces and the warnings of the runs itself. With an ``outlook``, the
-    progress is that of the comparison to which the plan belongs.
+    progress is that of the comparison to which the plan belongs. Unless it ``is_last``, a later sweep updates
+    ``tables/``.
     """
     if events is not None and len(plan.selected) == 1:  # the file has room for one log
         plan = replace(plan, places_again=False)
     root = Path(output) if output is not None else default_output(plan.experiment.name)
-    jobs = jobs or min(default_jobs(), len(plan.due))
     workers = make_executor(executor, jobs)
     if progress and with_notes:
         show_import_notes(plan)
     work = partial(simulate, profile_plugins=profile_plugins, events=events)
-    with opened_store(plan, root, cache) as store, sweep_watcher(len(plan.due), progress, with_notes) as watcher:
+    opened = opened_store(plan, root, cache, is_last=is_last)
+    with opened as store, sweep_watcher(len(plan.due), progress, with_notes) as watcher:
         if outlook is not None and isinstance(watcher, ConsoleWatcher):
             watcher.follow(outlook, plan, store.root)
         if events is not None and len(plan.due) > 1:
@@ -55,9 +60,16 @@ def run_plan(
     if find_divergences:
         from ksched.experiments.inspection.divergence import divergences
 
-        divergences(store, jobs=jobs)
+        divergences(store, jobs=jobs or divergence_jobs(store, plan))
     write_policy_ideas(store, plan.selected)
     return Sweep(store.root, plan, result)
+
+
+def divergence_jobs(store: ResultDirectory, plan: Plan) -> int:
+    """Return the number of workers for the first divergences. They replay at most the runs of the first seed."""
+    seconds = store.timing(plan.selected[0].run_id).get("wall_s", 0.0)
+    runs = math.ceil(len(plan.selected) / len(plan.experiment.axis_values[SEED]))
+    return worthwhile_jobs(runs, seconds, default_jobs())
 
 
 def _make_folder(events: Path) -> None:

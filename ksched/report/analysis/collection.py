@@ -118,7 +118,7 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
             for policy in (policy for policy in grid.policies if policy in runs):
                 stored = RunTables(runs[policy])
                 for pair, cells in pairs.items():
-                    tables = _measured(stored if pair == first else stored.of_window(cells[policy]))
+                    tables = stored if pair == first else stored.of_window(cells[policy])
                     if policy == grid.baseline:
                         references[pair] = tables
                     key = (workload, pair, policy)
@@ -175,25 +175,22 @@ def _retained_runs(grid: Grid) -> set[str]:
     return retained
 
 
-def _measured(tables: RunTables) -> RunTables:
-    """Return ``tables.measured``, without reading the jobs if all of them are known to be measured."""
-    if kept(tables.run, "measures all jobs", lambda: tables.measured is tables):
-        return tables
-    return tables.measured
-
-
 def _diagnose_pair(collected: Collected, key: Cell, tables: RunTables, reference: RunTables | None) -> None:
     workload, pair, policy = key
-    collected.censoring.append(kept(tables.run, ("censoring", key), lambda: _censoring(policy, workload, pair, tables)))
+    collected.censoring.append(
+        kept(tables.run, ("censoring", key), lambda: _censoring(policy, workload, pair, tables.measured))
+    )
     if reference is not None and reference is not tables:
-        overlap = kept(tables.run, ("overlap", key, reference.run), lambda: _overlap(key, tables, reference))
+        overlap = kept(
+            tables.run, ("overlap", key, reference.run), lambda: _overlap(key, tables.measured, reference.measured)
+        )
         collected.overlap.append(overlap)
 
 
 def _describe_workload(collected: Collected, workload: str, reference: RunTables) -> None:
-    digests = kept(reference.run, "fingerprint", lambda: astuple(fingerprint(reference)))
+    digests = kept(reference.run, "fingerprint", lambda: astuple(fingerprint(reference.measured)))
     collected.fingerprints[workload] += (Fingerprint(*digests),)
-    profile = kept(reference.run, "workload profile", lambda: workload_profile(reference))
+    profile = kept(reference.run, "workload profile", lambda: workload_profile(reference.measured))
     collected.profiles.setdefault(workload, []).append(WorkloadProfile(*profile))
 
 
@@ -284,13 +281,14 @@ def _collect_common(
     collected: Collected, key: Cell, tables: RunTables, reference: RunTables, baseline: str, known: Mapping[str, Metric]
 ) -> None:
     workload, pair, policy = key
-    whole = {tables: collected.values[key], reference: collected.values[workload, pair, baseline]}
-    aligned = cache(lambda: _aligned(tables.replicas, reference.replicas))
-    on_common = cache(lambda column, whole_jobs: _on_common(tables, reference, *aligned(), column, whole_jobs))
+    # The measured jobs are read only if a value is not kept from an earlier report.
+    aligned = cache(lambda: _aligned(tables.measured.replicas, reference.measured.replicas))
+    on_common = cache(lambda *rule: _on_common(tables.measured, reference.measured, *aligned(), *rule))
 
     def measure(metric: Metric) -> tuple[tuple[int, int], dict[str, tuple[float, float]]]:
+        whole = {tables.measured: collected.values[key], reference.measured: collected.values[workload, pair, baseline]}
         limited = on_common(metric.common, metric.whole_jobs)
-        sides = (limited[0], tables, reference)
+        sides = (limited[0], *whole)
         common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
         value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited)
         return (common, max(each)), {part: (value[part], base[part]) for part in value if part in base}

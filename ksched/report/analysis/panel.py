@@ -34,12 +34,20 @@ class Ranking(NamedTuple):
         standings: For each part of the metric, the best first. Those that may not win come last.
         axes: The values of the study's other axes at which they were replayed; empty for all.
         replicate: The label of the draw, period, cell or table that was replayed; "" for all.
+        basis: A hash of the runs and settings from which it was made; "" if it cannot be reused.
     """
 
     metric: str
     standings: tuple[Standing, ...]
     axes: Mapping[str, str] = {}
     replicate: str = ""
+    basis: str = ""
+
+    @classmethod
+    def from_json(cls, stored: Mapping[str, Any]) -> Ranking:
+        """Read its entry in plan.json."""
+        standings = tuple(Standing(**standing) for standing in stored["standings"])
+        return cls(**{**stored, "standings": standings})
 
     @property
     def policies(self) -> list[str]:
@@ -74,10 +82,7 @@ class Ranking(NamedTuple):
 def stored_ranking(results: Results) -> Ranking | None:
     """Return the ranking from which the rival of some results was chosen, if it was."""
     stored = results.plan.get(PANEL)
-    if not stored:
-        return None
-    standings = tuple(Standing(**standing) for standing in stored["standings"])
-    return Ranking(**stored | {"standings": standings})
+    return Ranking.from_json(stored) if stored else None
 
 
 def rank(results: Results, members: Sequence[str], metric: Metric, part: str) -> Ranking:

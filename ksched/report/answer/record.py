@@ -89,7 +89,10 @@ class Evidence:
         if self.significance is not Significance.FEW and (self.is_resampled or not is_tested):
             return 0
         needed = fewest_replicates(max(self.tests, 1))
-        return needed if self.replicates - self.ties < needed else 0
+        if self.replicates < needed:
+            return needed
+        # Where the replicates disagree, the ties are not what prevents a verdict.
+        return needed if self.replicates - self.ties < needed and not (self.wins and self.losses) else 0
 
 
 @dataclass(frozen=True)

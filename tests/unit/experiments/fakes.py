@@ -55,7 +55,7 @@ def simulate_and_list_modules(run: RunSpec, progress: Progress) -> RunOutput:
     return replace(output, notes=tuple(sorted(sys.modules)))
 
 
-def sweep(specs: list[RunSpec], root: Path, jobs: int = 1, executor: str = "processes") -> SweepResult:
+def sweep(specs: list[RunSpec], root: Path, jobs: int | None = 1, executor: str = "processes") -> SweepResult:
     """Run these: by default in local processes, or in this one."""
     return run_all(specs, open_store(root), simulate, make_executor(executor, jobs))
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
+import json
 import os
 import signal
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from ksched.common.result_directory.layout import read_json
 from ksched.errors import InputError
-from ksched.experiments import load_experiment
-from ksched.experiments.executors import Processes
+from ksched.experiments import executors, load_experiment
+from ksched.experiments.executors import Processes, make_executor, worthwhile_jobs
 from ksched.experiments.plan import make_plan
 from ksched.experiments.runner import Watcher, run_all
 from ksched.experiments.store import ResultStore
@@ -123,3 +127,50 @@ def test_another_ksched_than_the_one_that_planned_a_run_does_not_compute_it(tmp_
     result = run_all([other, spec(2)], store, simulate, Processes(1))
     assert result.done == [spec(2).run_id]
     assert "ksched itself changed" in result.failed[other.run_id]
+
+
+@pytest.mark.parametrize(
+    ("tasks", "seconds", "cpus", "jobs"),
+    [(9, 0.07, 2, 1), (9, 1, 2, 2), (1, 600, 8, 1), (3, 60, 8, 3), (100, 60, 1, 1), (2, 1.4, 8, 1), (2, 1.6, 8, 2)],
+)
+def test_workers_must_save_more_time_than_they_need_to_start(tasks, seconds, cpus, jobs):
+    assert worthwhile_jobs(tasks, seconds, cpus) == jobs
+
+
+@pytest.fixture
+def pools(monkeypatch):
+    """The sizes of the pools that are started. Their tasks are done here."""
+    sizes = []
+    monkeypatch.setattr(executors, "Processes", lambda jobs, *_: sizes.append(jobs) or executors.ThisProcess())
+    monkeypatch.setattr(executors, "default_jobs", lambda: 4)
+    return sizes
+
+
+@pytest.mark.parametrize(("jobs", "limit", "sizes"), [(None, None, []), (2, None, [2]), (1, None, []), (None, 5, [4])])
+def test_jobs_and_time_limits_start_workers_for_short_runs(pools, tmp_path, jobs, limit, sizes):
+    run_all([spec(1), spec(2)], open_store(tmp_path), simulate, make_executor("processes", jobs, limit))
+    assert pools == sizes
+
+
+def test_large_traces_start_workers_before_the_first_run(pools, tmp_path):
+    specs = [replace(spec(number), pods=100_000) for number in (1, 2)]
+    sweep(specs, tmp_path, jobs=None)
+    assert pools == [2]
+
+
+@pytest.mark.parametrize(("seconds", "sizes"), [(60, [2]), (0.01, [])])
+def test_the_time_of_earlier_runs_counts_more_than_the_size_of_the_trace(pools, tmp_path, seconds, sizes):
+    specs = [replace(spec(number), pods=10 if sizes else 100_000) for number in (1, 2, 3)]
+    sweep(specs[:1], tmp_path)
+    store = open_store(tmp_path)
+    store.write(store.timing_file(specs[0].run_id), json.dumps({"wall_s": seconds}).encode())
+    sweep(specs, tmp_path, jobs=None)
+    assert pools == sizes
+
+
+def test_a_slow_first_run_starts_workers_for_the_others(pools, tmp_path, monkeypatch):
+    clock = itertools.count(step=10)
+    monkeypatch.setattr(executors, "time", SimpleNamespace(monotonic=lambda: next(clock)))
+    result = sweep([spec(1), spec(2), spec(3)], tmp_path, jobs=None)
+    assert pools == [2]
+    assert len(result.done) == 3
