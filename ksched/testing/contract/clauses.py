@@ -280,6 +280,8 @@ def cached(subject: Subject) -> Iterator[str]:
         for _ in range(CHANGES):
             event = world.change(choose, table)
             fresh = world.table()
+            if not fresh.n:  # no score is called then, not even to skip
+                continue
             for pod, column in columns:
                 recomputed = subject.answer(probe, fresh, pod)
                 if recomputed is None:

@@ -5,7 +5,7 @@ import zlib
 import numpy as np
 import pytest
 
-from ksched.framework import MinMaxNormalizer
+from ksched.framework import MinMaxNormalizer, Status
 from ksched.framework.observation import observe
 from ksched.testing import PluginContractError, ask, check_plugin, make_node, make_pod, plugin_checks
 
@@ -102,3 +102,18 @@ def test_a_node_local_network_passes():
 def test_a_score_is_never_called_without_nodes():
     check_plugin(RelativeToTheLargest)
     assert ask(RelativeToTheLargest(), make_pod(cpu=9), [make_node("small", cpu=1)]).raw == {}
+
+
+class SkipsSmallPods:
+    name = "SkipsSmallPods"
+    node_local = True
+
+    def pre_score(self, cycle, pod, nodes):
+        return None if pod.request("cpu") > 1000 else Status.skip()
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.requested("cpu") > 0)
+
+
+def test_a_node_local_score_may_skip_pods_although_the_last_node_leaves():
+    check_plugin(SkipsSmallPods)
