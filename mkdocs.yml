@@ -37,50 +37,61 @@ markdown_extensions:
 
 nav:
   - README.md
-  - User guide:
+  - Guide for researchers:
       - installation.md
       - tutorial.md
       - guides/plugins.md
-      - guides/job-policies.md
-      - guides/cluster-model.md
-      - guides/public-traces.md
       - guides/importing-traces.md
       - guides/reports.md
+      - guides/testbed.md
+      - guides/public-traces.md
+      - guides/job-policies.md
       - guides/sweeps.md
-      - guides/own-data.md
-      - guides/usage.md
+      - guides/results.md
+  - Guide for operators:
       - guides/cluster-history.md
       - guides/operators.md
-  - Topics:
-      - Policies:
-          - guides/plugin-recipes.md
-          - guides/gang-scheduling.md
-          - guides/quotas.md
-          - guides/traffic.md
-          - guides/reinforcement-learning.md
-          - guides/papers.md
-      - Studies:
-          - guides/editing-traces.md
-          - guides/benchmark.md
-          - guides/capacity.md
-          - guides/explain.md
-          - guides/results.md
-          - notebooks/step-a-run.ipynb
-          - notebooks/draw-your-own-figure.ipynb
-      - The cluster:
-          - guides/autoscaling.md
-          - guides/faults.md
-          - guides/containers.md
-          - guides/serve.md
-          - guides/real-cluster.md
-      - Validity:
-          - limitations.md
-          - conformance.md
-          - background/statistics.md
-          - background/determinism.md
-          - performance.md
-          - test-data.md
+      - guides/usage-tables.md
+      - guides/usage.md
+      - guides/capacity.md
+      - guides/autoscaling.md
+      - guides/explain.md
+      - guides/real-cluster.md
+  - Evidence:
+      - limitations.md
+      - conformance.md
+      - reference/rules/model-checks.md
+      - test-data.md
+      - background/statistics.md
+      - reference/rules/error-rates.md
+      - background/rivals.md
+      - background/determinism.md
+      - performance.md
   - Reference:
+      - Further topics:
+          - Policies:
+              - guides/plugin-recipes.md
+              - guides/gpu-sharing.md
+              - guides/gang-scheduling.md
+              - guides/quotas.md
+              - guides/reinforcement-learning.md
+              - guides/papers.md
+          - Inputs:
+              - guides/run-times.md
+              - guides/workflows.md
+              - guides/energy.md
+              - guides/traffic.md
+              - guides/editing-traces.md
+              - guides/custom-readers.md
+          - Studies:
+              - guides/benchmark.md
+              - notebooks/step-a-run.ipynb
+              - notebooks/draw-your-own-figure.ipynb
+          - The cluster:
+              - guides/cluster-model.md
+              - guides/faults.md
+              - guides/containers.md
+              - guides/serve.md
       - General:
           - glossary.md
           - reference/commands.md
@@ -121,6 +132,7 @@ nav:
           - reference/experiment-file.md
           - reference/rules/defaults.md
           - reference/replay-options.md
+          - reference/rules/replay.md
           - reference/rules/runs.md
           - reference/rules/suites.md
           - reference/play-file.md
@@ -132,12 +144,10 @@ nav:
           - reference/rules/measurements.md
           - reference/rules/autoscaler-models.md
           - reference/rules/scheduler-processes.md
-          - reference/rules/model-checks.md
       - Results:
           - reference/metrics.md
           - reference/result-tables.md
           - reference/rules/answers.md
           - reference/rules/eligibility.md
-          - reference/rules/error-rates.md
           - reference/rules/patches.md
           - reference/rules/node-removal.md

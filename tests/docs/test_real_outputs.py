@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-GUIDES = ("public-traces", "usage", "traffic")
+GUIDES = ("public-traces", "usage", "traffic", "gpu-sharing")
 PAGES = [
     (ROOT / name).read_text(encoding="utf-8")
     for name in ("README.md", "docs/tutorial.md", *(f"docs/guides/{guide}.md" for guide in GUIDES))

@@ -2,7 +2,7 @@
 
 Where to change what:
 
-- To add a run-time model: a class with ``speed``, named by run_time (docs/guides/usage.md); see
+- To add a run-time model: a class with ``speed``, named by run_time (docs/guides/run-times.md); see
   ``models.py``.
 """
 

@@ -1,7 +1,7 @@
 """The panel: the built-in policies among which a replay finds the strongest rival.
 
 Each study also has a *usual rival*, which needs no replay. It is the only one where the panel would cost too much.
-docs/guides/public-traces.md has the measurements behind these.
+docs/background/rivals.md has the measurements behind these.
 """
 
 from __future__ import annotations
