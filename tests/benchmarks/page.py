@@ -1,4 +1,4 @@
-"""docs/performance.md and its plots, filled in between its markers from the figures of measure.py and replays.py."""
+"""docs/performance.md and README.md here, filled in between their markers from the stored figures; and the plots."""
 
 from __future__ import annotations
 
@@ -12,9 +12,12 @@ HERE = Path(__file__).resolve().parent
 FIGURES, REPLAYS = HERE / "figures.json", HERE / "replays.json"
 FEATURES = HERE / "feature_costs.json"
 KUBE_SCHEDULER = HERE / "beside_kube_scheduler.json"
-DOCS = HERE.parents[1] / "docs"
-PAGE, PLOT = DOCS / "performance.md", DOCS / "images" / "decision-cost.svg"
-BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
+PAGE = HERE.parents[1] / "docs" / "performance.md"
+PAGES = {
+    PAGE: ("machine", "features", "real", "scaled", "peer"),
+    HERE / "README.md": ("replays", "idle", "scenarios", "growth"),
+}
+PLOT, BACKLOG_PLOT = HERE / "decision-cost.svg", HERE / "backlog-cost.svg"
 SIZES = ("500", "1000", "5000")
 
 REAL_ROWS = {
@@ -35,6 +38,7 @@ CONTENDED_ROWS = {
     "burst-10000-none": "ten times the jobs",
     "burst-1000-queue": "the burst of 1,000 under a score that reads `cycle.queue`",
     "burst-10000-queue": "ten times the jobs",
+    "history-tenfold": "a week's history of 600 nodes",
     "quickstart": "the quickstart, runs and report",
 }
 SCALED_ROWS = {
@@ -44,7 +48,6 @@ SCALED_ROWS = {
     "azure-cluster-autoscaler": "under cluster-autoscaler",
     "azure-karpenter": "under Karpenter",
     "history": "a week's history of 60 nodes, with Deployments, Jobs and DaemonSets",
-    "history-tenfold": "ten times its nodes and pods",
     "cloud-small": "a day of 26 nodes that come and go, with DaemonSets and disruption budgets",
     "cloud-large": "such a day of 202 nodes",
     "cloud-small-karpenter": "the day of 26 nodes under Karpenter, with 384 offerings",
@@ -65,13 +68,12 @@ IDLE_ROWS = {
 
 
 def write() -> None:
-    """Rewrite the page's tables and draw the plot."""
+    """Rewrite the pages' tables and draw the plots."""
     figures = read(FIGURES)
-    text, drawing = filled(PAGE.read_text(encoding="utf-8"), figures), plot(figures)
-    PLOT.parent.mkdir(parents=True, exist_ok=True)
-    PLOT.write_text(drawing, encoding="utf-8")
+    PLOT.write_text(plot(figures), encoding="utf-8")
     BACKLOG_PLOT.write_text(backlog_plot(read(REPLAYS)), encoding="utf-8")
-    PAGE.write_text(text, encoding="utf-8")
+    for page, names in PAGES.items():
+        page.write_text(filled(page.read_text(encoding="utf-8"), figures, names), encoding="utf-8")
 
 
 def read(path: Path) -> dict[str, Any]:
@@ -81,15 +83,16 @@ def read(path: Path) -> dict[str, Any]:
     return found
 
 
-def filled(text: str, figures: dict[str, Any]) -> str:
+def filled(text: str, figures: dict[str, Any], names: Iterable[str]) -> str:
     """``text`` with what stands between ``<!-- NAME -->`` and ``<!-- end of NAME -->`` replaced by the table NAME."""
-    for name, table in tables(figures).items():
+    generated = tables(figures)
+    for name in names:
         begin, end = f"<!-- {name} -->\n", f"<!-- end of {name} -->"
         head, _, rest = text.partition(begin)
         _, found, tail = rest.partition(end)
         if not found:
             raise ValueError(f"no place for {name!r} in the page")
-        text = f"{head}{begin}{table}{end}{tail}"
+        text = f"{head}{begin}{generated[name]}{end}{tail}"
     return text
 
 
@@ -102,7 +105,8 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
         "replays": _replays(read(REPLAYS), CONTENDED_ROWS),
         "scaled": _replays(read(REPLAYS), SCALED_ROWS),
         "idle": _replays(read(REPLAYS), IDLE_ROWS),
-        "scenarios": _scenarios(figures["decisions_per_second"], read(KUBE_SCHEDULER)),
+        "scenarios": _scenarios(figures["decisions_per_second"]),
+        "peer": _peer(figures["decisions_per_second"], read(KUBE_SCHEDULER)),
         "growth": "From 1,000 to 10,000 nodes a decision goes "
         + ", ".join(
             f"from {by_nodes['1000']:,.0f} to {by_nodes['10000']:,.0f} µs ({case})"
@@ -133,19 +137,17 @@ def _replays(figures: dict[str, Any], rows: dict[str, str]) -> str:
     return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, measured))
 
 
-def _scenarios(rates: dict[str, Any], upstream: dict[str, Any]) -> str:
-    rows = []
-    for name, by_size in rates.items():
-        row = [name, *(f"{by_size[size]:,}" for size in SIZES)]
-        measured = upstream["pods_per_cpu_second"].get(name)
-        if measured is None:
-            row += ["", ""]
-        else:
-            row += [f"{measured['all_nodes']:,}", f"{measured['sampling']:,}"]
-        rows.append(row)
-    head = ["scenario", "ksched, 500 nodes", "1,000 nodes", "5,000 nodes"]
-    head += [f"kube-scheduler {upstream['version']}, all nodes scored", "kube-scheduler, default"]
-    return _table(head, rows)
+def _scenarios(rates: dict[str, Any]) -> str:
+    rows = ([name, *(f"{by_size[size]:,}" for size in SIZES)] for name, by_size in rates.items())
+    return _table(["scenario", "500 nodes", "1,000 nodes", "5,000 nodes"], rows)
+
+
+def _peer(rates: dict[str, Any], upstream: dict[str, Any]) -> str:
+    rows = (
+        [name, f"{rates[name][SIZES[-1]]:,}", f"{measured['sampling']:,}", f"{measured['all_nodes']:,}"]
+        for name, measured in upstream["pods_per_cpu_second"].items()
+    )
+    return _table(["scenario", "ksched", f"kube-scheduler {upstream['version']}", "with all nodes scored"], rows)
 
 
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

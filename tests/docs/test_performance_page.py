@@ -11,9 +11,10 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGE = runpy.run_path(str(ROOT / "tests" / "benchmarks" / "page.py"))
 
 
-def test_the_page_is_what_the_recorded_figures_give() -> None:
-    text = PAGE["PAGE"].read_text(encoding="utf-8")
-    assert PAGE["filled"](text, PAGE["read"](PAGE["FIGURES"])) == text, (
+@pytest.mark.parametrize("page", PAGE["PAGES"], ids=lambda page: page.name)
+def test_the_page_is_what_the_recorded_figures_give(page) -> None:
+    text = page.read_text(encoding="utf-8")
+    assert PAGE["filled"](text, PAGE["read"](PAGE["FIGURES"]), PAGE["PAGES"][page]) == text, (
         "run python tests/benchmarks/measure.py --only-page"
     )
 
@@ -35,4 +36,4 @@ def test_the_plot_shows_every_case_and_comes_out_the_same_each_time() -> None:
 
 def test_a_page_that_lost_the_place_of_a_table_is_not_written() -> None:
     with pytest.raises(ValueError, match="no place for 'machine'"):
-        PAGE["filled"]("# Performance\n", PAGE["read"](PAGE["FIGURES"]))
+        PAGE["filled"]("# Performance\n", PAGE["read"](PAGE["FIGURES"]), ["machine"])
