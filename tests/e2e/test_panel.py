@@ -104,6 +104,14 @@ def test_of_costly_tables_the_panel_takes_the_baselines_worst_and_names_no_best(
     assert f"were ranked on {worst} only" in summary and "the best of" not in summary
 
 
+@pytest.mark.parametrize("long_gap, worst", [(3, "1"), (500, "2")])
+def test_a_long_table_among_several_does_not_stop_the_panel(cli, monkeypatch, long_gap, worst):
+    monkeypatch.setattr("ksched.experiments.study.panel_replays.MAX_PODS", 50)
+    results = studied([day(1, 60, long_gap), day(2)]).results
+    (label,) = {run.replicate_label for run in results.finished if run.axes["seed"] == worst}
+    assert stored_ranking(results).replicate == label
+
+
 @pytest.mark.parametrize("busy_first", [True, False])
 def test_of_a_long_trace_the_panel_takes_the_window_in_which_jobs_wait(cli, monkeypatch, busy_first):
     monkeypatch.setattr("ksched.experiments.study.panel_replays.MAX_PODS", 60)

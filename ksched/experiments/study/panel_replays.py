@@ -93,7 +93,8 @@ def _rank_panel(
 
     chosen = _choose_parts(parts, goal)
     wanted = [one.axes for one in chosen]
-    is_cut = own.most_pods > MAX_PODS
+    # One of several tables is a part already, and cannot be divided into replicates.
+    is_cut = own.most_pods > MAX_PODS and chosen[0].run.replicate_kind != TABLE
     if is_cut:
         plan, seed = _plan_on_piece(study, make_plan, chosen[0].run, goal, math.ceil(own.most_pods / MAX_PODS))
         wanted = [{**chosen[0].place, SEED: str(seed)}]
