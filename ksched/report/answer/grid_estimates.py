@@ -66,8 +66,16 @@ class GridEstimates:
         return 2 * len({*barred, *uninformed}) > len(workloads)
 
     def best_first(self, policies: Sequence[str]) -> list[str]:
-        """Order some policies by their gain. Those that may not win come last."""
-        return sorted(policies, key=lambda policy: (self.is_barred(policy), -self.gain(policy)))
+        """Order some policies by their gain. Those that may not win come last.
+
+        Means over different cells rank nothing, so a policy that lacks a value in a cell follows those that have all.
+        """
+        return sorted(policies, key=lambda name: (self.is_barred(name), self._count_missing(name), -self.gain(name)))
+
+    def _count_missing(self, policy: str) -> int:
+        comparison = self._comparison
+        key = (self._column.metric, self._column.part)
+        return sum(math.isnan(comparison.mean(policy, workload, *key)) for workload in comparison.workloads)
 
     def result(self, pair: Pair, rivals: Sequence[Pair] = (), tests: int = 1) -> GridResult | None:
         """Return the overall difference of a pair; None if no cell has one.
@@ -105,6 +113,9 @@ class GridEstimates:
         results = {other: self.result((leader, other), pairs) for other in others}
         behind = {other for other, result in results.items() if result and result.difference.verdict == "better"}
         if not behind:
+            return ()
+        # A significant lead whose verdict was withdrawn is no tie.
+        if any(one and one.difference.evidence.significance is Significance.CONTRADICTED for one in results.values()):
             return ()
         level = [other for other in others if other not in behind and results[other] and not self.is_barred(other)]
         return (leader, *(other for other in level if not mostly_did_less(comparison, other)))
@@ -169,7 +180,8 @@ def _is_split(result: GridResult) -> bool:
     """Return whether most cells point the other way than the mean, or half of them do by more than noise."""
     opposite = result.opposite
     agreeing = sum(not cell.is_zero for cell in result.cells) - len(opposite)
-    if len(opposite) == agreeing:
+    # Gains and losses that cancel out leave the mean without a direction, whichever are more.
+    if len(opposite) == agreeing or result.difference.is_zero:
         return not all(cell.is_noise for cell in opposite)
     return len(opposite) > agreeing
 

@@ -103,6 +103,26 @@ def test_the_leaders_are_those_that_no_paired_test_puts_behind_the_best():
     assert set(GridEstimates(comparison, comparison.answer.column).leading()) == {"first", "second"}
 
 
+def test_a_significant_lead_that_depends_on_the_cell_is_not_called_a_tie():
+    by_cell = {"first": [0.9, 0.9, 0.5], "second": [0.5, 0.5, 0.8]}
+    comparison = grid({name: np.outer(cells, np.linspace(0.99, 1.01, SEEDS)) for name, cells in by_cell.items()})
+    assert "significantly behind" not in str(comparison.answer)
+
+
+def test_a_policy_does_not_become_the_best_by_lacking_a_value_in_a_cell():
+    by_cell = {"partial": [0.9, np.nan], "whole": [0.5, 1.2]}
+    factors = {name: np.outer(cells, np.linspace(0.999, 1.001, SEEDS)) for name, cells in by_cell.items()}
+    assert grid(factors).answer.policies == ["whole"]
+
+
+@pytest.mark.parametrize("changes", [(1, 1, -2), (-1, -1, 2)])
+def test_gains_and_losses_that_cancel_out_depend_on_the_cell(changes):
+    base = np.arange(10.0, 10 + SEEDS)
+    cells = [{"base": {METRIC: base}, "mine": {METRIC: base + change}} for change in changes]
+    comparison = invented(dict(zip("abc", cells, strict=True)), focus=["mine"])
+    assert str(comparison.answer).startswith("It depends on the load: over all 3 settings, mine has the same mean")
+
+
 @pytest.mark.parametrize("is_study", [True, False])
 @pytest.mark.parametrize(
     "by_cell",
