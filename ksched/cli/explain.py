@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import json
 import math
 import sys
@@ -13,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder, ExperimentFile, KubernetesOption, ProfileOption, RunAxes, RunId, TableOrJson
+from ksched.common.garbage import lasting_objects
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
@@ -124,14 +124,12 @@ def _of_manifests(
     from ksched.framework.kubernetes.version import version_of_nodes
     from ksched.runs.policies import ClusterTraits, complete
 
-    gc.disable()
     by_file = {}
     queues = {}
-    for path in manifests:
-        by_file[path], queues[path] = _read(path)
+    with lasting_objects():
+        for path in manifests:
+            by_file[path], queues[path] = _read(path)
     objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
-    gc.freeze()  # the objects live until exit, so the garbage collector need not scan them
-    gc.enable()
     version = kubernetes or version_of_nodes(objects)
     completed = complete(choose_policy(profile), ClusterTraits.of_objects(objects), version)
     for route in completed.routes:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from ksched.common.result_directory.layout import ResultDirectory
     from ksched.experiments.plan import Plan
     from ksched.framework.configure.registry import PluginClass
+    from ksched.runs.run_spec import RunSpec
 
 app = typer.Typer(help="Scheduling plugins: list what is installed, check your own.", no_args_is_help=True)
 
@@ -181,6 +182,7 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
 
 def own_plugins(plan: Plan, directory: ResultDirectory) -> Iterator[tuple[PluginClass, dict[str, Any]]]:
     """Yield each user plugin of the pending runs once, with its arguments."""
+    last_runs = {run["axes"].get("policy"): run["run_id"] for run in directory.plan().get("runs", ())}
     seen: set[object] = set()
     for spec in plan.selected:
         source = spec.scheduler
@@ -189,9 +191,18 @@ def own_plugins(plan: Plan, directory: ResultDirectory) -> Iterator[tuple[Plugin
         if ".py:" not in key or directory.state(spec.run_id) == "done":
             continue
         seen.add(key)
+        # Automatic defaults may yet replace this run by finished ones, before which the same policy was checked.
+        last_run = last_runs.get(spec.axes.get("policy"))
+        if last_run and directory.state(last_run) == "done" and _has_policy(directory.facts(last_run), spec):
+            continue
         for profile in source.load().profiles:
             for plugin in profile.plugins():
                 args = dict(profile.args.get(plugin.name, {}))
                 if ".py:" in plugin.reference and (one := (plugin.cls, json.dumps(args, default=str))) not in seen:
                     seen.add(one)
                     yield plugin, args
+
+
+def _has_policy(facts: dict[str, Any], spec: RunSpec) -> bool:
+    """Return whether a run.json has the plugins' source and the arguments of a planned run."""
+    return facts.get("plugins") == spec.plugin_hashes and facts["config"]["policy"] == spec.config["policy"]

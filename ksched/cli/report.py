@@ -136,12 +136,9 @@ def report_if_changed(
         jobs: The number of processes that look for divergences.
         verbose: Whether to print the full summary, which is not cached.
     """
-    from ksched.experiments.inspection.divergence import divergences
-    from ksched.report import write_report
     from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.cache import is_cacheable, load_summary, store_summary
     from ksched.report.data.measurements import Measurements
-    from ksched.report.page.terminal import divergence_lines
 
     directory = sweep.directory
     has_figures = (directory / "report" / "figures").is_dir()
@@ -158,6 +155,12 @@ def report_if_changed(
         measurements = Measurements(results)
         comparison = compare_for_report(measurements.results)
     printed = _print_table(comparison, verbose, [])
+
+    # The summary does not wait for these.
+    from ksched.experiments.inspection.divergence import divergences
+    from ksched.report import write_report
+    from ksched.report.page.terminal import divergence_lines
+
     details = details or len(comparison.workloads) == 1
     if details or verbose:
         with Console(stderr=True).status("finding where the policies diverge"):
@@ -191,6 +194,7 @@ def report_unfinished(directory: Path) -> None:
     except InputError:  # no run of the baseline has finished
         return
     if comparison.answer.findings:
+        _describe_policies(comparison)
         _print_table(comparison, verbose=False)
         _print_page(write_report(directory, comparison=comparison, figures=False, divergence=[], details=()))
 

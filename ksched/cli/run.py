@@ -17,6 +17,7 @@ from ksched.cli.options import DataFolder, Verbose
 from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.cli.prices import Prices, parse_prices
 from ksched.cli.table_options import TableOptions, with_table_flags
+from ksched.common.garbage import lasting_objects
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.common.warning_record import CALL_READING, warning_line
@@ -266,18 +267,19 @@ def compare(
     reading: TableOptions,
 ) -> None:
     """Compare policies in an experiment, on a trace or on a job table. Print a summary and write an HTML report."""
-    from ksched.cli.compare_input import compared_input
-    from ksched.cli.report import report_if_changed
-    from ksched.common.result_directory.layout import SEPARATE_PERIOD, ResultDirectory
-    from ksched.experiments.evaluation.run import why_no_verdict
-    from ksched.experiments.file import FILE
-    from ksched.experiments.study.facts import Purpose
-    from ksched.experiments.study.first_replays import has_periods
-    from ksched.experiments.study.flags import TraceStudy
-    from ksched.experiments.study.metrics import experiment_metrics, require_values
-    from ksched.experiments.study.overrides import parse_overrides
-    from ksched.experiments.study.running import divergence_jobs
-    from ksched.report.analysis.precision import parse_target
+    with lasting_objects():
+        from ksched.cli.compare_input import compared_input
+        from ksched.cli.report import report_if_changed
+        from ksched.common.result_directory.layout import SEPARATE_PERIOD, ResultDirectory
+        from ksched.experiments.evaluation.run import why_no_verdict
+        from ksched.experiments.file import FILE
+        from ksched.experiments.study.facts import Purpose
+        from ksched.experiments.study.first_replays import has_periods
+        from ksched.experiments.study.flags import TraceStudy
+        from ksched.experiments.study.metrics import experiment_metrics, require_values
+        from ksched.experiments.study.overrides import parse_overrides
+        from ksched.experiments.study.running import divergence_jobs
+        from ksched.report.analysis.precision import parse_target
 
     study = TraceStudy(
         tuple(policy or ()),

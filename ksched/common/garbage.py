@@ -17,6 +17,17 @@ def raise_collection_threshold() -> None:
 
 
 @contextmanager
+def lasting_objects() -> Iterator[None]:
+    """Never scan what exists after this block: modules and inputs live until exit. Not for a user's process."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+@contextmanager
 def rare_collections() -> Iterator[None]:
     """Collect garbage rarely: a run keeps millions of objects and makes few reference cycles.
 

@@ -1,4 +1,4 @@
-"""The README's example loads only what it uses."""
+"""The README's example, and the comparison of a plain table, load only what they use."""
 
 import re
 import subprocess
@@ -20,10 +20,33 @@ UNUSED = (
     "ksched.features.autoscaling.cluster_autoscaler.autoscaler",
     "ksched.features.autoscaling.descheduler.descheduler",
     "ksched.features.autoscaling.karpenter.karpenter",
-    "ksched.experiments.inspection.session",
-    "ksched.report.write",
     "multiprocessing.popen_spawn_posix",  # no worker is started
 )
+ONLY_FOR_REPORTS = ("ksched.experiments.inspection.session", "ksched.report.write")
+UNUSED_BY_TABLES = (
+    "asyncio",
+    "unittest",
+    "ksched.cluster.etcd.raft",
+    "ksched.features.faults.injector",
+    "ksched.live",
+    "ksched.serve",
+    "ksched.traces.prometheus",
+)
+ONLY_AFTER_EDITS = (
+    "jinja2",
+    "markdown_it",
+    "vl_convert",
+    "ksched.cluster.controllers.apps",  # the full model explains the first divergence
+    "ksched.cluster.kubelet.kubelet",
+    "ksched.testing.contract",
+)
+SCORE = """class Mine:
+    name = "Mine"
+
+    def score(self, cycle, pod, nodes):
+        return {} * nodes.free("cpu") / nodes.allocatable("cpu")
+"""
+COMMAND = "import atexit, sys, ksched.cli; atexit.register(lambda: print(*sys.modules)); ksched.cli.main()"
 
 
 @pytest.mark.slow
@@ -37,4 +60,22 @@ def test_the_example_imports_no_unused_component(tmp_path):
     done = subprocess.run([sys.executable, script], cwd=tmp_path, capture_output=True, text=True, check=True)
     modules = done.stdout.splitlines()[-1].split()
     assert "ksched.runs.simulation" in modules
-    assert [name for name in UNUSED if name in modules] == []
+    assert [name for name in (*UNUSED, *ONLY_FOR_REPORTS) if name in modules] == []
+
+
+@pytest.mark.slow
+def test_a_comparison_of_a_plain_table_imports_no_unused_component(tmp_path):
+    rows = [f"{30 * job},{20 + job % 7 * 15},{1 + job % 3}" for job in range(240)]
+    (tmp_path / "jobs.csv").write_text("\n".join(["submit,run,cpu", *rows]))
+    (tmp_path / "nodes.csv").write_text("name,cpu\na,8\nb,8\nc,8\n")
+    words = ["compare", "jobs.csv", "--nodes", "nodes.csv", "--policy", "mine.py", "-j", "1", "--no-figures"]
+
+    def modules_with(weight):
+        (tmp_path / "mine.py").write_text(SCORE.format(weight))
+        command = [sys.executable, "-c", COMMAND, *words]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
+        return set(done.stdout.splitlines()[-1].split())
+
+    assert modules_with(100).intersection([*UNUSED, *UNUSED_BY_TABLES]) == set()
+    assert modules_with(100).intersection([*UNUSED, *UNUSED_BY_TABLES, *ONLY_FOR_REPORTS, *ONLY_AFTER_EDITS]) == set()
+    assert "ksched.testing.contract.check" in modules_with(90), "an edited plugin is checked again"

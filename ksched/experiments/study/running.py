@@ -41,7 +41,7 @@ def run_plan(
     Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation. Without
     ``with_notes``, it prints the notes of the traces and the warnings of the runs itself. With an ``outlook``, the
     progress is that of the comparison to which the plan belongs. Unless it ``is_last``, a later sweep updates
-    ``tables/``.
+    ``tables/`` and the descriptions.
     """
     if events is not None and len(plan.selected) == 1:  # the file has room for one log
         plan = replace(plan, places_again=False)
@@ -61,7 +61,8 @@ def run_plan(
         from ksched.experiments.inspection.divergence import divergences
 
         divergences(store, jobs=jobs or divergence_jobs(store, plan))
-    write_policy_ideas(store, plan.selected)
+    if is_last:
+        write_policy_ideas(store, plan.selected)
     return Sweep(store.root, plan, result)
 
 

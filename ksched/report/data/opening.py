@@ -46,8 +46,11 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     folders = sorted(p for p in runs_directory.iterdir() if _is_run(p)) if runs_directory.is_dir() else []
     if not folders:
         raise InputError("this directory holds no results", where=str(directory), hint=_GIVE)
-    facts = {p.name: _read_facts(p) for p in folders if not p.name.endswith(".failed")}
+    stored = [p.name for p in folders if not p.name.endswith(".failed")]
     cells = _cells(plan)
+    planned = {run_id for run_id, _ in cells}
+    # Every edit of a policy leaves stale runs behind, which need not be read.
+    facts = {name: _read_facts(runs_directory / name) for name in stored if name in planned or not cells}
     finished = [
         _run(runs_directory / run_id, facts[run_id], axes, experiment, run_code)
         for run_id, axes in cells or ((name, {k: str(v) for k, v in facts[name]["axes"].items()}) for name in facts)
@@ -55,7 +58,7 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     ]
     failed = _failed(folders, facts, cells)
     if not finished:
-        raise _nothing_finished(directory, plan, facts, failed)
+        raise _nothing_finished(directory, plan, stored, failed)
     _check_distinct(finished)
     return Results(
         directory,
@@ -63,8 +66,8 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
         experiment=experiment,
         finished=tuple(measured_alike(with_missed_faults(finished))),
         failed=tuple(failed),
-        planned=len({run_id for run_id, _ in cells}) or len(finished) + len(failed),
-        stale=len(set(facts) - planned_ids(plan)) if cells else 0,
+        planned=len(planned) or len(finished) + len(failed),
+        stale=len(set(stored) - planned_ids(plan)) if cells else 0,
         _run_code=run_code,
     )
 
@@ -123,11 +126,11 @@ def _check_same_experiment(directory: Path, plan: Mapping[str, Any], experiment:
 
 
 def _nothing_finished(
-    directory: Path, plan: Mapping[str, Any], facts: Mapping[str, Any], failed: Sequence[FailedRun]
+    directory: Path, plan: Mapping[str, Any], stored: Sequence[str], failed: Sequence[FailedRun]
 ) -> InputError:
-    if facts:
+    if stored:
         return InputError(
-            f"none of the {len(facts)} finished runs here belongs to the plan of {plan.get('experiment')!r}",
+            f"none of the {len(stored)} finished runs here belongs to the plan of {plan.get('experiment')!r}",
             where=str(directory),
             hint="they are of another experiment, or of an older state of its file; run the experiment again",
         )

@@ -11,7 +11,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from ksched.common.nouns import count, first_of
-from ksched.common.plugin_warnings import not_printed
+from ksched.common.plugin_warnings import any_printed, not_printed
 from ksched.common.result_directory.layout import TABLE
 from ksched.common.stored_notes import import_records
 from ksched.common.warning_record import Rank, WarningRecord
@@ -119,7 +119,7 @@ def _variants(comparison: Comparison) -> list[str]:
 
 
 def _warnings(comparison: Comparison) -> Iterator[str]:
-    warnings = validity.ranked_warnings(comparison, not_printed)
+    warnings = validity.ranked_warnings(comparison, not_printed if any_printed() else list)
     total = len(warnings)
     if is_of_dumps(comparison):
         warnings = validity.ranked_warnings(comparison, lambda own: shortened(not_printed(own)))

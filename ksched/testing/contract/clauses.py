@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import zip_longest
 from typing import Any
-from unittest import mock
 
 import numpy as np
 
@@ -585,14 +584,13 @@ def _without_hint(error: KschedError) -> str:
 @contextmanager
 def _shifted_clocks() -> Iterator[None]:
     """Shift the clocks by an irregular offset to expose results that depend on them."""
-    with mock.patch.multiple(
-        time,
-        time=_shifted(time.time, 98_765.4321),
-        time_ns=_shifted(time.time_ns, 98_765_432_109_877),
-        monotonic=_shifted(time.monotonic, 98_765.4321),
-        perf_counter=_shifted(time.perf_counter, 98_765.4321),
-    ):
+    offsets = dict.fromkeys(("time", "monotonic", "perf_counter"), 98_765.4321) | {"time_ns": 98_765_432_109_877}
+    clocks = {name: getattr(time, name) for name in offsets}
+    vars(time).update({name: _shifted(clock, offsets[name]) for name, clock in clocks.items()})
+    try:
         yield
+    finally:
+        vars(time).update(clocks)
 
 
 def _shifted(clock: Callable[[], Any], by: Any) -> Callable[[], Any]:

@@ -116,6 +116,8 @@ def test_a_run_that_answers_several_cells_stands_in_each(tmp_path: Path) -> None
 def test_runs_the_plan_no_longer_lists_are_left_out_and_counted(tmp_path: Path) -> None:
     fabricate(tmp_path, Plan({"a": Effect(), "b": Effect()}, seeds=(1, 2), pods=50))
     plan = json.loads((tmp_path / "plan.json").read_text())
+    stale = next(run["run_id"] for run in plan["runs"] if run["axes"]["policy"] == "b")
+    (tmp_path / "runs" / stale / "run.json").write_text("is never read")
     plan["runs"] = [run for run in plan["runs"] if run["axes"]["policy"] == "a"]
     (tmp_path / "plan.json").write_text(json.dumps(plan))
     results = open_results(tmp_path)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from functools import cmp_to_key
+from functools import cache, cmp_to_key
 from typing import Any
 
 from ksched.cluster.apiserver.informer import Informer
@@ -66,7 +66,10 @@ def referred(informer: Informer[Any], namespace: str, reference: OwnerReference)
     return found if found is not None and found.metadata.uid == reference.uid else None
 
 
-_POD = Pod(metadata=ObjectMeta())
+@cache
+def _empty_pod() -> Pod:
+    """Return a pod to copy. It is no constant, since the first pod builds a large schema."""
+    return Pod(metadata=ObjectMeta())
 
 
 def pod_from_template(
@@ -82,7 +85,8 @@ def pod_from_template(
         "owner_references": (owner_reference,),
     }
     fields |= metadata
-    return _POD.replaced(metadata=_POD.metadata.replaced(**fields), spec=template.spec)
+    pod = _empty_pod()
+    return pod.replaced(metadata=pod.metadata.replaced(**fields), spec=template.spec)
 
 
 class Dependents:
