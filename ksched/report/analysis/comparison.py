@@ -182,7 +182,7 @@ class Comparison:
         return self.per_run if self._per_replay is None else self._per_replay
 
     def policy_of(self, axes: Mapping[str, str]) -> str:
-        """Name the policy of the cell with these axis values."""
+        """Name the policy that has these axis values."""
         return self._grid.policy_of(axes) if self._grid else joined(axes, self.compared)
 
     def estimate(self, policy: str, workload: str, metric: str, part: str = "") -> Estimate | None:

@@ -76,7 +76,7 @@ _REQUIRED = {
 
 @dataclass(frozen=True)
 class Run:
-    """One finished run as one cell of the experiment's grid. ``axes`` maps axis name to value name, seed included.
+    """One finished run at one setting of the experiment. ``axes`` maps axis name to value name, seed included.
 
     Examples:
         >>> run = ksched.open_results("results/example").finished[0]
@@ -129,7 +129,7 @@ class Run:
 
     @property
     def is_window_of_replay(self) -> bool:
-        """Whether this cell measures a part of a continuous replay. The run's own tables hold all of that replay."""
+        """Whether this measures a part of a continuous replay. The run's own tables hold all of that replay."""
         return bool(self.replicate.get("continuous"))
 
     @property
@@ -297,7 +297,7 @@ class RunTables:
         self._replay: RunTables | None = None
 
     def of_window(self, run: Run) -> RunTables:
-        """Return the tables as another cell of the same stored run measures them, without reading them again."""
+        """Return the tables as another window of the same stored run measures them, without reading them again."""
         view = RunTables(run)
         view._replay, view._optional = self.replay, self._optional
         return view

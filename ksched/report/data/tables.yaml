@@ -253,7 +253,7 @@ optional:
 
 listings:
   runs:
-    row: "One row per cell of the experiment's grid; joins the other tables under `tables/` by `run`."
+    row: "One row per combination of the experiment's axes; joins the other tables under `tables/` by `run`."
     columns:
       <axis>: [string, "The value's name on this axis."]
       run: [string, "The run, as the partitions under `tables/` call it."]
