@@ -151,16 +151,14 @@ def report_if_changed(
             _print_table(compare_for_report(Measurements(results).results), verbose)
         _print_page(directory / "report" / "index.html")
         return
-    with Console(stderr=True).status("reading results"):
-        measurements = Measurements(results)
-        comparison = compare_for_report(measurements.results)
-    printed = _print_table(comparison, verbose, [])
-
-    # The summary does not wait for these.
     from ksched.experiments.inspection.divergence import divergences
     from ksched.report import write_report
     from ksched.report.page.terminal import divergence_lines
 
+    with Console(stderr=True).status("reading results"):
+        measurements = Measurements(results)
+        comparison = compare_for_report(measurements.results)
+    printed = _print_table(comparison, verbose, [])
     details = details or len(comparison.workloads) == 1
     if details or verbose:
         with Console(stderr=True).status("finding where the policies diverge"):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -113,8 +114,6 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does. Without it (shadow mode), the log ends with a comparison with the real placements.
     """
-    import asyncio
-
     from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.live.inputs import SignalOptions, Sources, providing
     from ksched.live.missing_inputs import refuse_missing_inputs
@@ -223,8 +222,6 @@ def extender(
     Prints the matching kube-scheduler configuration. Of several profiles, the first is used. A policy with a hook that
     an extender cannot call, such as plan_jobs or permit, is refused.
     """
-    import asyncio
-
     import yaml
 
     from ksched.experiments.inspection.chosen_policy import choose_policy

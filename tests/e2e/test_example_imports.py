@@ -24,7 +24,6 @@ UNUSED = (
 )
 ONLY_FOR_REPORTS = ("ksched.experiments.inspection.session", "ksched.report.write")
 UNUSED_BY_TABLES = (
-    "asyncio",
     "unittest",
     "ksched.cluster.etcd.raft",
     "ksched.features.faults.injector",
