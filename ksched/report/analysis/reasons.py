@@ -28,7 +28,7 @@ class Reason(StrEnum):
     UNTESTED_METRIC = "periods do not test this metric"
 
     # Objections to a significant change.
-    OPPOSITE_MEANS = "the means point the other way"
+    OPPOSITE_MEANS = "most replicates contradict the means"
     OPPOSITE_REPLAY = "the whole replay points the other way"
     OPPOSITE_SETTINGS = "the settings disagree"
     NOT_OVERALL = "the jobs that are not measured offset it"
