@@ -43,6 +43,7 @@ def make(
     defaults: str | None = None,
     extra_observations: Iterable[str] | None = None,
     node_slots: int | None = None,
+    signals: Any = None,
 ) -> SchedulingEnv | JobSchedulingEnv:
     """Create a Gymnasium environment in which each episode is one run.
 
@@ -65,6 +66,7 @@ def make(
         defaults: For a workload, "auto" makes the choices of ``ksched compare``, such as replaying measured usage.
         extra_observations: Further parts of the state, such as "usage:cpu" or "run_times": see :class:`JobChooser`.
         node_slots: With jobs, the most nodes that the cluster will have (default: those of the trace).
+        signals: For a workload, as in :func:`ksched.evaluate`.
 
     Returns:
         A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
@@ -96,7 +98,7 @@ def make(
     if action != "node":
         own["action"] = action
     keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
-    keys["defaults"] = defaults
+    keys |= {"defaults": defaults, "signals": signals}
     env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **own)
     return env  # type: ignore[no-any-return]
 

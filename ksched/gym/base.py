@@ -68,7 +68,7 @@ class Episodes:
         extras: Iterable[Extra] = (),
     ) -> None:
         chosen = [*only]
-        given = {key: value for key, value in keys.items() if value}
+        given = {key: value for key, value in keys.items() if hasattr(value, "columns") or value}
         path = Path(source) if isinstance(source, str | Path) else None
         if path is not None and _is_experiment(path):
             if given or nodes is not None or isinstance(policy, Mapping):

@@ -140,11 +140,12 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
         render_mode: str | None = None,
         defaults: str | None = None,
         extra_observations: Iterable[str] = (),
+        signals: Any = None,
     ) -> None:
         self._extras = parse_extras(extra_observations)
         if candidates is not None and candidates < 1:
             raise InputError(f"candidates={candidates}: must be at least 1", where=CALLER)
-        keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
+        keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
         episodes = Episodes(
             source, keys, nodes=nodes, only=only, policy=policy, data=data, reward=reward, extras=self._extras
         )

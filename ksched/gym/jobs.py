@@ -148,13 +148,14 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         action: str = "job",
         extra_observations: Iterable[str] = (),
         node_slots: int | None = None,
+        signals: Any = None,
     ) -> None:
         if action not in _AGENTS:
             raise InputError(f'action={action!r}: expected "job" or "job-node"', where=CALLER)
         extras = parse_extras(extra_observations)
         if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
-        keys = {"replay": replay, "cluster": cluster, "defaults": defaults}
+        keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
         episodes = Episodes(
             source, keys, nodes=nodes, only=only, policy=policy, data=data, reward=reward, extras=extras
         )
