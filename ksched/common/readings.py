@@ -7,6 +7,8 @@ import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from rich.cells import cell_len, set_cell_size
+
 from ksched.common.options import Options
 
 _WIDTH = 80
@@ -33,6 +35,7 @@ class Reading(Options):
     name: str
     sha256: str = ""
     columns: tuple[ReadColumn, ...]
+    is_of_nodes: bool = False
 
 
 def distinct(readings: Iterable[Reading]) -> list[Reading]:
@@ -50,12 +53,11 @@ def stored_readings(plan: Mapping[str, Any]) -> list[Reading]:
 
 
 def print_readings(readings: Iterable[Reading], known: Iterable[Reading] = ()) -> None:
-    """Print some readings to standard error, unless the user has seen them all: in this process, or if ``known``."""
-    readings = list(readings)
+    """Print to standard error the readings that the user has not seen, in this process or as ``known``."""
     _printed.update(known)
-    if not _printed.issuperset(readings):
-        sys.stderr.writelines(f"{line}\n" for line in reading_lines(distinct(readings)))
-    _printed.update(readings)
+    unseen = [reading for reading in readings if reading not in _printed]
+    sys.stderr.writelines(f"{line}\n" for line in reading_lines(distinct(unseen)))
+    _printed.update(unseen)
 
 
 def reading_lines(readings: Sequence[Reading]) -> list[str]:
@@ -66,7 +68,7 @@ def reading_lines(readings: Sequence[Reading]) -> list[str]:
         block = labels
         for column in reading.columns:
             cells = _padded([column.header, column.meaning, *column.values])
-            if len(block[0] + _GAP + cells[0]) > _WIDTH:
+            if cell_len(block[0] + _GAP + cells[0]) > _WIDTH:
                 lines += block
                 block = labels
             block = [line + _GAP + cell for line, cell in zip(block, cells, strict=True)]
@@ -76,9 +78,9 @@ def reading_lines(readings: Sequence[Reading]) -> list[str]:
 
 def _padded(texts: Sequence[str]) -> list[str]:
     cells = [" ".join(text.split()) for text in texts]
-    cells = [cell if len(cell) <= _MAX_CELL else f"{cell[: _MAX_CELL - 3]}..." for cell in cells]
-    width = max(map(len, cells))
-    return [cell.ljust(width) for cell in cells]
+    cells = [cell if cell_len(cell) <= _MAX_CELL else f"{set_cell_size(cell, _MAX_CELL - 3)}..." for cell in cells]
+    width = max(map(cell_len, cells))
+    return [set_cell_size(cell, width) for cell in cells]
 
 
 def _legend(readings: Sequence[Reading]) -> Iterator[str]:

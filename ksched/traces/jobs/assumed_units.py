@@ -35,7 +35,7 @@ def assumed_times(jobs: JobRows, stated: Mapping[str, Taken]) -> dict[str, str]:
     for name in ("submit", "start", "end", "deadline"):
         if name in jobs.taken and jobs.taken[name].column in jobs.clock.assumed:
             assumed[name] = jobs.clock.assumed[jobs.taken[name].column]
-    for name in ("run", "relative_deadline", "think_time"):
+    for name in ("run", "relative_deadline", "think_time", "time_limit"):
         if name in stated and _has_bare_numbers(jobs, stated[name]):
             assumed[name] = jobs.taken[name].unit or "s"
     # Run times that equal end minus start need a unit on only one side.

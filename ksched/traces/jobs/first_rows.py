@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from ksched.common.readings import ReadColumn, Reading
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.rows import Rows
 from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.usual_columns import Taken
@@ -55,13 +55,13 @@ def job_reading(jobs: JobRows, own: Collection[str], assumed: Mapping[str, str],
             read = jobs.measures.get(name, getattr(jobs, _OF_JOBS.get(name, name), None))
             read = amounts(head, taken)[0] if read is None else read[:_ROWS]
             values[name] = _amounts(kind, read / cpu_scale if name in ("cpu", "cpu_limit") else read)
-    return _reading(head, jobs.taken, values, own, assumed)
+    return _reading(head, jobs.taken, values, dict.fromkeys(own, ""), assumed)
 
 
 def node_reading(
-    rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table, own: Collection[str], assumed: Mapping[str, str]
+    rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table, own: Mapping[str, str], assumed: Mapping[str, str]
 ) -> Reading:
-    """Describe a node table, given the trace's table ``nodes`` that was made from it."""
+    """Describe a node table, given the trace's table ``nodes`` that was made from it, and what ``own`` columns mean."""
     head = nodes.slice(0, _ROWS)
     values = {}
     for name, source in _OF_NODES.items():
@@ -71,7 +71,7 @@ def node_reading(
     for name, unit in (("price", "per hour"), ("idle_watts", "W"), ("max_watts", "W")):
         if name in taken:
             values[name] = ["" if one is None else f"{number_text(one)} {unit}" for one in head[name].to_pylist()]
-    return _reading(_head(rows), taken, values, own, assumed)
+    return _reading(_head(rows), taken, values, own, assumed).model_copy(update={"is_of_nodes": True})
 
 
 def usage_reading(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame) -> Reading:
@@ -79,7 +79,7 @@ def usage_reading(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame)
     measures = {name: one for name, one in taken.items() if one.meaning.kind in ("cpu", "memory") and name in samples}
     values = {name: _amounts(one.meaning.kind, samples[name].to_numpy()[:_ROWS]) for name, one in measures.items()}
     assumed = {name: one.unit or "" for name, one in taken.items() if one.has_assumed_unit}
-    return _reading(_head(rows), taken, values, (), assumed)
+    return _reading(_head(rows), taken, values, {}, assumed)
 
 
 def _head(rows: Rows) -> Rows:
@@ -92,7 +92,7 @@ def _reading(
     head: Rows,
     taken: Mapping[str, Taken],
     values: Mapping[str, list[str]],
-    own: Collection[str],
+    own: Mapping[str, str],
     assumed: Mapping[str, str],
 ) -> Reading:
     """Put the columns into the order of the file. Those without converted ``values`` show their cells."""
@@ -102,10 +102,13 @@ def _reading(
         return (*cells, *[""] * _ROWS)[: len(head)]
 
     columns = []
+    of_pods = {taken[name].column for name in ("pod", "task") if name in taken}
     for name, one in taken.items():
-        if one.column == AT_ONCE:
+        if one.column == AT_ONCE or (name == "job" and one.column in of_pods):
             continue
         meaning = _MEANINGS.get(name, name.replace("_", " "))
+        if name in REQUESTS and "pods" in taken:
+            meaning += " per pod"
         if name in assumed:
             meaning += f", {assumed[name]}?"
         option = one.option if name in assumed else ""
@@ -113,7 +116,7 @@ def _reading(
         columns.append(ReadColumn(header=one.column, meaning=meaning, values=cells, option=option))
     shown = {one.header for one in columns}
     headers = [header for header in own if header not in shown][:_MAX_OWN_COLUMNS]
-    columns += [ReadColumn(header=header, meaning="own column", values=texts(header)) for header in headers]
+    columns += [ReadColumn(header=name, meaning=own[name] or "own column", values=texts(name)) for name in headers]
 
     positions = {header: position for position, header in enumerate(head.names.values())}
     columns.sort(key=lambda one: positions.get(one.header, len(positions)))

@@ -19,7 +19,7 @@ import pyarrow.compute as pc
 from ksched.common import limits, nouns
 from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.common.readings import Reading
-from ksched.common.signals import Signal
+from ksched.common.signals import PRICE, Signal
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
@@ -154,8 +154,12 @@ def listed_nodes(
     labels = node_labels(table, taken, kept) | speeds.labels()
     nodes = node_table(table.rows, taken, clock, zero, kept, labels, speeds.of_nodes)
     constants = constant_signals(table.rows, kept)
-    reading = node_reading(table.rows, taken, nodes, kept, assumed_amounts(taken, stated))
-    return ListedNodes(nodes, constants, list(node_notes(table, taken, kept=kept)), reading)
+    own = dict.fromkeys(kept, "") | {signal.column: f"signal {name}" for name, signal in constants.items()}
+    reading = node_reading(table.rows, taken, nodes, own, assumed_amounts(taken, stated))
+    notes = list(node_notes(table, taken, kept=kept))
+    if PRICE in constants:  # the price of electricity must not be offered as that of the node
+        notes = [note for note in notes if (note.kind, note.subject) != ("missing-column", "price")]
+    return ListedNodes(nodes, constants, notes, reading)
 
 
 def node_table(

@@ -19,6 +19,8 @@ _PLAIN_NAMES = {
     PRICE: re.compile(r"(electricity|elec|energy|power|grid) (price|cost|tariff)"),
 }
 """The headers that need no unit per kWh. Others, such as ``embodied_carbon``, may well mean something else."""
+_MAX_GRAMS_PER_KWH = 5000
+"""No grid comes near it, so larger values are amounts, such as a node's embodied carbon."""
 
 
 def constant_signals(rows: Rows, columns: Mapping[str, pa.Array]) -> dict[str, Signal]:
@@ -36,6 +38,9 @@ def constant_signals(rows: Rows, columns: Mapping[str, pa.Array]) -> dict[str, S
             rows.warn(header, "constant-signal", f"not read as the signal {quantity.name}: each node needs a number")
             continue
         factor = unit_factor(rows, header, quantity, float(np.median(np.abs(values))))
+        if quantity.name == CARBON and not 0 <= values.min() * factor <= values.max() * factor <= _MAX_GRAMS_PER_KWH:
+            rows.warn(header, "constant-signal", "not read as the signal carbon: no grid has such values")
+            continue
         series = {column_text(value): constant_series(value * factor) for value in np.unique(values).tolist()}
         signals[quantity.name] = Signal(header, series)
     return signals

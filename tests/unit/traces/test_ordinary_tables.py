@@ -131,14 +131,16 @@ def test_intervals_in_a_parquet_file_of_duckdb(tmp_path):
 
 
 @pytest.mark.slow
-def test_an_import_ends_with_its_first_jobs_and_totals(tmp_path):
+def test_an_import_shows_its_first_jobs_and_totals(tmp_path):
     rows = ["d,2026-03-05 09:00,2,4,8,1,1800", "a,2026-03-02 09:00,1,0.5,,0,7200", "b,2026-03-03 09:00,1,2,0.5,0,"]
     (tmp_path / "jobs.csv").write_text("\n".join(["job,submit,pods,cpus,mem_gb,gpus,run", *rows, "c" + rows[0][1:]]))
     output = CliRunner().invoke(app, ["import", str(tmp_path / "jobs.csv"), "-o", str(tmp_path / "t")]).output
-    assert [" ".join(line.split()) for line in output.splitlines()[-5:-1]] == [
-        "d 2026-03-05 09:00:00 30 min 2 8 16 GiB 2",
-        "a 2026-03-02 09:00:00 2 h 1 0.5 - 0",
-        "b 2026-03-03 09:00:00 unknown 1 2 512 MiB 0",
+    lines = [" ".join(line.split()) for line in output.splitlines()]
+    assert [*lines[2:4], *lines[6:8], lines[-2]] == [
+        "d 2026-03-05 09:00:00 2 4 cores 8 GiB",
+        "a 2026-03-02 09:00:00 1 0.5 cores",
+        "1 GPU 30 min",
+        "0 GPUs 2 h",
         "total: 4 jobs submitted over 3 days (2026-03-02 09:00:00 to 2026-03-05 09:00:00 UTC); median run time 30 min, "
         "9 core-hours, 16 GiB-hours, 2 GPU-hours, without 1 pod of unknown run time",
     ]

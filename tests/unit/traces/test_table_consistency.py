@@ -186,7 +186,7 @@ def test_the_notes_of_an_import_reach_evaluate_and_the_report(tmp_path, capsys):
     ]
     page = result.report(tmp_path, figures=False).read_text()
     assert all("own columns: priced" in text for text in (capsys.readouterr().err, repr(result), page))
-    assert "cpus in cores" in page
+    assert "8 cores" in page.partition("How nodes was read")[2]
     assert "nodes, own columns: colour" in " ".join(replayed(from_jobs(PLAIN), nodes=nodes).notes)
 
 
