@@ -17,7 +17,7 @@ from ksched.common.options import Options
 from ksched.common.plugin_warnings import mark_printed
 from ksched.common.readings import print_readings, stored_readings
 from ksched.common.terminal import Console
-from ksched.common.warning_record import Rank
+from ksched.common.warning_record import NO_JOB_FITS, Rank
 from ksched.errors import InputError
 from ksched.experiments.file import FILE
 from ksched.experiments.inline import Inputs
@@ -29,7 +29,6 @@ from ksched.experiments.sweep import default_output
 from ksched.experiments.table_replicates import OTHER_TABLES, shared_name
 from ksched.traces import Trace, from_jobs, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.jobs.import_notes import NO_JOB_FITS
 from ksched.traces.known_files import expand_wildcards, is_job_table, is_pipe, refuse_known_file
 from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest
@@ -107,9 +106,9 @@ def _read_workload(
         return workload, []
     with Console(stderr=True).status("reading the tables"):
         joined = edit_trace(workload, edits, data=data).manifest
-    added = {
-        key: getattr(joined, key)[len(getattr(workload.manifest, key)) :] for key in ("records", "notes", "readings")
-    }
+    added = {}
+    for key in ("records", "notes", "readings"):
+        added[key] = tuple(entry for entry in getattr(joined, key) if entry not in getattr(workload.manifest, key))
     return workload, [joined.model_copy(update=added | {"changes": {}, "drops": {}, "unknown_values": {}})]
 
 

@@ -116,9 +116,10 @@ def edit(
     console = Console(soft_wrap=True, highlight=False)
     for line in manifest.edits:
         console.print(line)
-    print_readings(manifest.readings[len(source.manifest.readings) :])
-    for record in manifest.records[len(source.manifest.records) :]:
-        console.print(record.note, markup=False)
+    print_readings(manifest.readings, source.manifest.readings)
+    for record in manifest.records:
+        if record not in source.manifest.records:
+            console.print(record.note, markup=False)
     print_written(output, made, manifest)
 
 

@@ -14,6 +14,11 @@ CALL_READING = "call-reading"
 """The kind of the notes on how calls and round trips were read. Even a short output has them."""
 LIKELY_SELECTOR = "likely-selector"
 """The kind of the notes on a job column, their subject, that seems to select nodes."""
+UNFIT_PODS = "unfit-pods"
+NO_JOB_FITS = "no-job-fits"
+NO_POD_FITS = "no-pod-fits"
+NODE_FINDINGS = (UNFIT_PODS, NO_JOB_FITS, NO_POD_FITS, "implausible-nodes")
+"""The kinds of the warnings that some or all of a trace's pods do not fit its nodes, or that these look wrong."""
 _OPENINGS = {"": "", "cluster": "in the imported cluster, ", "pods": "in imported pods, "}
 _FIGURE = re.compile(r"(?<![\w/=-])\d+(?:[,.]\d+)*")
 """A number that is not part of a name."""

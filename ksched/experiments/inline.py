@@ -64,18 +64,16 @@ class Inputs(PolicyInputs):
         ``options`` are import options. Those about jobs need job tables.
         """
         options = dict(options or {})
-        if _is_job_tables(given):
-            given = {"jobs": given}
-        if isinstance(given, Mapping) and "jobs" in given:
-            if nodes is not None:
-                options["nodes"] = nodes
-            return self._imported(given, options)
         if nodes is not None:
             options["nodes"] = nodes
+        if _is_job_tables(given):
+            given = {"jobs": given}
         if isinstance(given, Mapping):
-            fragment = dict(given)
-            for key in options.keys() & fragment.keys():
+            for key in options.keys() & given.keys():
                 raise InputError(f"{key!r} is given both as an argument and in the workload", hint="keep one")
+            if "jobs" in given:
+                return self._imported(given, options)
+            fragment = dict(given)
             options |= {key: fragment.pop(key) for key in CLUSTER_OPTIONS if key in fragment}
         refuse_job_options(options, lambda key: f"{key}=")
         cluster = self.cluster(options)
@@ -103,8 +101,6 @@ class Inputs(PolicyInputs):
 
     def _imported(self, fragment: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
         """Import the job tables of a fragment, and name the stored traces in their place."""
-        for key in options.keys() & fragment.keys():
-            raise InputError(f"{key!r} is given both as an argument and in the workload", hint="keep one")
         keys = {**fragment, **options}
         if any(_has_placeholder(keys.get(key)) for key in ("jobs", *IMPORT_OPTIONS)):  # each cell imports its own
             return dict(self.plain(keys))

@@ -28,7 +28,7 @@ from ksched.common.result_directory.layout import (
     FollowUp,
 )
 from ksched.common.signals import CARBON, PRICE
-from ksched.common.warning_record import WarningRecord
+from ksched.common.warning_record import NO_POD_FITS, WarningRecord
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
 from ksched.experiments.external import check_cluster, external_scheduler
@@ -56,7 +56,6 @@ from ksched.runs.policies.completion import Route, as_written
 from ksched.runs.policies.names import DECIDING_WEIGHT, ESTIMATING_POLICIES
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
-from ksched.traces.edit.own_cluster import NO_POD_FITS
 from ksched.traces.replicates import RECORDED_SEED
 
 MANY_CELLS = 10_000

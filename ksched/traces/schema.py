@@ -21,7 +21,7 @@ from ksched.common.files import file_sha256
 from ksched.common.options import Options
 from ksched.common.readings import Reading
 from ksched.common.stored_notes import note_records
-from ksched.common.warning_record import WarningRecord, inference
+from ksched.common.warning_record import NODE_FINDINGS, WarningRecord, inference
 from ksched.objects.wellknown import POWER_ANNOTATIONS
 from ksched.traces.applied_edits import AppliedEdits
 
@@ -612,6 +612,16 @@ class Manifest(Options):
             "notes": (*self.notes, *(record.note for record in added)),
             "records": (*self.records, *added),
             "warnings": (*self.warnings, *(record for record in added if record.about)),
+        }
+        return self.model_copy(update=changed)
+
+    def without_node_notes(self) -> Manifest:
+        """Return a copy without what was found out about the nodes, for a trace that gets others."""
+        outdated = {record.note for record in self.records if record.kind in NODE_FINDINGS}
+        changed = {
+            "notes": tuple(note for note in self.notes if note not in outdated),
+            "records": tuple(record for record in self.records if record.kind not in NODE_FINDINGS),
+            "readings": tuple(reading for reading in self.readings if not reading.is_of_nodes),
         }
         return self.model_copy(update=changed)
 

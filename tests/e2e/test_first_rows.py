@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from rich.cells import cell_len
 from typer.testing import CliRunner
 
 from ksched.cli.app import app
@@ -73,6 +74,37 @@ def test_the_nodes_of_another_workload_are_shown_once():
     assert "read as" not in command(line)
 
 
+@pytest.mark.slow
+def test_replaced_nodes_are_not_shown_and_no_table_is_shown_twice():
+    command("traces import jobs.csv --nodes nodes.csv -o trace")
+    Path("other.csv").write_text(NODES.replace("n0", "m0"))
+    output = command(COMPARE.replace("jobs.csv --nodes nodes.csv", "trace --nodes other.csv"))
+    assert output.count("m0    4 cores") == 1 and "n0    4 cores" not in output
+    assert "How nodes.csv was read" not in Path("results/trace/report/index.html").read_text()
+
+
+def test_a_column_that_names_tasks_and_jobs_is_shown_once():
+    (table,) = from_jobs(pd.DataFrame({"task_id": ["a", "b"], "cpu": 1})).manifest.readings
+    assert [column.header for column in table.columns] == ["task_id", "cpu"]
+
+
+def test_a_bare_time_limit_is_marked():
+    assert read(pd.read_csv("jobs.csv").assign(time_limit=110))["time_limit"] == ("time limit, s?", "110 s", "110 s")
+
+
+def test_a_constant_signal_is_shown_as_such():
+    columns = read("jobs.csv", pd.read_csv("nodes.csv").assign(carbon=[50, 60], risk=1))
+    assert columns["carbon"] == ("signal carbon", "50", "60") and columns["risk"][0] == "own column"
+
+
+def test_wide_characters_keep_the_columns_aligned():
+    own = {f"备注备注备注备注{number}": "训练任务" * 5 for number in range(4)}
+    lines = reading_lines(from_jobs(pd.read_csv("jobs.csv").assign(**own, last="x")).manifest.readings)
+    assert max(map(cell_len, lines)) <= 80
+    header, _, row = lines[-5:-2]
+    assert cell_len(header.removesuffix("last")) == cell_len(row.removesuffix("x"))
+
+
 def test_values_are_those_of_the_trace():
     jobs = pd.DataFrame(
         {
@@ -88,8 +120,8 @@ def test_values_are_those_of_the_trace():
     columns = read(jobs, totals=["memory"], timezone="Asia/Tokyo")
     assert columns["arrival"] == ("submit", "2026-04-03 10:00:00", "2026-04-04 11:30:00")
     assert columns["duration (min)"] == ("run time", "90 min", "10 h")
-    assert columns["cpu"] == ("CPU", "0.5 cores", "2 cores")
-    assert columns["memory"] == ("memory, MiB?", "512 MiB", "512 MiB")
+    assert columns["cpu"] == ("CPU per pod", "0.5 cores", "2 cores")
+    assert columns["memory"] == ("memory per pod, MiB?", "512 MiB", "512 MiB")
     assert columns["site"] == ("own column", "north", "")
 
 

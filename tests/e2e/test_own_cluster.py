@@ -1,7 +1,9 @@
 """Any workload runs on the user's own nodes and signals, through every entry point."""
 
+import re
 import shutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pandas as pd
@@ -10,10 +12,11 @@ import yaml
 from typer.testing import CliRunner
 
 import ksched
+import ksched.gym
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.traces import from_jobs, load_trace, write_trace
-from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.edit import TraceEdits, edit_trace, own_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -171,7 +174,16 @@ def test_a_node_column_is_a_constant_signal(given, header, value, metric, expect
 
 
 @pytest.mark.parametrize(
-    "column", [{"embodied_carbon": 900}, {"carbon": "low"}, {"price": 0.3}, {"intensity": 3}, {"emissions": 12}]
+    "column",
+    [
+        {"embodied_carbon": 900},
+        {"carbon": "low"},
+        {"price": 0.3},
+        {"intensity": 3},
+        {"emissions": 12},
+        {"carbon": [-1, 0, 1]},
+        {"carbon": 1.2e6},
+    ],
 )
 def test_other_columns_are_no_signal(column):
     assert from_jobs(JOBS, NODES.assign(**column)).table("signals") is None
@@ -225,3 +237,105 @@ def test_capacity_and_experiment_files_take_the_cluster():
 def test_an_option_without_a_table_to_read_is_refused(flags, message):
     with pytest.raises(InputError, match=message):
         command("compare", "stored", *flags)
+
+
+def kinds(trace):
+    return {record.kind for record in trace.manifest.records}
+
+
+def test_warnings_about_the_replaced_nodes_are_dropped():
+    NODES.assign(cpu=1).to_csv("small.csv", index=False)
+    imported = from_jobs(JOBS.assign(cpu=[1, 2]), "small.csv")
+    edited = edit_trace(load_trace("stored"), TraceEdits(nodes="small.csv"))
+    for trace in (imported, edited):
+        assert kinds(trace) & {"unfit-pods", "no-pod-fits"}
+        joined = edit_trace(trace, TraceEdits(nodes="nodes.csv"))
+        assert not [note for note in joined.manifest.import_notes() if note.startswith("warning")]
+        assert evaluate(trace, nodes="nodes.csv").summary("completed_jobs").iloc[0, 0] == 2
+
+
+def test_disk_requests_restrict_nothing_on_nodes_without_disks():
+    cache = workload("Deployment", "cache", 2)
+    cache["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["ephemeral-storage"] = "10Gi"
+    assert evaluate(manifests(cache), nodes=NODES).table("pods")["node"].notna().all()
+    placed = evaluate("app.yaml", nodes=NODES.drop(columns="disk").assign(disk_gb=[1, 1, 99])).table("pods")
+    assert placed["node"].tolist() == ["cedar"] * 2
+
+
+def test_the_nodes_that_were_proposed_for_manifests_are_never_named():
+    trainer = workload("Deployment", "trainer")
+    trainer["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"] = {"nvidia.com/gpu": "1"}
+    given = manifests(trainer, workload("Deployment", "web"))
+    summary = command("compare", given, "--nodes", "nodes.csv", *QUICK, "--set", "trace.replay.horizon=1h")
+    assert "1 of 2 pods fit none of the new nodes" in summary and "1 GPU)" not in summary
+
+
+@pytest.mark.parametrize("zone, is_named", [("east", True), ("west", False)])
+def test_a_volume_of_another_zone_is_named(zone, is_named):
+    need = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": [zone]}
+    shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    volume = shared | {"capacity": {"storage": "1Gi"}, "csi": {"driver": "disk.example.com", "volumeHandle": "v"}}
+    volume["claimRef"] = {"namespace": "default", "name": "data"}
+    volume["nodeAffinity"] = {"required": {"nodeSelectorTerms": [{"matchExpressions": [need]}]}}
+    claim = shared | {"volumeName": "disk", "resources": {"requests": {"storage": "1Gi"}}}
+    given = manifests(
+        {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}, "spec": volume},
+        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": claim},
+        workload("Deployment", "db", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]),
+    )
+    NODES.assign(zone="west").to_csv("nodes.csv", index=False)
+    output = command("traces", "edit", given, "--nodes", "nodes.csv", "-o", "edited")
+    assert ("the volumes of default/data can be used on none of the new nodes" in output) == is_named
+
+
+@pytest.mark.parametrize("flags", [[], ["--signals", "grid.csv"]])
+def test_manifests_without_nodes_are_told_of_the_option(flags):
+    with pytest.raises(InputError, match="holds no Nodes") as caught:
+        command("compare", manifests(workload("Deployment", "web")), *flags, *QUICK)
+    assert "--nodes" in caught.value.hint
+
+
+def test_the_hint_for_the_emissions_of_manifests_works():
+    words = ["compare", manifests(workload("Deployment", "web")), "--nodes", "nodes.csv", "--signals", "grid.csv"]
+    with pytest.raises(InputError) as caught:
+        command(*words, *QUICK, "--metric", "carbon")
+    option = re.search(r"--metric \w+", caught.value.hint)[0]
+    assert "Final power draw 400.0 W" in command(*words, *QUICK, *option.split())
+
+
+def test_errors_name_the_node_table_and_not_its_copy():
+    NODES.assign(cpu=[8, -1, 8]).to_csv("nodes.csv", index=False)
+    with pytest.raises(InputError, match="negative") as caught:
+        evaluate("stored", nodes="nodes.csv", output="out")
+    assert caught.value.where == "nodes.csv:3"
+    with pytest.raises(InputError, match="no such node table") as caught:
+        evaluate("stored", nodes="ndoes.csv")
+    assert "kth-busy" not in str(caught.value)
+
+
+def test_the_price_of_electricity_is_not_offered_as_that_of_a_node():
+    assert "missing-column" not in kinds(from_jobs(JOBS, NODES.assign(electricity_price=[0.1, 0.2, 0.3])))
+
+
+@pytest.mark.parametrize("action", ["node", "job"])
+def test_an_agent_is_paid_by_the_signals(action):
+    env = ksched.gym.make("stored", nodes=NODES, signals=SIGNAL, reward="job_carbon", action=action)
+    _, info = env.reset(seed=1)
+    is_over = False
+    while not is_over:
+        _, reward, is_over, _, info = env.step(info["action_mask"].argmax())
+    assert reward == pytest.approx(-0.2 * (100 + 120) / 1000)
+
+
+def test_the_draws_of_a_study_share_one_join(monkeypatch):
+    jobs = pd.DataFrame({"job": range(60), "submit": np.arange(60) * 600, "run": 900, "cpu": 2})
+    trace = from_jobs(jobs)
+    joined = edit_trace(trace, TraceEdits(nodes="nodes.csv"))
+    expected = [edit_trace(joined, TraceEdits(draw=draw)).content_hash for draw in (1, 2, 3)]
+    read_nodes = Mock(wraps=own_cluster._read_nodes)
+    monkeypatch.setattr(own_cluster, "_read_nodes", read_nodes)
+    draws = [edit_trace(trace, TraceEdits(cluster={"nodes": "nodes.csv"}, draw=draw)) for draw in (1, 2, 3)]
+    assert [draw.content_hash for draw in draws] == expected and read_nodes.call_count == 1
+
+    NODES[:2].to_csv("nodes.csv", index=False)
+    assert edit_trace(trace, TraceEdits(cluster={"nodes": "nodes.csv"})).nodes.num_rows == 2

@@ -34,7 +34,7 @@ _DURATION = Need(
 _NO_DURATION = Need(
     "a replay without times", "ask for `energy`", lambda setting: setting.mode != "timestamp" or _is_packing(setting)
 )
-_OF_ENERGY = (_MODEL, TIMED, _DURATION)
+_OF_ENERGY = (_MODEL, _DURATION, TIMED)
 _OF_CARBON = (*_OF_ENERGY, energy_need(CARBON, "300"))
 
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from copy import copy
 from pathlib import Path
 from typing import Annotated, Literal
 
 import numpy as np
 from pydantic import BeforeValidator, ConfigDict, Field, PositiveInt, TypeAdapter
 
+from ksched.common.files import file_sha256
 from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.traces.edit.cells import cell_of
@@ -23,11 +25,15 @@ from ksched.traces.edit.requests import RequestFactors, scaled_requests
 from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
+from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.signals.coverage import is_tied_to_signals, shifted_signals
 from ksched.traces.times import has_sampled_services, last_time
 from ksched.traces.trace import Trace, column, workload_rows
 from ksched.traces.usage_windows import copy_windows
 from ksched.units import US_PER_HOUR
+
+_OF_REPLICATES = {"cell", "draw", "resample", "blocks"}
+_last_join: dict[tuple[object, ...], Trace] = {}
 
 
 def faster(tables: Tables, factor: float) -> Change:
@@ -161,12 +167,15 @@ class TraceEdits(Options):
         def place(name: str) -> str:
             return str((folder / name).resolve()) if (folder / name).exists() else name
 
+        keys = self.cluster.model_dump()
+        signals = [str((folder / path).resolve()) for path in keys["signals"]]
+        cluster = self.cluster.model_copy(update={"nodes": keys["nodes"] and place(keys["nodes"]), "signals": signals})
         nodes = None if self.nodes is None else place(self.nodes)
         prices = self.prices
         if prices and isinstance(prices, str):
             prices = str((folder / prices).resolve())
-        located = {"join": tuple(map(place, self.join)), "nodes": nodes, "prices": prices}
-        return self.model_copy(update=located | {"cluster": self.cluster.located(folder)})
+        located = {"join": tuple(map(place, self.join)), "nodes": nodes, "prices": prices, "cluster": cluster}
+        return self.model_copy(update=located)
 
     def node_sources(self) -> list[str]:
         """List the node tables, traces and counts that replace or resize the nodes, in their order."""
@@ -196,6 +205,22 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         >>> edit_trace(ksched.load_trace("quickstart"), TraceEdits(nodes="20")).nodes.num_rows
         20
     """
+    files = [Path(name) for name in (*edits.join, *edits.node_sources(), *edits.cluster.model_dump()["signals"])]
+    if isinstance(edits.prices, str):
+        files.append(Path(edits.prices))
+    if edits.cluster == OwnCluster() or not all(file.is_file() for file in files):
+        return _apply_edits(trace, edits, data)
+    # Each plan and each replicate asks for the same join, also with copies of its files, so the last one is kept.
+    options = edits.model_dump_json(exclude={"cluster": {"nodes", "signals"}} | dict.fromkeys(_OF_REPLICATES, True))
+    contents = ((file.name, file_sha256(file)) for file in files)
+    key = (trace.where, trace.content_hash, trace.manifest.model_dump_json(), options, *contents)
+    if key not in _last_join:
+        _last_join.clear()
+        _last_join[key] = _apply_edits(trace, edits.model_copy(update={"cell": None, "draw": None}), data)
+    return _apply_edits(copy(_last_join[key]), TraceEdits(**edits.model_dump(include=_OF_REPLICATES)), data)
+
+
+def _apply_edits(trace: Trace, edits: TraceEdits, data: Path | None) -> Trace:
     tables, manifest = trace.tables(), trace.manifest
     descriptions: list[str] = []
     applied = manifest.applied
@@ -206,7 +231,10 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         try:
             change = edit(tables, *arguments)
         except InputError as error:
-            raise InputError(f"{name}: {error.message}", where=error.where, hint=error.hint) from None
+            where = error.where
+            if where and edit in (other_nodes, with_signal_files):  # the file may be a copy among the results
+                where = Path(where).name
+            raise InputError(f"{name}: {error.message}", where=where, hint=error.hint) from None
         tables = change.tables
         if change.zero and "signals" in tables:
             tables = tables | {"signals": shifted_signals(tables["signals"], -change.zero)}
@@ -217,6 +245,8 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
             manifest = manifest.model_copy(
                 update={"epoch_unix_us": manifest.epoch_unix_us + change.zero + change.later_us}
             )
+        if change.replaces_nodes:
+            manifest = manifest.without_node_notes()
         manifest = manifest.with_notes(change.notes)
         if change.reading is not None:
             manifest = manifest.model_copy(update={"readings": (*manifest.readings, change.reading)})
@@ -264,6 +294,8 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     if edits.replaces_nodes():
         manifest = manifest.with_notes(unfit_pods(Trace(manifest, trace.where, tables.get)))
     if edits.cluster.model_dump()["signals"]:
+        if is_cluster(trace) and not edits.node_sources():
+            require_nodes(trace)
         apply("signals", with_signal_files, manifest, edits.cluster)
     if edits.load != 1 and is_tied_to_signals(manifest, tables.get("signals")):
         problem = (

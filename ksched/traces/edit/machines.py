@@ -92,12 +92,6 @@ def _origin(name: str, mentioned: set[str]) -> str:
     return name
 
 
-def lost_gpu_models(before: pa.Table, after: pa.Table) -> str:
-    """Describe the GPU models that other nodes lack. They have other kinds anyway, so nothing else is named."""
-    models = _gpu_models(before)
-    return _gone(before, (column(before, "gpu_count") > 0) & ~np.isin(models, _gpu_models(after)), models)
-
-
 def _gone(before: pa.Table, is_gone: Array, kinds: Array) -> str:
     """Describe the kinds of the nodes that are gone, each by its first node; empty if there are none."""
     gone: dict[object, int] = {}
@@ -112,8 +106,3 @@ def _gone(before: pa.Table, is_gone: Array, kinds: Array) -> str:
 
 def _described(node: dict[str, Any]) -> str:
     return f"{node['name']} ({described(node)})"
-
-
-def _gpu_models(nodes: pa.Table) -> Array:
-    rows = nodes.select(["gpu_count", "gpu_model"]).to_pylist()
-    return np.array([repr(row["gpu_count"] and row["gpu_model"]) for row in rows])

@@ -7,16 +7,20 @@ from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
-from ksched.common.nouns import count
+from ksched.common.nouns import count, first_of
 from ksched.common.options import Options
 from ksched.common.signals import Signal, signals_of
-from ksched.common.warning_record import Rank, WarningRecord
+from ksched.common.warning_record import NO_POD_FITS, UNFIT_PODS, Rank, WarningRecord, inference
 from ksched.errors import InputError
-from ksched.traces.edit.machines import ALL_NODES, lost_gpu_models, resized
+from ksched.objects import PersistentVolume
+from ksched.objects.machinery.selectors import node_selector_matches
+from ksched.traces.edit.machines import ALL_NODES, resized
 from ksched.traces.edit.tables import Change, Tables, keep_nodes
+from ksched.traces.kubernetes.recorded import recorded_objects
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.schema import NODES, Manifest
 from ksched.traces.signals.coverage import with_signal_table
-from ksched.traces.sources import load_trace
+from ksched.traces.sources import is_known_trace, load_trace
 from ksched.traces.table_source import with_cluster_keys
 from ksched.traces.trace import Trace, column, with_column
 from ksched.traces.validate import conform
@@ -24,21 +28,10 @@ from ksched.traces.validate import conform
 if TYPE_CHECKING:
     from ksched.traces.jobs.node_list import ListedNodes
 
-NO_POD_FITS = "no-pod-fits"
-"""The kind of the warning that no pod can run on the new nodes."""
-
 
 @with_cluster_keys
 class OwnCluster(Options):
     """The nodes and signals with which a workload is replayed, and how their tables are read."""
-
-    def located(self, folder: Path) -> OwnCluster:
-        """Return a copy with the paths of the files in ``folder`` made absolute."""
-        keys = self.model_dump(include={"nodes", "signals"})
-        if keys["nodes"] and (folder / keys["nodes"]).exists():  # otherwise it may name a trace
-            keys["nodes"] = str((folder / keys["nodes"]).resolve())
-        keys["signals"] = [str((folder / path).resolve()) for path in keys["signals"]]
-        return self.model_copy(update=keys)
 
 
 def is_node_count(wanted: str) -> bool:
@@ -57,19 +50,23 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
     notes: list[WarningRecord] = []
     if Path(wanted).is_file():
         nodes, constants, notes, reading = _read_nodes(wanted, manifest, cluster)
-    else:
+    elif Path(wanted).exists() or is_known_trace(wanted):
         nodes, constants = _nodes_of_trace(wanted, manifest, data)
+    else:
+        raise InputError("no such node table, and no such trace directory", where=wanted)
 
     if placed := tables["pods"].num_rows - tables["pods"]["node_id"].null_count:
         text = f"the recorded nodes of {count(placed, 'pod', ',')} are dropped, so each policy places them afresh"
         notes.append(WarningRecord("dropped-placements", text, count=placed))
     result = keep_nodes(tables, tables["nodes"].slice(0, 0)) | {"nodes": nodes}
+    if reading is not None and nodes["disk_b"].null_count == len(nodes) and column(result["pods"], "disk_b").any():
+        result["pods"] = with_column(result["pods"], "disk_b", pa.nulls(result["pods"].num_rows, pa.int64()))
+        notes.append(inference("disk requests: left out, no column of the nodes is read as disk"))
     timed = {name: one for name, one in signals_of(tables.get("signals")).items() if not one.is_node_column}
     result = with_signal_table(result, constants | timed)
 
-    gone = lost_gpu_models(tables["nodes"], nodes)
-    summary = f"{int(column(nodes, 'count').sum()):,} instead of {int(column(tables['nodes'], 'count').sum()):,}{gone}"
-    return Change(result, summary, notes=tuple(notes), reading=reading, replaces_nodes=True, is_warning=bool(gone))
+    summary = f"{int(column(nodes, 'count').sum()):,} instead of {int(column(tables['nodes'], 'count').sum()):,}"
+    return Change(result, summary, notes=tuple(notes), reading=reading, replaces_nodes=True)
 
 
 def _read_nodes(path: str, manifest: Manifest, cluster: OwnCluster) -> ListedNodes:
@@ -111,10 +108,8 @@ def with_signal_files(tables: Tables, manifest: Manifest, cluster: OwnCluster) -
     # The dates of a cluster's snapshot are no times of arrival.
     may_move = keys["move_jobs"] or is_public or manifest.replay_mode != "timestamp"
     attached = attach_signals(trace, keys["signals"], clock, keys["decimal"], manifest.epoch_unix_us or 0, may_move)
-    summary = ", ".join(attached.signals)
-    return Change(
-        with_signal_table(tables, attached.signals), summary, notes=attached.notes, later_us=attached.moved_us
-    )
+    result = with_signal_table(tables, attached.signals)
+    return Change(result, ", ".join(attached.signals), notes=attached.notes, later_us=attached.moved_us)
 
 
 def unfit_pods(trace: Trace) -> list[WarningRecord]:
@@ -124,8 +119,22 @@ def unfit_pods(trace: Trace) -> list[WarningRecord]:
     reasons = unfit_shapes(trace)
     unfit = sum(pods for _, pods in reasons)
     if not unfit:
-        return []
+        return _stranded_volumes(trace)
     text = f"{unfit:,} of {count(trace.pods.num_rows, 'pod', ',')} fit none of the new nodes: "
     text += "; ".join(reason if pods == 1 else f"{reason} (and {pods - 1:,} more)" for reason, pods in reasons)
-    kind = NO_POD_FITS if unfit == trace.pods.num_rows else "unfit-pods"
-    return [WarningRecord(kind, text, rank=Rank.DECISIVE, count=unfit)]
+    kind = NO_POD_FITS if unfit == trace.pods.num_rows else UNFIT_PODS
+    return [WarningRecord(kind, text, rank=Rank.DECISIVE, count=unfit), *_stranded_volumes(trace)]
+
+
+def _stranded_volumes(trace: Trace) -> list[WarningRecord]:
+    """Warn of the claimed volumes whose node affinity matches no node, such as those of another zone."""
+    volumes = [obj.spec for obj in recorded_objects(trace) if isinstance(obj, PersistentVolume)]
+    nodes = (*cluster_nodes(trace), *later_nodes(trace)) if volumes else ()
+    claims = []
+    for volume in volumes:
+        if not (volume.claim_ref and volume.node_affinity and (required := volume.node_affinity.required)):
+            continue
+        if not any(node_selector_matches(required, node.metadata.labels, node.name) for node in nodes):
+            claims.append(f"{volume.claim_ref.namespace}/{volume.claim_ref.name}")
+    text = f"the volumes of {first_of(claims, 3)} can be used on none of the new nodes, so their pods never start"
+    return [WarningRecord(UNFIT_PODS, text, rank=Rank.DECISIVE)] if claims else []

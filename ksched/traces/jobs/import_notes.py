@@ -8,7 +8,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.warning_record import Rank, WarningRecord
+from ksched.common.warning_record import NO_JOB_FITS, UNFIT_PODS, Rank, WarningRecord
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import doubts, millicore_doubts
 from ksched.traces.jobs.assumed_units import assumed_times, unit_contradictions
@@ -31,8 +31,6 @@ from ksched.traces.trace import Array, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
 
-NO_JOB_FITS = "no-job-fits"
-"""The kind of the warning that none of the jobs can start."""
 _IMPLAUSIBLE = "implausible-jobs"
 
 
@@ -108,7 +106,7 @@ def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[War
         problem += f" (if requests are totals over the pods, give {totals})"
     elif "pods" not in jobs.taken and _has_wide_job(jobs, nodes):
         problem += f" (if a job spans nodes, add their number as a column pods, and give {totals} --gangs)"
-    yield from _warning(jobs, unfit, problem, NO_JOB_FITS if unfit.all() else _IMPLAUSIBLE)
+    yield from _warning(jobs, unfit, problem, NO_JOB_FITS if unfit.all() else UNFIT_PODS)
 
 
 def _has_wide_job(jobs: JobRows, nodes: pa.Table) -> bool:
@@ -148,6 +146,10 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
         no_request: ~((jobs.cpu > 0) | (jobs.memory > 0) | (gpu > 0)),
         f"request less than 1 MiB or more than 64 TiB{source('memory')}": (jobs.memory > 0) & (jobs.memory < 2**20)
         | (jobs.memory > 2**46),
+    }
+    for problem, rows in job_problems.items():
+        yield from _warning(jobs, rows, problem)
+    too_large = {
         f"request more CPU per pod than any node has{source('cpu')}": jobs.cpu > cpu.max(initial=0),
         f"request more memory per pod than any node has{source('memory')}": jobs.memory > memory.max(initial=0),
         f"request more GPUs per pod than any node has{source('gpu')}": gpu
@@ -157,9 +159,9 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
     offered = pc.list_flatten(nodes["extended"]).to_pylist() if "extended" in nodes.column_names else []
     for name in resource_columns(jobs.rows):
         most = max((entry["qty"] for entry in offered if entry["name"] == name), default=0)
-        job_problems[f"request more {name} per pod than any node has"] = jobs.rows.numbers(name) > most
-    for problem, rows in job_problems.items():
-        yield from _warning(jobs, rows, problem)
+        too_large[f"request more {name} per pod than any node has"] = jobs.rows.numbers(name) > most
+    for problem, rows in too_large.items():
+        yield from _warning(jobs, rows, problem, UNFIT_PODS)
     node_problems = {
         "no CPU": cpu == 0,
         "more than 2,000 cores": cpu > 2e6,

@@ -62,7 +62,7 @@ def require_nodes(trace: Trace) -> None:
     """Raise InputError if a cluster's nodes were not in its dump, and no edit has given it others."""
     if trace.nodes["details"].null_count and not trace.manifest.edits:
         where = ", ".join(file.name for file in trace.manifest.source_files[:3]) or trace.where
-        raise InputError("holds no Nodes", where=where, hint=EXPORT)
+        raise InputError("holds no Nodes", where=where, hint=f"give a node table with --nodes, or {EXPORT}")
 
 
 def unmodelled_constraints(trace: Trace) -> dict[str, str]:
