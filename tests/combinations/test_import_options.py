@@ -82,6 +82,11 @@ def signals(t):
     t.options["signals"] = ["carbon.csv"]
 
 
+def move_jobs(t):
+    t.frames["carbon"]["time"] += timedelta(days=30)
+    t.options["move_jobs"] = True
+
+
 def totals(t):
     t.jobs["cpu"] *= PODS
     t.options["totals"] = ["cpu"]
@@ -156,12 +161,12 @@ def usage_columns(t):
 
 
 REWRITES = (
-    *(nodes, usage, run_times, edges, bandwidth, signals, totals, units, node_units, usage_units, timezone),
-    *(time_format, decimal, gangs, preempt, drop_columns, drop_faulty, columns, node_columns, usage_columns),
+    *(nodes, usage, run_times, edges, bandwidth, signals, move_jobs, totals, units, node_units, usage_units),
+    *(timezone, time_format, decimal, gangs, preempt, drop_columns, drop_faulty, columns, node_columns, usage_columns),
 )
 """In the order in which they are applied."""
 NEEDS = {run_times: nodes, node_units: nodes, node_columns: nodes, usage_units: usage, usage_columns: usage}
-NEEDS |= {bandwidth: edges}
+NEEDS |= {bandwidth: edges, move_jobs: signals}
 
 
 def draw_rewrites(seed):
