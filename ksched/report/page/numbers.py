@@ -68,7 +68,7 @@ def scale(unit: str, *magnitudes: float) -> Scale:
             return Scale(0.001, _digits(size / 0.001), " ms")
         factor, suffix = next(((f, s) for least, f, s in _TIME_UNITS if size >= least), (1.0, "s"))
         return Scale(factor, _digits(size / factor), f" {suffix}")
-    if unit in _THOUSANDTHS and 0 < size < 0.1:
+    if unit in _THOUSANDTHS and 0 < size < 1:
         return Scale(0.001, _digits(size / 0.001), f" {_THOUSANDTHS[unit]}")
     if unit == "%":
         return Scale(1.0, 2 if size < 1 else 1, "%")
