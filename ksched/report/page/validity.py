@@ -338,7 +338,7 @@ def _per_replay(comparison: Comparison, counts: pd.DataFrame, policy: str, colum
 
 
 def _same_outcome(comparison: Comparison) -> list[str]:
-    """Warn if every replica has the same times under all policies, and only nodes differ."""
+    """Warn if every replica has the same times under all policies, and the primary metric shows no difference."""
     overlap = comparison.overlap
     if (
         not comparison.question.topic.is_about_times
@@ -349,6 +349,11 @@ def _same_outcome(comparison: Comparison) -> list[str]:
         return []
     if overlap[["finished_here_only", "finished_there_only"]].to_numpy().any():
         return []
+    frame = comparison.frame
+    for name, part in comparison.primary[:1]:
+        differences = frame.loc[(frame["metric"] == name) & (frame["part"] == part), "diff"]
+        if (differences.abs() > 0).any():  # the nodes alone decide this metric, as they do energy
+            return []
     text = "The policies place the same pods at the same times; only the nodes differ."
     peak = comparison.per_run.loc[comparison.per_run["metric"] == "allocation_max", "value"].max()
     return [text if math.isnan(peak) else f"{text} The peak utilisation of any resource is {peak:.0f}%."]

@@ -146,6 +146,15 @@ def test_equal_times_on_other_nodes_are_pointed_out(tmp_path):
 
 
 @pytest.mark.slow
+def test_equal_times_are_no_warning_if_the_nodes_decide_the_primary_metric(tmp_path):
+    policies = {"spread": {}, "packed": {"score": {"FirstFit": 1}}}
+    energy = {"machines": {"*": [100, 300]}, "switch_off_empty": True}
+    found = simulate(tmp_path, [(0, 2, 60), (1, 2, 60)], policies, nodes=2, primary=["energy"], energy=energy)
+    assert found.row("packed", found.workloads[0], "energy", "")["diff"] < 0
+    assert list(found.overlap["retimed"]) == [0] and not validity._same_outcome(found)
+
+
+@pytest.mark.slow
 def test_refusing_the_largest_job_does_not_win(tmp_path):
     policies = {"default": {}, "headroom": {"filter": ["policy.py:Headroom"]}}
     found = simulate(tmp_path, ONE_HUGE_JOB, policies, primary=["pending_mean"])
