@@ -1,5 +1,6 @@
 """Commands and reports show how the first rows of a user's tables were read."""
 
+import re
 from pathlib import Path
 
 import pandas as pd
@@ -64,6 +65,17 @@ def test_the_report_explains_the_mark_only_where_a_unit_is_assumed():
     command(f"{COMPARE} --unit nodes.cpu=cores")
     page = Path("results/jobs/report/index.html").read_text()
     assert "How jobs.csv was read; ? marks" in page and "How nodes.csv was read<" in page
+
+
+@pytest.mark.slow
+def test_the_report_has_each_header_above_its_meaning():
+    """Outside a table's head, the style sheet would treat the headers as labels of rows."""
+    command(COMPARE)
+    page = Path("results/jobs/report/index.html").read_text()
+    table = page.partition("How nodes.csv was read")[2].partition("</table>")[0]
+    head, _, body = table.partition("</thead>")
+    assert re.findall(r"<th>(.*?)</th>", head) == ["column", "name", "cpu", "mem_gb"]
+    assert re.findall(r"<th>(.*?)</th>", body) == ["read as", "", ""]
 
 
 @pytest.mark.slow
