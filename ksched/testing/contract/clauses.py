@@ -177,7 +177,19 @@ def answers(subject: Subject) -> Iterator[str]:
                 probe.answer(table, pod)
             except KschedError as error:
                 subject.endless = isinstance(error.__cause__, TakesTooLong)
-                yield _without_hint(error)
+                yield _without_hint(error) + _hint_on_node_names(error.__cause__, table)
+
+
+def _hint_on_node_names(cause: BaseException | None, table: NodeTable) -> str:
+    """Explain the failure of a plugin that has data only for the nodes of its author's cluster."""
+    if not isinstance(cause, KeyError) or not cause.args:
+        return ""
+    if str(cause.args[0]) not in table.names().tolist():
+        return ""
+    return (
+        "\n    this check invents its nodes: give unknown names a default, or put the values into the node table and "
+        "read them with nodes.column(NAME)"
+    )
 
 
 def in_range(subject: Subject) -> Iterator[str]:

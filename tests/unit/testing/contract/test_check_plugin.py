@@ -724,3 +724,22 @@ class LeastEnergy(Scores):
 @pytest.mark.slow
 def test_a_score_may_read_watts_and_run_times() -> None:
     check_plugin(LeastEnergy)
+
+
+class KnowsItsNodes(Scores):
+    watts: ClassVar[dict[str, int]] = {"pi": 5, "rack": 90}
+
+    def score(self, cycle, pod, nodes):
+        return np.array([self.watts[name] for name in nodes.names])
+
+
+class MissesAnotherKey(KnowsItsNodes):
+    def score(self, cycle, pod, nodes):
+        return np.full(len(nodes), self.watts["nuc"])
+
+
+@pytest.mark.parametrize(("plugin", "is_explained"), [(KnowsItsNodes, True), (MissesAnotherKey, False)])
+def test_a_lookup_by_node_name_is_told_that_the_nodes_are_invented(plugin, is_explained):
+    violation = plugin_checks(plugin)[0].violation()
+    assert "KeyError" in violation
+    assert ("this check invents its nodes" in violation) == is_explained
