@@ -48,7 +48,8 @@ def observe(
     Args:
         cycle: The scheduling cycle.
         pod: The pod to place.
-        nodes: The candidate nodes.
+        nodes: The nodes to describe. A score gets only the feasible ones, while an agent in training sees all:
+            for those, pass ``cycle.cluster``, and index the model's output with ``nodes.select``.
         extra_observations: Keys of further arrays, as for a :class:`~ksched.gym.JobChooser`. ``job:COLUMN`` has the
             pod's value, float32[1], and any other is float32[n]. They may lie outside 0 to 1.
 

@@ -11,6 +11,7 @@ pytest.importorskip("gymnasium", reason="needs the extra rl")
 
 import ksched.gym
 from ksched.errors import InputError
+from ksched.framework import BestOnlyNormalizer
 from ksched.framework.observation import observe
 from tests.unit.features.usage.traces import Replica, trace_of
 
@@ -93,6 +94,30 @@ def test_a_plugin_sees_the_arrays_of_the_agent_and_repeats_its_episode():
         expected.append(repr([shown[key].tolist() for key in ("nodes", "pod", "queue", *EXTRAS)]))
     assert result.table("plugin_values")["seen"].tolist() == expected
     assert any(state["usage:cpu"].any() for state, _ in states)
+
+
+def test_a_model_of_all_nodes_repeats_its_episode_although_some_are_full():
+    weights = np.random.default_rng(0).normal(size=(9 * len(NODES), len(NODES)))
+
+    def model(state):
+        return np.append(state["nodes"], state["usage:cpu"]) @ weights
+
+    class Agent:
+        name = "Agent"
+        normalizer = BestOnlyNormalizer()
+
+        def score(self, cycle, pod, nodes):
+            return model(observe(cycle, pod, cycle.cluster, ["usage:cpu"]))[nodes.select]
+
+    trace = workload(0)
+    env = ksched.gym.make(trace, extra_observations=["usage:cpu"], reward="step:usage_imbalance.cpu", **SETTING)
+    rewards, states = play(env, model)
+    assert any(1 < mask.sum() < len(NODES) for _, mask in states)
+    own, default = (
+        ksched.evaluate([policy], trace, seed=1, jobs=1, progress=False, **SETTING) for policy in (Agent, "default")
+    )
+    factor = own.summary("makespan").iloc[0, 0] / default.summary("makespan").iloc[0, 0]
+    assert -sum(rewards) == pytest.approx(factor * own.summary("usage_imbalance.cpu").iloc[0, 0])
 
 
 def test_unused_slots_and_the_state_at_a_horizon_have_the_extra_arrays():
