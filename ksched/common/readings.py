@@ -30,7 +30,10 @@ class ReadColumn(Options):
 
 
 class Reading(Options):
-    """The ``columns`` of the table ``name``, whose file has the checksum ``sha256``."""
+    """The ``columns`` of the table ``name``, whose file has the checksum ``sha256``.
+
+    ``is_of_nodes`` marks the node table.
+    """
 
     name: str
     sha256: str = ""
