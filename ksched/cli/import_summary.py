@@ -6,26 +6,17 @@ import numpy as np
 import pandas as pd
 
 from ksched.common import nouns
-from ksched.common.terminal import Console
 from ksched.traces.analysis.load import requests
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.first_rows import date_text, duration_text, number_text
-from ksched.traces.trace import Array, Trace, column, valid
+from ksched.traces.trace import Trace, column, valid
 
 _HOURS = {"cpu": (1000, "core-hours"), "memory": (2**30, "GiB-hours"), "gpu": (1000, "GPU-hours")}
 _HOURS["disk"] = (2**30, "GiB-hours of disk")
 
 
-def print_summary(trace: Trace) -> None:
-    """Print the totals of a trace."""
-    Console(highlight=False).print(_totals(trace), soft_wrap=True)
-
-
-def _requests(trace: Trace) -> dict[str, Array]:
-    return requests(trace) | {"disk": column(trace.pods, "disk_b")}
-
-
-def _totals(trace: Trace) -> str:
+def totals_line(trace: Trace) -> str:
+    """Describe the totals of a trace."""
     submit, run = column(trace.workloads, "t_submit"), column(trace.pods, "run_us")
     period = f"over {duration_text(np.ptp(submit))}"
     zone = trace.manifest.tz
@@ -37,9 +28,10 @@ def _totals(trace: Trace) -> str:
     jobs = f"total: {nouns.count(len(submit), 'job', ',')} submitted {period}"
     if not (known := valid(trace.pods, "run_us")).any():
         return f"{jobs}; no run times"
+    amounts = requests(trace) | {"disk": column(trace.pods, "disk_b")}
     hours = [
         f"{number_text(float((values * (run / 3600 / US_PER_S)).sum()) / _HOURS[name][0])} {_HOURS[name][1]}"
-        for name, values in _requests(trace).items()
+        for name, values in amounts.items()
         if values.any()
     ]
     unknown = [f"without {nouns.count(int((~known).sum()), 'pod', ',')} of unknown run time"] * (not known.all())

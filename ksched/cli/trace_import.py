@@ -48,7 +48,7 @@ def import_trace(
 
     Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN. Those for --usage take "usage.".
     """
-    from ksched.cli.import_summary import print_summary
+    from ksched.cli.import_summary import totals_line
     from ksched.traces import from_jobs, write_trace
     from ksched.traces.known_files import dump_paths
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
@@ -73,7 +73,7 @@ def import_trace(
         folder = Path(f"{trace.name}-trace")
     manifest = write_trace(trace, folder, force=force)
     print_import_notes(manifest)
-    print_summary(trace)
+    Console(highlight=False).print(totals_line(trace), soft_wrap=True)
     Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched traces check {folder}", highlight=False)
 
 

@@ -425,8 +425,11 @@ def _check_signals(trace: Trace, replay: dict[str, Any]) -> None:
 
 def _assumed(trace: Trace) -> dict[str, Any]:
     named = named_workload_of(trace)
+    invented = "" if named is None else named.invented
+    if trace.manifest.applied.has_other_nodes:
+        invented = invented.removeprefix("the nodes, ").removeprefix("the nodes and ")
     assumed = {
-        "invented": "" if named is None else named.invented,
+        "invented": invented,
         "has_rollouts": bool(has_rollouts(trace.workloads).any()),
         "request_factors": trace.manifest.applied.requests,
     }

@@ -339,3 +339,9 @@ def test_the_draws_of_a_study_share_one_join(monkeypatch):
 
     NODES[:2].to_csv("nodes.csv", index=False)
     assert edit_trace(trace, TraceEdits(cluster={"nodes": "nodes.csv"})).nodes.num_rows == 2
+
+
+@pytest.mark.parametrize("largest, is_unfit", [(2, False), (1, True)])
+def test_the_last_of_many_nodes_may_be_the_only_one_that_fits(largest, is_unfit):
+    pd.DataFrame({"name": range(300), "cpu": [1] * 299 + [largest], "mem_gb": 4}).to_csv("many.csv", index=False)
+    assert ("no-pod-fits" in kinds(edit_trace(load_trace("stored"), TraceEdits(nodes="many.csv")))) == is_unfit

@@ -16,7 +16,7 @@ from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster, obstacl
 from ksched.traces.check.finding import Finding, pod_row
 from ksched.traces.check.room import Room, room, stays
 from ksched.traces.named.named_workloads import as_published
-from ksched.traces.replaying.nodes import cluster_nodes, later_nodes, node_changes
+from ksched.traces.replaying.nodes import cluster_nodes, later_nodes, node_changes, node_names, node_of_row
 from ksched.traces.replaying.specs import priority_classes
 from ksched.traces.trace import Trace, column, workload_rows
 from ksched.units import RESOURCE_UNITS
@@ -28,6 +28,7 @@ UNEVEN = 1.2
 Scheduler = Callable[[Sequence[PodSpec], Sequence[Node]], Sequence[bool]]
 """Decides whether each pod fits any of the empty nodes."""
 _MAX_OBSTACLES = 4
+_FIRST_NODES = 100
 
 
 def offered(trace: Trace) -> Iterator[Finding]:
@@ -183,6 +184,10 @@ def invalid(trace: Trace) -> Iterator[Finding]:
 
 def unfit_shapes(trace: Trace) -> list[tuple[str, int]]:
     """Describe the first pod of each template that fits no node even when it is empty, and count those like it."""
+    # Building thousands of nodes is slow, and the first few usually have room for every pod.
+    first = [node_of_row(trace, row, node_names(row)[0]) for row in trace.nodes.slice(0, _FIRST_NODES).to_pylist()]
+    if EmptyCluster(trace, first).takes.any(axis=1).all():
+        return []
     cluster = empty_cluster(trace)
     takes = cluster.takes.any(axis=1)
     later = later_nodes(trace)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from copy import copy
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -213,11 +212,12 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     # Each plan and each replicate asks for the same join, also with copies of its files, so the last one is kept.
     options = edits.model_dump_json(exclude={"cluster": {"nodes", "signals"}} | dict.fromkeys(_OF_REPLICATES, True))
     contents = ((file.name, file_sha256(file)) for file in files)
-    key = (trace.where, trace.content_hash, trace.manifest.model_dump_json(), options, *contents)
+    key = (trace.content_hash, trace.manifest.model_dump_json(), options, *contents)
     if key not in _last_join:
         _last_join.clear()
         _last_join[key] = _apply_edits(trace, edits.model_copy(update={"cell": None, "draw": None}), data)
-    return _apply_edits(copy(_last_join[key]), TraceEdits(**edits.model_dump(include=_OF_REPLICATES)), data)
+    whole = Trace(_last_join[key].manifest, trace.where, _last_join[key].table)
+    return _apply_edits(whole, TraceEdits(**edits.model_dump(include=_OF_REPLICATES)), data)
 
 
 def _apply_edits(trace: Trace, edits: TraceEdits, data: Path | None) -> Trace:

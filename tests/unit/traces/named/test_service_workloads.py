@@ -101,6 +101,12 @@ def test_the_answer_says_what_is_invented_and_what_varies(data):
     assert (assumptions.redraws_rollouts, assumptions.unmeasured_s, assumptions.request_factors) == (True, DAY_S, ())
 
 
+def test_the_nodes_of_a_table_are_not_called_invented(data):
+    result = evaluate(data, ["default", "FirstFit"], nodes=[{"name": "own", "count": 9, "cpu": 64, "mem_gb": 256}])
+    invented = result.answer.assumptions.invented["google-jobs"]
+    assert "daily replacement" in invented and "nodes" not in invented
+
+
 def test_a_bare_pod_that_a_kubelet_evicts_is_replaced(tmp_path):
     data = write_google(tmp_path, {percent: [2] for percent in range(90, 95)})
     trace = {"name": "google-overcommitted", "replay": {"expand": "pods", "horizon": "20m"}}
