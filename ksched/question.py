@@ -165,6 +165,7 @@ class TraceTraits(NamedTuple):
         is_workflow: Whether some jobs depend on others, and they are submitted at once or are all linked.
         has_dependencies: Whether any job depends on another. With ``has_transfers``, data passes between some.
         is_workflow_stream: Whether most jobs are parts of workflows, which arrive over time.
+        has_run_times: Whether any job can complete.
     """
 
     own_metric: str = ""
@@ -185,6 +186,7 @@ class TraceTraits(NamedTuple):
     has_dependencies: bool = False
     has_transfers: bool = False
     is_workflow_stream: bool = False
+    has_run_times: bool = True
 
     @property
     def workflow_metric(self) -> str:

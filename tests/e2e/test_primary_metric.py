@@ -55,6 +55,13 @@ def test_crashed_batch_jobs_are_judged_by_completion_time():
     assert answer.column.metric == "job_completion_mean" and answer.findings[0].result.is_worse
 
 
+def test_jobs_that_never_complete_are_not_judged_by_completion_time():
+    faults = {"schedule": [{"at": "50m", "for": "20m", "node_crash": {"node": "a"}}]}
+    answer = ksched.evaluate("FirstFit", jobs_of(submit=range(4), cpu=1), faults=faults, **ONE_REPLAY).answer
+    assert answer.column.metric != "job_completion_mean"
+    assert np.isfinite(answer.findings[0].result.value)
+
+
 @pytest.mark.parametrize(
     ("lifetime", "mean"),
     [({"run": [100, 90]}, 1.9), ({"end": 100, "service": ["x", "y"]}, 1.9), ({}, 2), ({"run": [5, 1000]}, 0.5)],

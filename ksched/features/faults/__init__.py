@@ -23,7 +23,9 @@ def question(workload: Workload) -> tuple[str, ...]:
         return ()
     if workload.traits.has_services:
         return ("service_outage",)
-    return () if workload.has_fixed_defaults else ("job_completion_mean",)
+    if workload.has_fixed_defaults or not workload.traits.has_run_times:
+        return ()
+    return ("job_completion_mean",)
 
 
 def node_failures(cluster: Mapping[str, Any], key: str) -> list[Mapping[str, Any]]:

@@ -45,6 +45,7 @@ def question_traits(trace: Trace) -> TraceTraits:
         has_dependencies=has_dependencies(trace),
         has_transfers=has_transfers(trace),
         is_workflow_stream=_has_mostly_workflows(trace) and not _is_workflow(trace),
+        has_run_times=bool(valid(trace.pods, "run_us").any()),
     )
 
 
