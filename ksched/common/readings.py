@@ -7,8 +7,6 @@ import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from rich.cells import cell_len, set_cell_size
-
 from ksched.common.options import Options
 
 _WIDTH = 80
@@ -65,6 +63,8 @@ def print_readings(readings: Iterable[Reading], known: Iterable[Reading] = ()) -
 
 def reading_lines(readings: Sequence[Reading]) -> list[str]:
     """Lay out some readings for a terminal. The columns of a wide table continue in further blocks."""
+    from rich.cells import cell_len  # a worker reads a trace's readings, but never prints them
+
     lines = []
     for reading in readings:
         labels = _padded([reading.name, "read as", *[""] * len(reading.columns[0].values)])
@@ -80,6 +80,8 @@ def reading_lines(readings: Sequence[Reading]) -> list[str]:
 
 
 def _padded(texts: Sequence[str]) -> list[str]:
+    from rich.cells import cell_len, set_cell_size
+
     cells = [" ".join(text.split()) for text in texts]
     cells = [cell if cell_len(cell) <= _MAX_CELL else f"{set_cell_size(cell, _MAX_CELL - 3)}..." for cell in cells]
     width = max(map(cell_len, cells))

@@ -102,7 +102,7 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
 
     pods = ksched.open_results("out").table("pods", policy="gather", seed="0").dropna(subset="node")
     moves = sum((nodes.to_numpy()[1:] != nodes.to_numpy()[:-1]).sum() for _, nodes in pods.groupby("job")["node"])
-    cost = f"more moved pods ({moves} against 0)"
+    cost = f"more moved pods ({moves} against 0; Consolidate: "
     assert moves > 5
     latex = Path("out/report/tables/main.tex").read_text().replace(r"}\\{", " ")  # headings are wrapped
     for text in (done.out, Path("out/report/index.html").read_text(), latex):

@@ -97,8 +97,8 @@ CASES = {
     "pods per node": (APART, {}, without("OnePodPerNode"), "constraints", "1 pod was"),
     "GPU shares": (SHARES, {}, without("GpuShare"), "gpu-devices", "1 pod was"),
     "a rack": (RACK, IN_RACKS, {}, "topology", "another rack"),
-    "a queue": (TEAMS, kueue(a=quota(1), b=quota(2)), {}, "quotas", "queue a held 2 CPUs, 1 above its quota of 1"),
-    "a cohort": (TEAMS, kueue(a=LENDING, b=LENDING), {}, "quotas", "cohort all held 4 CPUs, 2 above its quota of 2"),
+    "a queue": (TEAMS, kueue(a=quota(1), b=quota(2)), {}, "quotas", "queue a held 2 cores, 1 above its quota of 1"),
+    "a cohort": (TEAMS, kueue(a=LENDING, b=LENDING), {}, "quotas", "cohort all held 4 cores, 2 above its quota of 2"),
 }
 
 
@@ -166,7 +166,7 @@ def test_a_change_without_effect_breaks_no_rule(policy):
 def test_recorded_quotas_bind_the_baseline_too_unless_they_are_under_study(tmp_path):
     trace = history(FLAVOR, LOCAL, queue())
     (violation,) = gaps(compared(without("Kueue"), {}, workload=trace), "base")
-    assert violation == ("quotas", "queue team held 4 CPUs, 3 above its quota of 1")
+    assert violation == ("quotas", "queue team held 4 cores, 3 above its quota of 1")
     write_trace(trace, tmp_path / "trace")
     experiment = ksched.experiments.load_experiment("trace", study=TraceStudy(quotas=("team:cpu=2",)))
     assert experiment.document.data["studies"] == ["quotas"]
@@ -177,7 +177,7 @@ def test_an_objective_keeps_the_quotas_of_its_baseline(studies, value):
     with ksched.Objective(baseline=kueue(a=LENDING, b=LENDING), studies=studies, **TEAMS) as objective:
         outcome = objective({})
     assert outcome.value == value
-    assert studies or "cohort all held 4 CPUs" in outcome.error
+    assert studies or "cohort all held 4 cores" in outcome.error
 
 
 @pytest.mark.parametrize(("studies", "best"), [([], 1), (["quotas"], 2)])
