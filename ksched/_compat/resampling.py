@@ -30,7 +30,7 @@ from ksched.report.statistics.samples import Floats, sample
 Statistic = Callable[[Floats], float]
 Indices = npt.NDArray[np.int64]
 
-FEWEST_BLOCKS = 3
+MIN_BLOCKS = 3
 
 
 class Resampled(NamedTuple):
@@ -81,8 +81,8 @@ def block_bootstrap(
     if length is None:
         columns = rows.reshape(len(rows), -1)
         length = max((block_length(column) for column in columns.T), default=1)
-    if length < 1 or FEWEST_BLOCKS * length > len(rows):
-        raise ValueError(f"{len(rows)} rows have no room for {FEWEST_BLOCKS} blocks of {length}")
+    if length < 1 or MIN_BLOCKS * length > len(rows):
+        raise ValueError(f"{len(rows)} rows have no room for {MIN_BLOCKS} blocks of {length}")
     if kind not in ("circular", "moving"):
         raise ValueError(f"no blocks of kind {kind!r}: there are circular, moving")
     drawn = _block_indices(len(rows), length, kind, resampling_generator(key), resamples)
@@ -163,7 +163,7 @@ def block_length(series: npt.ArrayLike) -> int:
     weighted = np.minimum(1.0, 2 * (1 - lags / window)) * covariance[1 : window + 1]
     g = 2 * float(weighted @ lags)
     d = 4 / 3 * (covariance[0] + 2 * float(weighted.sum())) ** 2
-    most = math.floor(min(3 * math.sqrt(n), n / FEWEST_BLOCKS))
+    most = math.floor(min(3 * math.sqrt(n), n / MIN_BLOCKS))
     return most if d == 0.0 else min(most, max(1, round((2 * g * g / d * n) ** (1 / 3))))
 
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ksched.testing.conformance.run import Agreement, CaseResult
 
 _FIRST = 10
-_MOST_DIFFERENCES = 10
+_MAX_DIFFERENCES = 10
 
 
 def conformance(
@@ -175,7 +175,7 @@ def compare_sessions(file: Path, tags: set[str], most: int) -> None:
         if wrong <= most:
             known = f"  (known deviation: {answered.deviation})" if answered.deviation else ""
             typer.echo(f"{answered.session} step {answered.step}: {answered.request}{known}")
-            for difference in answered.differences[:_MOST_DIFFERENCES]:
+            for difference in answered.differences[:_MAX_DIFFERENCES]:
                 typer.echo(f"  {difference}")
     for group in ("verb", "resource", "tag"):
         rows = [

@@ -7,12 +7,11 @@ import pandas as pd
 
 from ksched.common import nouns
 from ksched.traces.analysis.load import requests
-from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.first_rows import date_text, duration_text, number_text
 from ksched.traces.trace import Trace, column, valid
+from ksched.units import RESOURCE_UNITS, US_PER_HOUR
 
-_HOURS = {"cpu": (1000, "core-hours"), "memory": (2**30, "GiB-hours"), "gpu": (1000, "GPU-hours")}
-_HOURS["disk"] = (2**30, "GiB-hours of disk")
+_TOTALS = {"cpu": "core-hours", "memory": "GiB-hours", "gpu": "GPU-hours", "disk": "GiB-hours of disk"}
 
 
 def totals_line(trace: Trace) -> str:
@@ -30,7 +29,7 @@ def totals_line(trace: Trace) -> str:
         return f"{jobs}; no run times"
     amounts = requests(trace) | {"disk": column(trace.pods, "disk_b")}
     hours = [
-        f"{number_text(float((values * (run / 3600 / US_PER_S)).sum()) / _HOURS[name][0])} {_HOURS[name][1]}"
+        f"{number_text(float((values * (run / US_PER_HOUR)).sum()) / RESOURCE_UNITS[name].size)} {_TOTALS[name]}"
         for name, values in amounts.items()
         if values.any()
     ]

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from ksched.report import Comparison, Results
     from ksched.report.cache import Printed
 
-_LEAST_WIDTH = 60
-_MOST_WIDTH = 140
+_MIN_WIDTH = 60
+_MAX_WIDTH = 140
 
 
 def report(
@@ -220,7 +220,7 @@ def _describe_policies(comparison: Comparison) -> None:
 
 
 def _width(console: Console) -> int:
-    return min(max(console.width, _LEAST_WIDTH), _MOST_WIDTH)
+    return min(max(console.width, _MIN_WIDTH), _MAX_WIDTH)
 
 
 def _print_table(comparison: Comparison, verbose: bool, divergence: list[dict[str, Any]] | None = None) -> Printed:

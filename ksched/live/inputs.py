@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ksched.errors import InputError
 from ksched.live.missing_inputs import RefusingHistory, RefusingNetwork
 from ksched.tables.network import showing_network
-from ksched.tables.usage_history import MOST_DAYS, showing
+from ksched.tables.usage_history import MAX_DAYS, showing
 from ksched.traces.prometheus.client import Access
 
 if TYPE_CHECKING:
@@ -51,8 +51,8 @@ class Sources:
             raise InputError("--select and credentials are for Prometheus", hint="add --prometheus URL")
         if not self.signals.files and any(self.signals):
             raise InputError("--time-format, --timezone and --decimal are for signals", hint="add --signals FILE")
-        if not 0 < self.history_days <= MOST_DAYS:
-            raise InputError(f"expected more than 0 and at most {MOST_DAYS} days", where="--history-days")
+        if not 0 < self.history_days <= MAX_DAYS:
+            raise InputError(f"expected more than 0 and at most {MAX_DAYS} days", where="--history-days")
 
     @property
     def options(self) -> set[str]:

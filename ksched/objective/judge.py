@@ -64,7 +64,7 @@ from ksched.runs.simulation import simulate
 from ksched.runs.source import keep_trace
 
 _CANDIDATE = "candidate"
-_MOST_PODS_TO_WARM = 5000
+_MAX_PODS_TO_WARM = 5000
 
 
 class Judge:
@@ -83,7 +83,7 @@ class Judge:
             if any(cell[SEED] in problem.seeds for cell in planned.cells):
                 keep_trace(planned.spec)
         # Filling the caches and importing what a run needs is a large part of a short run.
-        if plan.most_pods <= _MOST_PODS_TO_WARM:
+        if plan.most_pods <= _MAX_PODS_TO_WARM:
             with suppress(InputError):
                 grid = Grid(self._simulate(plan), {"policy": "default"})
                 Values([self._installed_metrics()["job_completion_mean"]]).add(grid)

@@ -66,7 +66,7 @@ _WORDING: dict[Kind, tuple[str, str, str]] = {
     "pod annotation": ("pod", "an annotation", ""),
 }
 """What lacks a name, what the name is, and the effect."""
-_MOST_LISTED = 8
+_MAX_LISTED = 8
 _IMPORT_MEANINGS = {"requested run time": "time_limit", "owner": "user"}
 """The names that ``--column`` has for optional columns, where they differ."""
 _REMEDIES: dict[Kind, str] = {
@@ -236,9 +236,9 @@ def preferred_labels(spec: PodSpec) -> list[NodeSelectorRequirement]:
 
 
 def _listed(names: Collection[str]) -> str:
-    text = ", ".join(sorted(names)[:_MOST_LISTED]) or "none"
-    if len(names) > _MOST_LISTED:
-        text += f" and {len(names) - _MOST_LISTED} more"
+    text = ", ".join(sorted(names)[:_MAX_LISTED]) or "none"
+    if len(names) > _MAX_LISTED:
+        text += f" and {len(names) - _MAX_LISTED} more"
     return text
 
 

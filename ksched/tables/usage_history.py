@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 STEP = 5 * MINUTE
 """The time that one sample covers. Sample k begins at k times this, and is known once it has ended."""
-MOST_DAYS = 62
+MAX_DAYS = 62
 Unknown = Literal["nan", "zero", "request"]
 
 
@@ -103,8 +103,8 @@ class Query(NamedTuple):
 @lru_cache(maxsize=64)
 def query(resource: str, days: float, unknown: Unknown = "nan") -> Query:
     """Check a plugin's arguments. Raise ValueError if they are invalid."""
-    if not 0 < days <= MOST_DAYS:
-        raise ValueError(f"days must be above 0 and at most {MOST_DAYS}, not {days!r}")
+    if not 0 < days <= MAX_DAYS:
+        raise ValueError(f"days must be above 0 and at most {MAX_DAYS}, not {days!r}")
     if unknown not in get_args(Unknown):
         raise ValueError(f'unknown must be "nan", "zero" or "request", not {unknown!r}')
     return Query(resource, max(round(days * 24 * HOUR / STEP), 1), unknown)

@@ -517,7 +517,7 @@ TABLES: dict[str, TableSchema] = {
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
-_MOST_IGNORED = 10
+_MAX_IGNORED = 10
 _COLUMN_LISTS = {"ignored-columns": "ignored columns", "own-columns": "own columns"}
 DROP_HINT = "kept for column(NAME), unless you give --drop-column NAME"
 
@@ -662,11 +662,11 @@ class Manifest(Options):
 
 
 def _shortened(record: WarningRecord, first_ignored: bool) -> WarningRecord:
-    if record.kind not in _COLUMN_LISTS or len(record.names) <= _MOST_IGNORED:
+    if record.kind not in _COLUMN_LISTS or len(record.names) <= _MAX_IGNORED:
         return record
     noun = _COLUMN_LISTS[record.kind]
     if first_ignored:
-        first = nouns.first_of(record.names, _MOST_IGNORED)
+        first = nouns.first_of(record.names, _MAX_IGNORED)
         text = f"{record.subject}, {noun}: {first} (all are in manifest.json)"
         return replace(record, text=text + (f"; {DROP_HINT}" if record.kind == "own-columns" else ""))
     return replace(record, text=f"{record.subject}: {len(record.names):,} {noun}", names=())

@@ -34,8 +34,8 @@ ROOT = Path(__file__).resolve().parents[2]
 WORKLOAD = "azure-ssd"
 REPLICATES = 8
 POLICY = Path("ssd.py")
-MOST_AFTER_EDIT = 1.4
-MOST_WITH_EFFECTS = 1.05
+MAX_AFTER_EDIT = 1.4
+MAX_WITH_EFFECTS = 1.05
 PAIRS = 5
 
 
@@ -50,7 +50,7 @@ def command_seconds(arguments: str) -> float:
 def compare() -> bool:
     command = f"compare {WORKLOAD} --policy {POLICY} -j 1 -o results"
     command_seconds(command)
-    return max(after_edit(command), after_edit(f"{command} --no-figures")) <= MOST_AFTER_EDIT
+    return max(after_edit(command), after_edit(f"{command} --no-figures")) <= MAX_AFTER_EDIT
 
 
 def after_edit(command: str) -> float:
@@ -97,7 +97,7 @@ def effects() -> bool:
                 ratios.append(counted / plain)
         medians.append(median(ratios))
         print(f"{name}: {medians[-1]:.3f} times a replay of {plain:.2f} s ({min(ratios):.3f} to {max(ratios):.3f})")
-    return max(medians) <= MOST_WITH_EFFECTS
+    return max(medians) <= MAX_WITH_EFFECTS
 
 
 def main() -> None:

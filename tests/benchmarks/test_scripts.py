@@ -107,7 +107,7 @@ def test_churn():
 def test_editing(job_trace, measurement, result):
     overrides = [f"WORKLOAD = '../{job_trace.name}'", "REPLICATES = 9", "PAIRS = 1"]
     # The limits hold only for long replays.
-    overrides += ["MOST_AFTER_EDIT = 1e9", "MOST_WITH_EFFECTS = 1e9"]
+    overrides += ["MAX_AFTER_EDIT = 1e9", "MAX_WITH_EFFECTS = 1e9"]
     assert result in run_script("editing", measurement, "runs", overrides=overrides)
 
 

@@ -22,7 +22,7 @@ from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, PENDING
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.server import ApiServer
 
-_MOST_KEPT = 1 << 14
+_MAX_KEPT = 1 << 14
 _NODE_NAME_KEY = len(',"nodeName":""')
 
 
@@ -53,7 +53,7 @@ class BoundSpecs:
         unbound, by_node = known[1]
         bound = by_node.get(node)
         if bound is None:
-            if self._kept >= _MOST_KEPT:
+            if self._kept >= _MAX_KEPT:
                 # Hundreds of specs times thousands of nodes would take more memory than the pods.
                 for _, copies in self._by_node.entries.values():
                     copies[1].clear()
@@ -114,7 +114,7 @@ EVICTING: Final = Condition(
 )
 _NONE_ALLOWED: Final = Condition(type="DisruptionAllowed", status="False", reason="InsufficientPods", message="")
 _RETRY_AFTER_S: Final = 10
-_MOST_DISRUPTED: Final = 2000
+_MAX_DISRUPTED: Final = 2000
 """The most evictions that the disruption controller may not yet have observed."""
 
 
@@ -211,7 +211,7 @@ def taking_disruption(pod_name: str, clock: Clock) -> Callable[[PodDisruptionBud
         allowed = status.disruptions_allowed or 0
         if allowed < 0:
             raise _forbidden(budget, "pdb disruptions allowed is negative", "pdb disruptions allowed is negative")
-        if len(status.disrupted_pods) > _MOST_DISRUPTED:
+        if len(status.disrupted_pods) > _MAX_DISRUPTED:
             why = "too many pending evictions not confirmed by PDB controller"
             unconfirmed = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
             raise _forbidden(budget, unconfirmed, why)

@@ -19,7 +19,7 @@ from ksched.framework.shortcuts import Shortcut
 from ksched.tables import NODE, USAGE
 from ksched.tables.arrays import Int64Array, grown
 
-_MOST_COMPARISONS = 1 << 18
+_MAX_COMPARISONS = 1 << 18
 """Kinds times nodes in one step, which bounds its memory."""
 _SPARE_COLUMNS = 512
 """Kinds whose pods have left stay until there are this many, since pods of the same kind often follow."""
@@ -101,7 +101,7 @@ class Shortages:
             self._fitting[: self._size] += self._update(changed[0])  # the usual case needs no sum
             return
         nodes = np.arange(table.n) if changed is None else np.asarray(changed)
-        step = _MOST_COMPARISONS // self._size + 1
+        step = _MAX_COMPARISONS // self._size + 1
         for start in range(0, len(nodes), step):
             self._fitting[: self._size] += self._update(nodes[start : start + step]).sum(axis=0)
 

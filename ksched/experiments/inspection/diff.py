@@ -35,7 +35,7 @@ from ksched.framework.explain.explanation import Explanation
 if TYPE_CHECKING:
     import pandas as pd
 
-MOST_ROWS = 8
+MAX_ROWS = 8
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ def compared(policy: Explanation, baseline: Explanation) -> Iterator[Row]:
     turns = zip_longest(policy.ranking()["node"], baseline.ranking()["node"])
     ordered = dict.fromkeys(name for name in chain(chosen, *turns, policy.nodes) if name is not None)
     rejected = policy.rejections(), baseline.rejections()
-    for name in list(ordered)[:MOST_ROWS]:
+    for name in list(ordered)[:MAX_ROWS]:
         yield Row(name, _judgement(policy, name, rejected[0]), _judgement(baseline, name, rejected[1]))
 
 

@@ -64,7 +64,7 @@ FILE = "divergence.json"
 VERSION = 1
 MOST = 50
 """The most divergences that are computed, since a sweep may have hundreds of policies."""
-MOST_PODS, MOST_ATTEMPTS = 2_000, 200_000
+MAX_PODS, MAX_ATTEMPTS = 2_000, 200_000
 """Limits on the part of a run without decisions that is simulated again."""
 
 
@@ -230,7 +230,7 @@ def _is_early(run: RecordedRun, time_us: int) -> bool:
     """Return whether a run is cheap to simulate up to a time."""
     pods = read_table(run.folder, "pods", ["t_create_us", "t_scheduled_us", "attempts"])
     attempts = pc.sum(pods["attempts"].filter(pc.less_equal(pods["t_scheduled_us"], time_us))).as_py() or 0
-    return len(pods.filter(pc.less_equal(pods["t_create_us"], time_us))) <= MOST_PODS and attempts <= MOST_ATTEMPTS
+    return len(pods.filter(pc.less_equal(pods["t_create_us"], time_us))) <= MAX_PODS and attempts <= MAX_ATTEMPTS
 
 
 def _first_different_binding(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:

@@ -29,7 +29,7 @@ from ksched.runs.run_spec import RunSpec
 VERSION = 1
 MOST = 200
 """The most policies to describe, since a sweep may have thousands."""
-MOST_NAMED = 4
+MAX_NAMED = 4
 """The most plugins to name for one policy."""
 
 
@@ -86,7 +86,7 @@ def _external_line(facts: Mapping[str, Any]) -> str | None:
         return None
     profile = external["configuration"]["profiles"][0]
     named = [*_names(profile.get("plugins") or {}), *(entry["name"] for entry in profile.get("pluginConfig") or ())]
-    configured = f", configured for {', '.join(list(dict.fromkeys(named))[:MOST_NAMED])}" if named else ""
+    configured = f", configured for {', '.join(list(dict.fromkeys(named))[:MAX_NAMED])}" if named else ""
     return f"An external scheduler in real time: {' '.join(external['command'])}{configured}."
 
 
@@ -113,7 +113,7 @@ def _differing(arguments: Mapping[str, Mapping[str, str]]) -> dict[str, list[str
         for name, value in leaves.items():
             values.setdefault(name, set()).add(value)
     return {
-        run_id: [f"{name} {value}" for name, value in leaves.items() if len(values[name]) > 1][:MOST_NAMED]
+        run_id: [f"{name} {value}" for name, value in leaves.items() if len(values[name]) > 1][:MAX_NAMED]
         for run_id, leaves in arguments.items()
     }
 
@@ -155,11 +155,11 @@ def _line(profile: Mapping[str, Any], extras: list[str], facts: Mapping[str, Any
     else:
         ordered = sorted(scores, key=lambda name: -scores[name])
         description = [_with_idea(ordered[0], classes)]
-        others = [f"{name} (weight ratio {scores[name]}:{scores[ordered[0]]})" for name in ordered[1:MOST_NAMED]]
+        others = [f"{name} (weight ratio {scores[name]}:{scores[ordered[0]]})" for name in ordered[1:MAX_NAMED]]
         if others:
-            more = f" and {len(ordered) - MOST_NAMED} more" if len(ordered) > MOST_NAMED else ""
+            more = f" and {len(ordered) - MAX_NAMED} more" if len(ordered) > MAX_NAMED else ""
             description.append(f"Combined with {', '.join(others)}{more}.")
-    return " ".join([*(_with_idea(name, classes) for name in extras[:MOST_NAMED]), *description])
+    return " ".join([*(_with_idea(name, classes) for name in extras[:MAX_NAMED]), *description])
 
 
 def _with_idea(name: str, classes: Mapping[str, type]) -> str:

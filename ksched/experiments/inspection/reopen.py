@@ -177,7 +177,7 @@ def equals(column: str, value: int | str) -> RowFilter:
     return lambda batch: pc.equal(batch[column], value)
 
 
-_MOST_LISTED = 8
+_MAX_LISTED = 8
 
 
 def find_pod(run: RecordedRun, name: str) -> tuple[str, tuple[str, ...]]:
@@ -204,7 +204,7 @@ def find_pod(run: RecordedRun, name: str) -> tuple[str, tuple[str, ...]]:
     names = list(dict.fromkeys(pod["pod"] for pod in pods))
     if len(names) == 1:
         return chosen, ()
-    return chosen, (f"The job {job} has {len(names)} pods: {first_of(names, _MOST_LISTED)}. This is {chosen}.",)
+    return chosen, (f"The job {job} has {len(names)} pods: {first_of(names, _MAX_LISTED)}. This is {chosen}.",)
 
 
 def _find_job(run: RecordedRun, name: str, column: str) -> str:
@@ -220,7 +220,7 @@ def _find_job(run: RecordedRun, name: str, column: str) -> str:
         found = list(filter(pattern.fullmatch, jobs))
         if len(found) > 1:
             raise InputError(
-                f"{name!r} may be any of the jobs {first_of(found, _MOST_LISTED)}",
+                f"{name!r} may be any of the jobs {first_of(found, _MAX_LISTED)}",
                 where=str(run.folder),
                 hint="name one",
             )

@@ -14,7 +14,7 @@ from ksched.runs.recording.plugin_effects import count_effects, effects_table
 from ksched.runs.run_spec import RunSpec
 
 _PODS = 1000
-_MOST_ATTEMPTS = 2 * _PODS
+_MAX_ATTEMPTS = 2 * _PODS
 """In a contended workload, waiting pods are tried again and again."""
 
 
@@ -42,7 +42,7 @@ class _CountingSession(RunSession):
         count_effects(simulation.frameworks(), share=1)
         pods: set[tuple[str, int]] = set()
         example = None
-        for step in range(1, _MOST_ATTEMPTS + 1):
+        for step in range(1, _MAX_ATTEMPTS + 1):
             if self.over or len(pods) == _PODS:
                 break
             pod = self._held().pod

@@ -15,7 +15,7 @@ from ksched.traces.trace import Trace, column, workload_rows
 _NEARLY_ALL = 0.9
 """The share of the jobs that must agree. A few of the same trace may have been changed by an import or an edit."""
 _ROUNDING_US = 1000
-_FEWEST_UNNAMED = 5
+_MIN_UNNAMED = 5
 """Fewer jobs may agree in demand and arrival by chance."""
 
 
@@ -69,7 +69,7 @@ def _periods_agree(first: pd.DataFrame, second: pd.DataFrame) -> bool:
     distinctive = [jobs.drop_duplicates("demand", keep=False) for jobs in (first, second)]
     pairs = distinctive[0].merge(distinctive[1], on="demand", suffixes=("", "_there"))
     votes = (pairs["submit_there"] - pairs["submit"]).value_counts()
-    if votes.empty or votes.iloc[0] < _FEWEST_UNNAMED:
+    if votes.empty or votes.iloc[0] < _MIN_UNNAMED:
         return False
     shifted = first.assign(submit=first["submit"] + votes.index[0])
     begin = max(shifted["submit"].min(), second["submit"].min())

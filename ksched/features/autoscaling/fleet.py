@@ -41,7 +41,7 @@ from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, node_names, node_of_
 from ksched.traces.replaying.pod_metadata import label_text
 from ksched.traces.times import first_submission
 
-_MOST_NAMES = 4
+_MAX_NAMES = 4
 
 
 class Fleet:
@@ -224,7 +224,7 @@ class Fleet:
             nodes = [*self._setup.nodes(), *self.shapes.values()]
             offerings = catalogue.offerings(self._setup.trace(), nodes, self._setup.replay["max_pods"])
         for columns, types in catalogue.unbuyable.items():
-            text = f"Karpenter cannot buy {first_of(list(types), _MOST_NAMES)}: give the price table their {columns}"
+            text = f"Karpenter cannot buy {first_of(list(types), _MAX_NAMES)}: give the price table their {columns}"
             self.warnings.append(WarningRecord("sizeless-types", text))
         shapes = {group: catalogue.completed(shape) for group, shape in self.shapes.items()}
         return Supply(chosen, self.groups, shapes, offerings, oldest)

@@ -20,8 +20,8 @@ from ksched.report.metrics.registry import as_time_average, metric
 from ksched.report.page.tables import Section, metric_table
 from ksched.units import US_PER_HOUR
 
-_MOST_WORKLOADS = 3
-_MOST_NAMES = 6
+_MAX_WORKLOADS = 3
+_MAX_NAMES = 6
 _CHANGING_NODES = NODE_GROUPS._replace(
     is_met=lambda setting: setting.has_node_groups or setting.trace_has("recorded nodes")
 )
@@ -115,7 +115,7 @@ GUARDRAILS = ()
 def explanation(comparison: Comparison) -> list[str]:
     """Name the NodePools, or else the groups that were derived from the trace."""
     sentences = []
-    for workload in comparison.workloads[:_MOST_WORKLOADS]:
+    for workload in comparison.workloads[:_MAX_WORKLOADS]:
         runs = comparison.runs[workload]
         tables = {policy: [comparison.tables(own[0])] for policy, own in runs.items()}
         sentences += _node_pools(tables) or [_derived_groups(tables)]
@@ -132,10 +132,10 @@ def _node_pools(runs: Mapping[str, Sequence[RunTables]]) -> list[str]:
         for pool in pools.to_dict("records"):
             offerings = count(pool["offerings"], "offering")
             sizes.append(f"{pool['pool']} ({offerings} of {count(pool['types'], 'type')})")
-        offers.setdefault(first_of(sizes, _MOST_NAMES), []).append(policy)
+        offers.setdefault(first_of(sizes, _MAX_NAMES), []).append(policy)
     sentences = []
     for sizes_text, policies in offers.items():
-        under = f" under {first_of(policies, _MOST_NAMES)}" if len(policies) < len(runs) else ""
+        under = f" under {first_of(policies, _MAX_NAMES)}" if len(policies) < len(runs) else ""
         sentences.append(f"NodePools{under}: {sizes_text}.")
     return sentences
 
@@ -152,7 +152,7 @@ def _derived_groups(runs: Mapping[str, Sequence[RunTables]]) -> str:
             groups.append(f"{name} ({least} to {most} nodes)")
         else:
             groups.append(f"{name} (at least {least})" if least else name)
-    return f"Groups derived from the trace: {first_of(groups, _MOST_NAMES)}."
+    return f"Groups derived from the trace: {first_of(groups, _MAX_NAMES)}."
 
 
 def section(comparison: Comparison, workload: str) -> Section:

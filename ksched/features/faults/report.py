@@ -55,7 +55,7 @@ def control_plane_down(run: RunTables) -> float:
 METRICS = (control_plane_down,)
 GUARDRAILS = ()
 
-MOST_FAULTS = 100
+MAX_FAULTS = 100
 """Maximum number of faults marked in a chart; the longest are kept."""
 
 
@@ -74,7 +74,7 @@ def marks_of(runs: Sequence[RunTables], replicate_name: str) -> list[tuple[float
         for table in tables
         for begin, end, kind, target in table[["t_begin_us", "t_end_us", "kind", "target"]].itertuples(index=False)
     )
-    longest = sorted(seeds, key=lambda fault: (fault[0] - fault[1], fault))[:MOST_FAULTS]
+    longest = sorted(seeds, key=lambda fault: (fault[0] - fault[1], fault))[:MAX_FAULTS]
     rows = []
     for begin, end, text in sorted(longest):
         count = seeds[begin, end, text]

@@ -18,7 +18,7 @@ from ksched.report.metrics.registry import Guardrail, metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, means_table
 
-_MOST_SERVICES = 10
+_MAX_SERVICES = 10
 _NEED = feature_need("freed_nodes", "a snapshot of a Kubernetes cluster", "compare on the output of `ksched snapshot`")
 _SNAPSHOT_OR_CALLS = Need(
     "a snapshot of a Kubernetes cluster, or calls",
@@ -240,7 +240,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
             }
             shares = 100 * pd.DataFrame({"snapshot": recorded, **own})
             rise = shares[list(own)].max(axis=1) - shares["snapshot"]
-            worst = shares.loc[rise[rise > 0].nlargest(_MOST_SERVICES).index]
+            worst = shares.loc[rise[rise > 0].nlargest(_MAX_SERVICES).index]
             tables += [
                 means_table(f"Largest share {place}: the services where it rises most", worst, "service", "%")
             ] * bool(len(worst))

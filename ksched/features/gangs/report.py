@@ -138,7 +138,7 @@ _COLOURS = {"pending": NEUTRAL, "partly bound": "#9c3006", "starting": "#8fd8e3"
 """The label and colour of each of PHASES."""
 
 
-MOST_GROUPS = 15
+MAX_GROUPS = 15
 """Groups in the timeline: those that wait longest under some policy."""
 
 
@@ -167,7 +167,7 @@ def timelines(comparison: Comparison, workload: str) -> pd.DataFrame:
     if not tables:
         return pd.DataFrame()
     waits = pd.concat([(t["t_complete_us"].fillna(t["end"]) - t["t_create_us"]) for t in tables.values()])
-    longest = waits.groupby(level=0).max().sort_index().nlargest(MOST_GROUPS).index
+    longest = waits.groupby(level=0).max().sort_index().nlargest(MAX_GROUPS).index
     rows = []
     for policy, times in tables.items():
         for group, row in times.loc[times.index.intersection(longest)].sort_values("t_create_us").iterrows():

@@ -25,10 +25,10 @@ from ksched.report.page.tables import Section, means_table, metric_table
 from ksched.report.views.series import Floats, bin_means, binned
 
 _NEED = feature_need("outages", "services", "replay a cluster's history, or a table with a column that names services")
-_LEAST_ALLOWANCE_S = 60
+_MIN_ALLOWANCE_S = 60
 _OUTAGE_SHARE = 0.001
 _DAY_S = 86_400
-_MOST_SERVICES = 10
+_MAX_SERVICES = 10
 _PANELS = ("Services without a replica", "Services short of replicas")
 
 
@@ -55,7 +55,7 @@ def _total(run: RunTables, column: str) -> float:
 
 
 def _share_of_time(run: RunTables, share: float) -> float:
-    return max(share * _total(run, "wanted_s"), _LEAST_ALLOWANCE_S)
+    return max(share * _total(run, "wanted_s"), _MIN_ALLOWANCE_S)
 
 
 _outage = partial(metric, unit="s", better="lower", covers="total", topic="outages", needs=(_NEED, TIMED))
@@ -91,7 +91,7 @@ def _worst_time(run: RunTables, column: str) -> float:
 
 def _own_allowance(run: RunTables) -> float:
     """Return the allowance of ``service_outage`` in a cluster that has only one service."""
-    return max(_OUTAGE_SHARE * measured_days(run) * _DAY_S, _LEAST_ALLOWANCE_S)
+    return max(_OUTAGE_SHARE * measured_days(run) * _DAY_S, _MIN_ALLOWANCE_S)
 
 
 @_outage(
@@ -225,7 +225,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     tables = list(metric_table(comparison, workload, [one.name for one in METRICS]))
     for column, shown in (("outage_s", service_outage), ("degraded_s", service_degraded)):
         by_policy = pd.DataFrame({policy: own[column] for policy, own in means.items()})
-        longest = by_policy.max(axis=1).nlargest(_MOST_SERVICES)
+        longest = by_policy.max(axis=1).nlargest(_MAX_SERVICES)
         if longest.any():
             worst = by_policy.loc[longest[longest > 0].index].rename(index=names)
             tables.append(means_table(f"{shown.title}: the most affected services", worst, "service", "s"))

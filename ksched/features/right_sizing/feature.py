@@ -36,7 +36,7 @@ from ksched.tables.usage_history import showing
 from ksched.traces.recorded.recorded_sizing import recorded_owners, service_names
 from ksched.traces.times import observed_span
 
-_MOST_NAMED = 5
+_MAX_NAMED = 5
 _KEEPING = {
     "pod-level": "pod-level resources",
     "autoscaled": "a HorizontalPodAutoscaler",
@@ -130,7 +130,7 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
         if self._rollout is None:  # otherwise the table of requests has them
             warnings += self._kept_requests()
         elif self._rollout.outdated:
-            jobs = first_of(list(self._rollout.outdated), _MOST_NAMED)
+            jobs = first_of(list(self._rollout.outdated), _MAX_NAMED)
             text = f"the rollout of {jobs} never ended, since new pods stayed pending"
             warnings.append(WarningRecord("stuck-rollout", text, rank=Rank.DECISIVE))
         if self._rollout is not None:
@@ -151,7 +151,7 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             if service.kind == "CronJob" and service not in sized and not template.is_gone:
                 names.append(service_names(trace)[service])
         if names:
-            text = f"CronJobs without a measured run after the rollout get no requests: {first_of(names, _MOST_NAMED)}"
+            text = f"CronJobs without a measured run after the rollout get no requests: {first_of(names, _MAX_NAMED)}"
             yield WarningRecord("unsized-cron-jobs", text)
 
     def _kept_requests(self) -> Iterator[WarningRecord]:
@@ -163,11 +163,11 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
                 if kind in _KEEPING:
                     by_reason[_KEEPING[kind]].append(job)
         for reason, jobs in by_reason.items():
-            text = f"workloads with {reason} kept requests: {first_of(jobs, _MOST_NAMED)}"
+            text = f"workloads with {reason} kept requests: {first_of(jobs, _MAX_NAMED)}"
             yield WarningRecord("kept-requests", text, reason)
         objections = self._sizer.objections.items()
         if capped := [job for job, own in objections if any(objection.kind == "above-limit" for objection in own)]:
-            text = f"limits cap the new requests of {first_of(capped, _MOST_NAMED)}"
+            text = f"limits cap the new requests of {first_of(capped, _MAX_NAMED)}"
             yield WarningRecord("capped-requests", text, rank=Rank.MINOR)
 
     def _idle_plugins(self) -> Iterator[WarningRecord]:

@@ -29,7 +29,7 @@ from ksched.tables.usage_history import STEP, OomKill, Query, UsageSamples, add_
 
 _SPARE_SLOTS = 256
 """A window is begun again once it has this many slots more than twice those in use, which bounds its memory."""
-_FEWEST_COLUMNS = 288
+_MIN_COLUMNS = 288
 
 _Member = tuple[int, float]
 """The slot of a container, and what stands for its unknown samples."""
@@ -45,7 +45,7 @@ class _Window:
         self.length = length
         self.end = sampler.present
         self.first = self.end - length
-        self.values = np.zeros((16, length + max(length, _FEWEST_COLUMNS)))
+        self.values = np.zeros((16, length + max(length, _MIN_COLUMNS)))
         self.revised: list[int] = []
         """The slots whose earlier samples have changed, in that order."""
         self.sums: WeakKeyDictionary[NodeTable, dict[str, _NodeSums]] = WeakKeyDictionary()

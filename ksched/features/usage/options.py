@@ -8,7 +8,7 @@ from ksched.common.options import Options
 from ksched.sim.delays import Duration
 from ksched.units import HOUR, MINUTE, SECOND
 
-_MOST = 10
+_MAX_SHARE = 10
 """Largest mean ratio of usage to request; a larger one was probably meant as a percentage."""
 
 
@@ -23,7 +23,7 @@ class Drawn(Options):
     @field_validator("share")
     @classmethod
     def _no_percentage(cls, share: float) -> float:
-        if share > _MOST:
+        if share > _MAX_SHARE:
             raise ValueError(f"{share:g} is {share:g} times the request; for {share:g} % write {share / 100:g}")
         return share
 

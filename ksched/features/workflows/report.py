@@ -21,8 +21,8 @@ from ksched.report.metrics.registry import Bound, Guardrail, metric
 from ksched.report.page.tables import Section
 from ksched.report.views.node_use import first_replicate, node_sort_key, pod_bars
 
-_MOST_BARS = 500
-_MOST_LABELLED_ROWS = 24
+_MAX_BARS = 500
+_MAX_LABELLED_ROWS = 24
 _CHARACTER_SHARE = 0.025
 """The share of the time axis that a character of a label takes in print."""
 _NEED = feature_need("workflows", "jobs that depend on others", "add a column `after`, or give --edges FILE")
@@ -76,7 +76,7 @@ GUARDRAILS = (Guardrail((WORKFLOW_COMPLETION,)),)
 def section(comparison: Comparison, workload: str) -> Section | None:
     """Draw the schedules of a small workflow; return None for other workloads."""
     runs = first_replicate(comparison.runs[workload])
-    if not all(run.counts.get("workflow_jobs") and run.counts.get("pods", 0) <= _MOST_BARS for run in runs.values()):
+    if not all(run.counts.get("workflow_jobs") and run.counts.get("pods", 0) <= _MAX_BARS for run in runs.values()):
         return None
     bars = pd.concat([_in_lanes(pod_bars(comparison.tables(run))).assign(policy=name) for name, run in runs.items()])
     return Section("Workflows", figures=[_schedule(bars)] if len(bars) else [])
@@ -107,7 +107,7 @@ def _schedule(bars: pd.DataFrame) -> Figure:
     frame["x"] = (frame["begin"] + frame["end"]) / 2
     frame["y"] = (frame["top"] + frame["bottom"]) / 2
     has_room = (frame["end"] - frame["begin"]) * factor >= _CHARACTER_SHARE * last_s * frame["job"].str.len()
-    frame["label"] = frame["job"].where(has_room & (lanes * len(nodes) <= _MOST_LABELLED_ROWS), "")
+    frame["label"] = frame["job"].where(has_room & (lanes * len(nodes) <= _MAX_LABELLED_ROWS), "")
 
     time = number("begin", f"Time ({unit})", axis={"tickCount": 5})
     names = {"values": list(range(len(nodes))), "labelExpr": f"{json.dumps(nodes)}[datum.value]", "grid": False}

@@ -38,7 +38,7 @@ from ksched.framework.configure.user_code import UserCode, top_level
 
 P = ParamSpec("P")
 R = TypeVar("R")
-_MOST_PARTS = 1000
+_MAX_PARTS = 1000
 """A longer tuple or dict is data, not a collection of models."""
 _NUMBERS = frozenset({type(None), bool, int, float, complex})
 _NOT_DATA = (type, FunctionType, ModuleType, FrameType, logging.Logger)
@@ -202,7 +202,7 @@ def _with_parts(loaded: LoadedModel) -> dict[int, LoadedModel]:
     """Index a result and its items by ``id``, so that ``model, scaler = load()`` shares both."""
     model = loaded.model
     parts = {id(model): loaded}
-    if isinstance(model, tuple | dict) and len(model) <= _MOST_PARTS:
+    if isinstance(model, tuple | dict) and len(model) <= _MAX_PARTS:
         items = model.items() if isinstance(model, dict) else enumerate(model)
         for key, item in items:
             if not isinstance(item, (*SCALARS, tuple, type, FunctionType, ModuleType)):  # others may use these too

@@ -39,7 +39,7 @@ from ksched.framework.configure.user_code import file_of
 if TYPE_CHECKING:
     from ksched.framework.configure.copying import Copier
 
-_MOST_GARBAGE = 64 * 2**20
+_MAX_GARBAGE = 64 * 2**20
 """The bytes of copies after which garbage is collected. Classes and modules are cycles, which would pile up."""
 _LOCKS = (type(threading.Lock()), type(threading.RLock()))
 _active: ContextVar[PrivateCopy | None] = ContextVar("private copy", default=None)
@@ -337,7 +337,7 @@ def note_user_code(copied_bytes: int = 0) -> None:
     _has_user_code = True
     watch_interpreter()
     _garbage += copied_bytes
-    if _garbage > _MOST_GARBAGE:
+    if _garbage > _MAX_GARBAGE:
         _garbage = 0
         gc.collect()
 

@@ -40,7 +40,7 @@ from ksched.tables import WHOLE, Memo, NodeTable, PodView
 from ksched.tables.devices import ClaimableGpus
 from ksched.tables.unknown_names import note_unshown_request
 
-_MOST_DEVICES = 1024
+_MAX_DEVICES = 1024
 _Shares = tuple[int, ...]
 """The thousandths that are taken of each of some GPUs."""
 
@@ -246,7 +246,7 @@ class ClaimedGpus:
             return _Wanted(is_exact=not suggests_gpus(name))
         if 0 in sizes:
             return _Wanted(is_exact=False)
-        count = min(request.count or 1, _MOST_DEVICES)
+        count = min(request.count or 1, _MAX_DEVICES)
         return _Wanted((min(sizes),) * count, is_exact=len(sizes) == 1 and request.allocation_mode != ALL)
 
     def _matching(self, request: DeviceSubRequest) -> list[tuple[str, Device]]:

@@ -24,7 +24,7 @@ Sizes = dict[tuple[str, str], int]
 RESOURCES = (CPU, MEMORY)
 _HOOK = "set_requests"
 _EXAMPLE = 'return {"cpu": millicores, "memory": bytes}, or None to keep the requests'
-_MOST = 1 << 52
+_MAX_REQUEST = 1 << 52
 
 
 class RunningWorkload(Protocol):
@@ -117,7 +117,7 @@ def _changed_amount(plugin: PluginRecord, resource: str, value: object, given: M
         raise _mistake(plugin, f"a request for {resource!r}", 'it can change only "cpu" and "memory"')
     if math.isnan(number) or number == given.get(resource, 0):
         return None
-    if not 0 <= number < _MOST:
+    if not 0 <= number < _MAX_REQUEST:
         raise _mistake(plugin, f"{number:g} for {resource!r}", "a request is finite, and at least 0")
     return math.ceil(number)
 

@@ -23,7 +23,7 @@ _PREFERENCES = {
 """By the default score that serves them."""
 _MEASURES = {"TaintToleration": untolerated_taints, "NodeAffinity": preferences_met}
 _MARGIN_PP = 1.0
-_MOST_NAMED = 4
+_MAX_NAMED = 4
 _FIT = "NodeResourcesFit"
 
 
@@ -62,7 +62,7 @@ def unscored_placements(results: Results, baseline: str) -> list[str]:
     if not policies:
         return []
     return [
-        f"{first_of(policies, _MOST_NAMED)}: a job policy without a score spreads its pods by the default scores. To "
+        f"{first_of(policies, _MAX_NAMED)}: a job policy without a score spreads its pods by the default scores. To "
         f"measure only its own effect, give it those of {baseline}, as in MostAllocated+POLICY."
     ]
 
@@ -96,12 +96,12 @@ def ignored_preferences(results: Results) -> list[str]:
         verb = "does" if len(policies) == 1 else "do"
         ignored = " or ".join(_PREFERENCES[score] for score in scores)
         warnings.append(
-            f"{first_of(policies, _MOST_NAMED)} {verb} not score the input's {ignored}, as the default "
+            f"{first_of(policies, _MAX_NAMED)} {verb} not score the input's {ignored}, as the default "
             f"profile does. To keep that, add {'+'.join(scores)} to the policy, or write default+POLICY."
         )
     if outweighed:
         warnings.append(
-            f"Fewer pods get a node that they prefer under {first_of(outweighed, _MOST_NAMED)} than with NodeAffinity. "
+            f"Fewer pods get a node that they prefer under {first_of(outweighed, _MAX_NAMED)} than with NodeAffinity. "
             "To meet more preferences, give `pod.prefers` more weight, or add NodeAffinity to the policy."
         )
     return warnings

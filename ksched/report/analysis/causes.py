@@ -32,8 +32,8 @@ _RUN_TIMES = {
 }
 _PERIODS = {"second": (1, (1, 10, 30)), "minute": (_MINUTE, (1, 5, 10, 30)), "hour": (_HOUR, (1, 3, 6))}
 _PERIODS |= {"day": (_DAY, (1, 3, 7, 14, 30, 90, 365))}
-_MOST_PERIODS = 16
-_MOST_OWNERS = 12
+_MAX_PERIODS = 16
+_MAX_OWNERS = 12
 _MAX_OWN_COLUMNS = 3
 _owners = once_a_run(job_owners)
 
@@ -112,7 +112,7 @@ def _sum_groups(jobs: Arrays, groups: pd.Categorical[Any], replicates: int) -> I
 
 def _splitting_headers(own: RunTables, baseline: RunTables) -> list[str]:
     read = {name for one in (own, baseline) for name in one.run.facts.get("columns_read", {}).get("job", ())}
-    return few_valued(own.run, "jobs", read, _MOST_OWNERS)[:_MAX_OWN_COLUMNS]
+    return few_valued(own.run, "jobs", read, _MAX_OWNERS)[:_MAX_OWN_COLUMNS]
 
 
 def _own_labels(run: RunTables, jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
@@ -152,7 +152,7 @@ def _groupings(jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
 def _largest_parts(jobs: pd.DataFrame, column: str, opening: str, others: str) -> pd.Categorical[Any]:
     """Give each of a column's values with the largest parts a group, and all others one."""
     weight = jobs["part_s"].groupby(jobs[column]).sum().abs().sort_values(ascending=False, kind="stable")
-    named = {name: f"{opening} {name}" for name in weight.index[:_MOST_OWNERS]}
+    named = {name: f"{opening} {name}" for name in weight.index[:_MAX_OWNERS]}
     labels = jobs[column].map(named).fillna(others)
     return pd.Categorical(labels, [*named.values(), others])
 
@@ -171,7 +171,7 @@ def _sizes(jobs: pd.DataFrame) -> pd.Categorical[Any]:
 
 def _periods(submitted: Floats) -> pd.Categorical[Any]:
     steps = [(name, unit, count) for name, (unit, counts) in _PERIODS.items() for count in counts]
-    name, unit, count = next((one for one in steps if submitted.max() < _MOST_PERIODS * one[1] * one[2]), steps[-1])
+    name, unit, count = next((one for one in steps if submitted.max() < _MAX_PERIODS * one[1] * one[2]), steps[-1])
     numbers, codes = np.unique(submitted // (unit * count), return_inverse=True)
     firsts = [int(number) * count + 1 for number in numbers]
     spans = [f"{name} {first}" if count == 1 else f"{name}s {first} to {first + count - 1}" for first in firsts]

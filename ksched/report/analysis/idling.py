@@ -29,7 +29,7 @@ from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Covers, Metric
 
-MOST_IDLING = 0.05
+MAX_IDLING = 0.05
 """With this much less work, no gain in nodes or energy counts."""
 _EXPLAINED_SHARE = 0.5
 """No gain counts if the missing work is this share of it."""
@@ -148,7 +148,7 @@ class Loads:
         relative_gain = gain / max(abs(value), abs(other_value))
         # Nodes and energy are proportional to the load. Balance is not, and every queue shifts some load in time.
         choose = max if metric.covers == "run" else min
-        if 1 - share > max(choose(MOST_IDLING, _EXPLAINED_SHARE * relative_gain), 1e-9):
+        if 1 - share > max(choose(MAX_IDLING, _EXPLAINED_SHARE * relative_gain), 1e-9):
             return Shortfall("load", share, 1.0)
 
         own_us = sum(load.duration_us for load in own_loads)

@@ -19,7 +19,7 @@ from ksched.report.data.results import Run, RunTables
 from ksched.report.data.windows import has_horizon
 from ksched.report.metrics.registry import Metric
 
-MOST_CROSSING = 0.5
+MAX_CROSSING = 0.5
 
 
 class PeriodWaits(NamedTuple):
@@ -36,7 +36,7 @@ class PeriodWaits(NamedTuple):
     @property
     def is_congested(self) -> bool:
         """Whether the periods depend on each other too much for a test."""
-        return self.crossing > MOST_CROSSING
+        return self.crossing > MAX_CROSSING
 
 
 def period_waits(replay: RunTables, periods: Sequence[Run]) -> PeriodWaits:

@@ -29,7 +29,7 @@ HEADINGS = {
     "replaced": "replaced",
 }
 _EFFECTS = list(EFFECTS)
-_FEWEST_DECISIONS = 10
+_MIN_DECISIONS = 10
 """Fewer say too little about a plugin."""
 _UNASKED = {
     "offeringScore": "the autoscaler never had a choice of machines; give Karpenter a table with --price FILE, or "
@@ -115,7 +115,7 @@ def warnings_of(
             continue
         if row["point"] in _UNASKED and not row["decisions"]:
             warnings[name, row["point"]] = about_plugin(name, _UNASKED[row["point"]])
-        if row["decisions"] < _FEWEST_DECISIONS:
+        if row["decisions"] < _MIN_DECISIONS:
             continue
         had_effect = any(row[effect] > 0 for effect in ("rejected_some", "decided", "refused", *REQUEST_EFFECTS))
         if name in explained and not had_effect:

@@ -46,7 +46,7 @@ from ksched.report.answer.selection import best_of, by_swept_policy, costs_again
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS
 from ksched.report.page.numbers import listed
 
-MOST_SUBJECTS = 3
+MAX_SUBJECTS = 3
 """With more policies under study, the answer is about the best of them."""
 
 
@@ -228,12 +228,12 @@ def _subjects(comparison: Comparison, column: MetricColumn, studied: Sequence[st
     informed = [one for one in policies if not all(lacks_input(comparison, one, workload) for workload in workloads)]
     policies = informed or policies
     if comparison.metrics[column.metric].better == "none":
-        return dict.fromkeys(policies[:MOST_SUBJECTS], 1)
+        return dict.fromkeys(policies[:MAX_SUBJECTS], 1)
     groups = list(by_swept_policy(comparison, policies).values())
     if not studied:
         best = best_of(comparison, policies, column, workloads)
         return {best: next(len(group) for group in groups if best in group)}
-    if len(groups) > MOST_SUBJECTS:
+    if len(groups) > MAX_SUBJECTS:
         groups = [policies]
     return {best_of(comparison, group, column, workloads): len(group) for group in groups}
 

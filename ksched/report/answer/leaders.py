@@ -14,8 +14,8 @@ from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Gap
 from ksched.report.answer.record import MetricColumn
 
-FEWEST_WORKLOADS = 5
-FEWEST_POLICIES = 3
+MIN_WORKLOADS = 5
+MIN_POLICIES = 3
 
 
 def focused_policies(comparison: Comparison) -> list[str]:
@@ -86,7 +86,7 @@ def mostly_did_less(comparison: Comparison, policy: str) -> bool:
 
 
 def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankComparison | None:
-    """Rank policies over the workloads where all have a value; None below FEWEST_WORKLOADS or FEWEST_POLICIES. Policies
+    """Rank policies over the workloads where all have a value; None below MIN_WORKLOADS or MIN_POLICIES. Policies
     that did less work rank behind the others. Variants of one resampled trace share its luck, and are not ranked."""
     traces = [
         next(iter(comparison.runs[workload].values()))[0].trace["name"]
@@ -109,6 +109,6 @@ def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankCompar
         ]
         if not any(math.isnan(value) for _, value in keys) and not rule_conflict(comparison, [workload]):
             complete.append(list(map(sorted(keys).index, keys)))
-    if better == "none" or len(complete) < FEWEST_WORKLOADS or len(comparison.policies) < FEWEST_POLICIES:
+    if better == "none" or len(complete) < MIN_WORKLOADS or len(comparison.policies) < MIN_POLICIES:
         return None
     return statistics.compare_ranks(complete, comparison.policies, better="lower")

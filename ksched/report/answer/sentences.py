@@ -63,7 +63,7 @@ VERDICT_NAMES = {
     "untested": "no CI",
 }
 """Display names of the verdicts in the comparison table."""
-_MOST_NAMED = 3
+_MAX_NAMED = 3
 _MAX_NAMED_COLUMNS = 6
 _DISAGREE = "no winner without prices"
 _CAVEAT_OPENINGS = ("Not significant", "Too few replicates", "Too many ties", "No verdict, because")
@@ -612,9 +612,9 @@ def _rival(answer: Answer, rival: Difference, is_only: bool) -> str:
 
 
 def _curves(curves: Sequence[Curve]) -> Iterator[str]:
-    for curve in curves[:_MOST_NAMED]:
+    for curve in curves[:_MAX_NAMED]:
         yield f"{_curve(curve)}."
-    if omitted := curves[_MOST_NAMED:]:
+    if omitted := curves[_MAX_NAMED:]:
         yield f"The report has the values of {count(len(omitted), 'more curve')}."
 
 
@@ -626,7 +626,7 @@ def _is_stated(answer: Answer, curve: Curve) -> bool:
 
 def _has_whole_curve(answer: Answer, policy: str) -> bool:
     """Return whether the lead states a curve that covers a policy on all workloads."""
-    stated = [curve for curve in answer.curves if curve.is_decision_time][:_MOST_NAMED]
+    stated = [curve for curve in answer.curves if curve.is_decision_time][:_MAX_NAMED]
     return any(curve.policies == {policy} and len(curve.points) == len(answer.workloads) for curve in stated)
 
 
@@ -722,7 +722,7 @@ def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
     if overall.other == answer.baseline:
         disputed = {finding.result.workload for finding in findings if finding.opposite}
         cells = [replace(cell, verdict=_DISAGREE) if cell.workload in disputed else cell for cell in cells]
-    if len(cells) <= _MOST_NAMED and overall.verdict != "equal":
+    if len(cells) <= _MAX_NAMED and overall.verdict != "equal":
         yield f"By {answer.workload_noun}: {_outcomes(answer, cells)}."
     elif overall.verdict != "equal":
         yield from _range(answer, strongest._replace(cells=tuple(cells)))
@@ -793,8 +793,8 @@ def _with_changes(answer: Answer, cells: Sequence[Difference]) -> str:
     """Name the workloads with the largest changes, and count the others."""
     largest_first = sorted(cells, key=lambda cell: -abs(cell.change.size))
     texts = [f"{answer.workloads[cell.workload]} ({_change(cell, cell.change)})" for cell in largest_first]
-    if len(texts) > _MOST_NAMED + 1:
-        texts[_MOST_NAMED:] = [f"{len(texts) - _MOST_NAMED} more"]
+    if len(texts) > _MAX_NAMED + 1:
+        texts[_MAX_NAMED:] = [f"{len(texts) - _MAX_NAMED} more"]
     return listed(texts)
 
 
@@ -825,7 +825,7 @@ def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
 
 
 def _places(answer: Answer, workloads: Sequence[str]) -> str:
-    if len(workloads) > _MOST_NAMED:
+    if len(workloads) > _MAX_NAMED:
         return f"{len(workloads)} of {len(answer.workloads)} {answer.workload_noun}s"
     return listed([answer.workloads[workload] for workload in workloads])
 
@@ -904,7 +904,7 @@ def _violations(answer: Answer) -> list[Sentence]:
 def _less_work(answer: Answer) -> Iterator[Sentence]:
     yield from (f"Trade-off: {_bar(answer, bar)}" for bar in answer.bars if bar.is_trade_off)
     bars = [bar for bar in answer.bars if isinstance(bar.gap, Shortfall) and not bar.is_trade_off]
-    if len(bars) <= _MOST_NAMED:
+    if len(bars) <= _MAX_NAMED:
         yield from (_bar(answer, bar) for bar in bars)
         return
     yield _bar(answer, bars[0])
@@ -1132,6 +1132,6 @@ def _columns_read(by_policy: Mapping[str, Mapping[str, Sequence[str]]]) -> Itera
 
 def names(policies: Sequence[str]) -> str:
     """List a few policies, and count the rest."""
-    if len(policies) <= _MOST_NAMED + 1:
+    if len(policies) <= _MAX_NAMED + 1:
         return listed(policies)
-    return listed([*policies[:_MOST_NAMED], f"{len(policies) - _MOST_NAMED} more policies"])
+    return listed([*policies[:_MAX_NAMED], f"{len(policies) - _MAX_NAMED} more policies"])

@@ -23,7 +23,7 @@ _HARMS = {
 }
 _MAX_NAMED = 3
 _LOSSES = {"unserved_cpu_worst": "CPU", "service_outage_worst": "uptime"}
-_LEAST_SAVING = 0.001
+_MIN_SAVING = 0.001
 
 
 class WithPath(str):
@@ -98,7 +98,7 @@ def _change_by(patches: Patches, result: Difference) -> float:
 
 
 def _saves_nothing(patches: Patches, result: Difference) -> bool:
-    return result.metric.better == "lower" and _change_by(patches, result) >= -_LEAST_SAVING * patches.value
+    return result.metric.better == "lower" and _change_by(patches, result) >= -_MIN_SAVING * patches.value
 
 
 def next_steps(finding: Finding, directory: str = "") -> Iterator[str]:

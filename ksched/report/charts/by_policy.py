@@ -30,7 +30,7 @@ from ksched.report.charts.spec import (
     with_unit,
 )
 from ksched.report.metrics.registry import COUNTED
-from ksched.report.page.numbers import LEAST_P, capitalised, p_text, scale
+from ksched.report.page.numbers import MIN_P, capitalised, p_text, scale
 
 _SHAPES = {
     "better": "triangle-up",
@@ -41,14 +41,14 @@ _SHAPES = {
     "equal": "triangle-right",
     "incomparable": "cross",
 }
-MOST_PANELS = 36
+MAX_PANELS = 36
 """Maximum number of panels; the matrix covers more workloads."""
 _AHEAD = "#2f6fde"
 
 
 def over_workloads(comparison: Comparison) -> list[Figure]:
     """Draw the metric that separates the policies, with a panel per workload."""
-    if len(comparison.workloads) > MOST_PANELS:
+    if len(comparison.workloads) > MAX_PANELS:
         return []
     column = comparison.answer.column
     rows = rows_of(comparison.frame, column)
@@ -172,10 +172,10 @@ def rank_plot(comparison: Comparison) -> list[Figure]:
 
 
 def _p(p: float) -> str:
-    return p_text(p) if p < LEAST_P else f"= {p_text(p)}"
+    return p_text(p) if p < MIN_P else f"= {p_text(p)}"
 
 
-MOST_RUN_PANELS = 3
+MAX_RUN_PANELS = 3
 _BETTER = {"lower": "lower is better", "higher": "higher is better"}
 
 
@@ -189,7 +189,7 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
         selected = rows_of(rows, column)
         # A count over all windows is no summary of the counts in each.
         is_total = workload in comparison.continuous | comparison.separate and _is_count(comparison, column)
-        if not is_total and selected["value"].nunique() > 1 and len(panels) < MOST_RUN_PANELS:
+        if not is_total and selected["value"].nunique() > 1 and len(panels) < MAX_RUN_PANELS:
             name = column_name(comparison, column)
             panels.append(_runs_panel(comparison, workload, selected, name, column))
     if not panels:
@@ -203,7 +203,7 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     for policy in comparison.policies:
         gaps = gaps_beside(comparison, policy, workload, comparison.answer.column)
         caption += "".join(f" {policy} {gap.against(other)}." for other, gap in list(gaps.items())[:1])
-    return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_RUN_PANELS})]
+    return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MAX_RUN_PANELS})]
 
 
 def _is_count(comparison: Comparison, column: MetricColumn) -> bool:

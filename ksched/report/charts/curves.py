@@ -133,7 +133,7 @@ def time_figures(
 _COLOUR = "#d64545"
 """Readable on a light page and a dark one."""
 _NAME = {"field": "fault", "type": "nominal"}
-MOST_LABELS = 6
+MAX_LABELS = 6
 """With more faults than this, labels appear only as tooltips."""
 _APART = 0.045
 """Minimum distance between the vertical labels, as a share of the axis."""
@@ -165,7 +165,7 @@ def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor:
     if "spec" in spec:  # all panels share one spec
         return {**spec, "spec": with_faults(spec["spec"], faults, last, factor)}
     if spec["layer"][0]["mark"]["type"] != "rect":
-        labels = [_labels(rows)] if len(rows) <= MOST_LABELS else []
+        labels = [_labels(rows)] if len(rows) <= MAX_LABELS else []
         return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0.1, strokeOpacity=0.6), *labels]}
     return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0, strokeWidth=1.5)]}
 

@@ -21,7 +21,7 @@ from ksched.errors import InputError
 COLUMN_WIDTH = 3.33
 """Inches of one column of a two-column paper."""
 FONT_SIZE = 8
-_LEAST_FONT_SIZE = 7.2
+_MIN_FONT_SIZE = 7.2
 _WIDTHS = (2.5, 20.0)
 _PANEL = 160
 _MAX_WORD = 26
@@ -45,7 +45,7 @@ def render_for_print(spec: dict[str, Any], inches: float, render: Callable[[dict
     """Render an SVG of the given width. A chart that cannot fit becomes wider, so its text stays above 7 pt."""
     check_width(inches)
     width = 72 * inches
-    widest = width * FONT_SIZE / _LEAST_FONT_SIZE
+    widest = width * FONT_SIZE / _MIN_FONT_SIZE
     panels = len(spec.get("concat") or spec.get("facet", {}).get("sort") or [spec])
     columns = max(1, min(panels, int(width // spec.get("usermeta", {}).get("min_panel_points", _PANEL))))
     labels = min(_row_label_width(spec), width / 2)
@@ -143,7 +143,7 @@ VERDICT_COLOURS = {
 }  # fmt: skip
 _RESOURCES = re.compile(rb"(?:^[ ]*/\w+ \d+ 0 R\n){2,}", re.MULTILINE)
 _FONT_OBJECT = re.compile(rb"^(\d+) 0 obj\n<<\n  /Type /Font\n  /Subtype /Type0$", re.MULTILINE)
-_MOST_TRIES = 200
+_MAX_TRIES = 200
 _FONT = "system-ui, -apple-system, 'Segoe UI', Roboto, 'Helvetica Neue', Arial, sans-serif"
 
 
@@ -210,7 +210,7 @@ def pdf(svg: str) -> bytes:
     import vl_convert
 
     document = b""
-    for _ in range(_MOST_TRIES):
+    for _ in range(_MAX_TRIES):
         # The writer takes resources and fonts in the order of a hash table with a random seed. Lists of
         # resources can be sorted: no byte moves across their ends, so the offsets in the file stay true. Fonts are
         # whole objects, so files are made until one has them in order; there are two or three.

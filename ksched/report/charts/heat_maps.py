@@ -24,7 +24,7 @@ from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import MINUS, Change, capitalised, change, has_typical, size_text
 from ksched.report.views.node_use import NodeUse, node_use
 
-_MOST_HEIGHT = 200
+_MAX_HEIGHT = 200
 _MAX_CURVES = 6
 _MAX_NAMES = 12
 _MAX_TALL_PANELS = 4
@@ -100,9 +100,9 @@ def _node_map(use: NodeUse, x: Spec, bin_width: float, title: str) -> tuple[Spec
         "below": "datum.row + 1",
         "nodes": f"{json.dumps(use.labels)}[datum.row]",
     }
-    spec = chart(use.stretches(), [cells], min(max(80, _ROW_HEIGHT * rows), _MOST_HEIGHT), panels="policy")
+    spec = chart(use.stretches(), [cells], min(max(80, _ROW_HEIGHT * rows), _MAX_HEIGHT), panels="policy")
     spec["transform"] = [{"calculate": expression, "as": name} for name, expression in fields.items()]
-    if len(spec["facet"]["sort"]) * spec["spec"]["height"] > _MAX_TALL_PANELS * _MOST_HEIGHT:  # taller than a page
+    if len(spec["facet"]["sort"]) * spec["spec"]["height"] > _MAX_TALL_PANELS * _MAX_HEIGHT:  # taller than a page
         spec["usermeta"] = {"min_panel_points": 110}
     caption = f"One row per node ({use.replicate}); blank is empty."
     if use.is_merged:

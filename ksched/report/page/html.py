@@ -60,11 +60,11 @@ from ksched.shipped import shipped
 if TYPE_CHECKING:
     from jinja2 import Template
 
-MOST_HEADS = 5
+MAX_HEADS = 5
 """Primary metrics that get a table of their own."""
 SPEC_BUDGET = 2_500_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
-MOST_CARDS = 12
+MAX_CARDS = 12
 """Maximum number of policies described individually."""
 _MAX_UNBROKEN = 16
 STATISTICS_PAGE = "docs/background/statistics.md"
@@ -89,7 +89,7 @@ def render(
     """
     multiple = len(comparison.workloads) > 1
     main = comparison.answer.columns
-    others = other_primary_columns(comparison)[:MOST_HEADS]
+    others = other_primary_columns(comparison)[:MAX_HEADS]
     known = policy_descriptions(comparison)
     sections = sections or {}
     detailed = [workload for workload in comparison.workloads if workload in figures or not multiple]
@@ -118,8 +118,8 @@ def render(
         readings=distinct(stored_readings(comparison.results.plan)),
         baseline=comparison.baseline,
         description=known[comparison.baseline],
-        policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MOST_CARDS + 1]],
-        unlisted=max(0, len(comparison.policies) - 1 - MOST_CARDS),
+        policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MAX_CARDS + 1]],
+        unlisted=max(0, len(comparison.policies) - 1 - MAX_CARDS),
         matrices=_matrices(comparison, others),
         panel=panel_table(comparison),
         notes=table_notes(comparison, [*main, *others]),

@@ -13,7 +13,7 @@ MINUS = "\N{MINUS SIGN}"
 NOTHING = "\N{EN DASH}"
 FEW = 0.01
 """Changes below this many percent are reported only as being below it."""
-LEAST_P = 0.001
+MIN_P = 0.001
 _TIME_UNITS = ((86_400.0 * 2, 86_400.0, "d"), (7_200.0, 3_600.0, "h"), (120.0, 60.0, "min"), (1.0, 1.0, "s"))
 _THOUSANDTHS = {"kWh": "Wh", "kg": "g"}
 
@@ -91,7 +91,7 @@ def row_scale(row: Mapping[str, Any]) -> Scale:
 
 def p_text(p: float) -> str:
     """Format as 0.012, or < 0.001."""
-    return NOTHING if math.isnan(p) else f"< {LEAST_P}" if p < LEAST_P else f"{p:.3f}"
+    return NOTHING if math.isnan(p) else f"< {MIN_P}" if p < MIN_P else f"{p:.3f}"
 
 
 def shared_scale(unit: str, values: Iterable[float]) -> Scale:

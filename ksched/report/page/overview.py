@@ -18,7 +18,7 @@ from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
 
-MOST_NAMED = 3
+MAX_NAMED = 3
 """Workloads that are described on the first screen."""
 _DAY_US = 86_400_000_000
 _VARIED = {
@@ -33,8 +33,8 @@ _VARIED = {
 
 def describe_workloads(comparison: Comparison) -> list[str]:
     """Describe the first few workloads, one paragraph each."""
-    described = [describe_workload(comparison, name) for name in comparison.workloads[:MOST_NAMED]]
-    more = len(comparison.workloads) - MOST_NAMED
+    described = [describe_workload(comparison, name) for name in comparison.workloads[:MAX_NAMED]]
+    more = len(comparison.workloads) - MAX_NAMED
     return [*described, f"The report describes {more} more."] if more > 0 else described
 
 

@@ -8,7 +8,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.recorded import Figures
 from ksched.report.page.numbers import capitalised, scale
 
-_MOST_WORKLOADS = 2
+_MAX_WORKLOADS = 2
 
 
 def model_match(figures: Figures, policy: str) -> str:
@@ -45,7 +45,7 @@ def record_sentences(comparison: Comparison) -> list[str]:
     differing = {mismatch.workload for mismatch in comparison.answer.assumptions.mismatches}
     workloads.sort(key=lambda workload: workload not in differing)
     sentences = []
-    for workload in workloads[:_MOST_WORKLOADS]:
+    for workload in workloads[:_MAX_WORKLOADS]:
         match = model_match(comparison.against_record(baseline, workload), baseline)
         sentences.append(f"On {workload}, {match}." if len(comparison.workloads) > 1 else f"{capitalised(match)}.")
     return sentences

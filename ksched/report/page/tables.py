@@ -293,7 +293,7 @@ def _total(comparison: Comparison, policy: str, metric: str) -> float:
     return sum(mean for mean in means if not math.isnan(mean))
 
 
-MOST_ROWS = 3000
+MAX_ROWS = 3000
 """A larger experiment has its statistics in tables/ only, and the headline metrics here."""
 COLUMNS = (
     "policy", "value", "baseline", "difference", "relative (%)", "typical change [95% CI]", "better/tied/worse",
@@ -319,7 +319,7 @@ def metric_headers(comparison: Comparison) -> list[str]:
 
 def whole(comparison: Comparison) -> bool:
     """Test whether all metrics fit on the page."""
-    return len(comparison.frame) <= MOST_ROWS
+    return len(comparison.frame) <= MAX_ROWS
 
 
 def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:

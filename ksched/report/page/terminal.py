@@ -31,12 +31,12 @@ from ksched.report.page.tables import (
 _GAP = 2
 _NAME = 22
 """Longest name of a policy or workload in one line; longer ones are folded."""
-_LEAST_COLUMN = 15
-MOST_POLICIES = 6
-MOST_ROWS = 60
-MOST_WRAPPED_ROWS = 12
+_MIN_COLUMN = 15
+MAX_POLICIES = 6
+MAX_ROWS = 60
+MAX_WRAPPED_ROWS = 12
 """With more rows, metrics that do not fit the width are left to the page."""
-MOST_DIVERGENCES = 6
+MAX_DIVERGENCES = 6
 
 
 def comparison_table(
@@ -78,8 +78,8 @@ def full_summary(
         parts.insert(0, Text(comparison.results.question, style="dim"))
     parts += ["", *map(Text, describe_workloads(comparison)), "", _job_table(comparison), "", *_policies(comparison)]
     printed = ""
-    policies = comparison.policies[:MOST_ROWS]
-    for workload in comparison.workloads[: MOST_ROWS // len(policies)]:
+    policies = comparison.policies[:MAX_ROWS]
+    for workload in comparison.workloads[: MAX_ROWS // len(policies)]:
         summary = summary_table(comparison, all_rows(comparison, [workload]), policies)
         lines = text_lines(summary, width, policies)
         parts += [*lines, ""]
@@ -87,7 +87,7 @@ def full_summary(
 
     if comparison.frame["p_holm"].notna().any():
         tests = policy_table(comparison, columns_of(comparison, comparison.primary), comparison.workloads)
-        is_long = len(comparison.cells) > MOST_WRAPPED_ROWS
+        is_long = len(comparison.cells) > MAX_WRAPPED_ROWS
         for table in _tables(tests, width)[: 1 if is_long else None]:
             parts += [table, ""]
     notes = [scope(comparison), notation(comparison), *table_notes(comparison, comparison.answer.columns)]
@@ -113,7 +113,7 @@ def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]
     """Describe the first decision at which each policy diverges from the baseline."""
     divergences = [one for one in first_divergences(comparison, entries) if one.diverges]
     lines = []
-    for one in divergences[:MOST_DIVERGENCES]:
+    for one in divergences[:MAX_DIVERGENCES]:
         scope = f" on {one.workload}" if len(comparison.workloads) > 1 else ""
         lines.append(Text(f"{one.policy}{scope}: {one.sentence}", style="dim"))
     return lines
@@ -125,14 +125,14 @@ def _job_table(comparison: Comparison) -> Table:
     table.add_column(counts.corner, max_width=_NAME, overflow="fold")
     for head in counts.columns:
         table.add_column(head, justify="right", overflow="fold")
-    for policy, cells in counts.rows[:MOST_ROWS]:
+    for policy, cells in counts.rows[:MAX_ROWS]:
         table.add_row(Text(policy), *(cell.text for cell in cells))
     return table
 
 
 def _policies(comparison: Comparison) -> list[Text]:
     """Describe each policy, unless there are too many."""
-    if len(comparison.policies) > MOST_POLICIES:
+    if len(comparison.policies) > MAX_POLICIES:
         return []
     known = policy_descriptions(comparison)
     return [*(Text.assemble((policy, "bold"), f"  {text}") for policy, text in known.items() if text), Text("")]
@@ -140,13 +140,13 @@ def _policies(comparison: Comparison) -> list[Text]:
 
 def _tables(matrix: Matrix, width: int) -> list[Table]:
     """Split a matrix into tables that fit ``width``."""
-    rows = matrix.rows[:MOST_ROWS]
+    rows = matrix.rows[:MAX_ROWS]
     available = width - _GAP - min(_NAME, max(len(matrix.corner), *(len(name) for name, _ in rows)))
     groups: list[dict[int, int]] = []
     for i in range(len(matrix.columns)):
         needed = (
             max(
-                _LEAST_COLUMN,
+                _MIN_COLUMN,
                 *(len(text) for _, row in rows for text in (row[i].text, _change(row[i]), _typical(row[i]))),
             )
             + _GAP

@@ -28,7 +28,7 @@ from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.outcomes import is_since_release
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import capitalised, listed, scale
-from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
+from ksched.report.statistics.trace_bootstrap import MIN_DRAWS
 
 NEEDS_DRAWS = "a single replay gives no verdict; for one, use `replicates: {periods: 12}`, `{draws: 12}` or --draws 12"
 NEEDS_DAYS = (
@@ -382,11 +382,7 @@ def _replication(comparison: Comparison) -> list[str]:
 def unreachable(replicates: int, tests: int, name: str, is_resampled: bool = False) -> str:
     """Say why so many replicates cannot give a verdict on so many metrics; "" if they can."""
     if is_resampled:
-        return (
-            ""
-            if replicates >= FEWEST_DRAWS
-            else f"{replicates} draws cannot give a verdict; use at least {FEWEST_DRAWS}"
-        )
+        return "" if replicates >= MIN_DRAWS else f"{replicates} draws cannot give a verdict; use at least {MIN_DRAWS}"
     if replicates >= (needed := fewest_replicates(max(tests, 1))):
         return ""
     metrics = f" on {tests} primary metrics" if tests > 1 else ""

@@ -11,7 +11,7 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.common.randomness import resampling_generator
-from ksched.report.statistics.paired import MOST_EXACT, SIGNINGS, all_signs
+from ksched.report.statistics.paired import MAX_EXACT, SIGNINGS, all_signs
 from ksched.report.statistics.samples import Floats
 
 _ROUNDING = 1e-9
@@ -43,7 +43,7 @@ def max_t(changes: Floats) -> Floats:
 
 def _signs(replicates: int) -> Floats:
     """Return all assignments of signs or, if they are too many, the observed one and a fixed sample."""
-    if replicates <= MOST_EXACT:
+    if replicates <= MAX_EXACT:
         return 2.0 * all_signs(replicates) - 1.0
     signs = resampling_generator("max-T").choice([-1.0, 1.0], (1 + SIGNINGS, replicates))
     signs[0] = 1.0

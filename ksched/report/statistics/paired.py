@@ -141,7 +141,7 @@ def paired_difference(
     )
 
 
-MOST_EXACT = 13
+MAX_EXACT = 13
 """Up to so many nonzero differences all assignments of signs are enumerated."""
 SIGNINGS = 9999
 """Assignments of signs drawn where there are too many to enumerate: p is then known to about 0.002 at 0.05."""
@@ -199,7 +199,7 @@ def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = 
     size = np.abs(d)
     # Sums that are equal but for the order of addition count as equally extreme.
     extreme = abs(float(d.sum())) - 1e-12 * float(size.sum())
-    if len(d) <= MOST_EXACT:
+    if len(d) <= MAX_EXACT:
         sums = 2 * (all_signs(len(d)) @ size) - size.sum()
         return float(np.mean(np.abs(sums) >= extreme))
     rng = resampling_generator(f"{key}\0signs")
@@ -231,7 +231,7 @@ def wilcoxon_p(differences: npt.ArrayLike) -> float:
     d = d[d != 0.0]
     if len(d) == 0:
         return 1.0
-    if len(d) > MOST_EXACT:
+    if len(d) > MAX_EXACT:
         from scipy import stats
 
         return float(stats.wilcoxon(d).pvalue)

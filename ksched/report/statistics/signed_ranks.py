@@ -19,7 +19,7 @@ from ksched.common.significance import fewest_replicates
 from ksched.report.statistics.intervals import CONFIDENCE
 from ksched.report.statistics.samples import Floats, differences, pairs
 
-_MOST_EXACT = 1000
+_MAX_EXACT = 1000
 """With more replicates, the normal approximation is used, and Walsh averages are counted without being listed."""
 _MAX_ZERO_BASELINES = 1 - math.sqrt(0.5)
 """Beyond this share, most Walsh averages have a ratio to zero in them, so their median would measure the offset."""
@@ -120,7 +120,7 @@ def _at_most(changes: Floats, bound: float) -> int:
 
 def _walsh(changes: Floats, ranks: list[int]) -> list[float]:
     """Return the Walsh averages of sorted changes at these ranks, counted from 0."""
-    if len(changes) <= _MOST_EXACT:
+    if len(changes) <= _MAX_EXACT:
         first, second = _index_pairs(len(changes))
         averages = np.sort(changes[first] + changes[second]) / 2
         return [float(averages[min(rank, len(averages) - 1)]) for rank in ranks]
@@ -143,7 +143,7 @@ def _index_pairs(n: int) -> tuple[npt.NDArray[np.intp], ...]:
 def _outside(n: int, confidence: float) -> int:
     """Return how many Walsh averages lie beyond each bound of the interval; -1 if no interval has this level."""
     tail = (1 - confidence) / 2
-    if n <= _MOST_EXACT:
+    if n <= _MAX_EXACT:
         return int(np.searchsorted(_exact_cdf(n), tail)) - 1
     from scipy import special
 
@@ -151,7 +151,7 @@ def _outside(n: int, confidence: float) -> int:
 
 
 def _null_cdf(n: int, rank_sum: int) -> float:
-    if n <= _MOST_EXACT:
+    if n <= _MAX_EXACT:
         return float(_exact_cdf(n)[rank_sum])
     return math.erfc((n * (n + 1) / 4 - rank_sum - 0.5) / _deviation(n) / math.sqrt(2)) / 2
 

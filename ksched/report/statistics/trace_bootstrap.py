@@ -24,7 +24,7 @@ METHOD = "trace bootstrap"
 """The ``method`` of a comparison's rows on a resampled trace."""
 PARTS = 7
 """The independent parts that a trace is taken to have. With fewer blocks, the test exceeds its error rate."""
-FEWEST_DRAWS = 6
+MIN_DRAWS = 6
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ def trace_change(
     from scipy import special
 
     x, y = pairs(values, baseline)
-    if len(x) < FEWEST_DRAWS or np.isnan(on_trace).any():
+    if len(x) < MIN_DRAWS or np.isnan(on_trace).any():
         return TraceChange()
     x = np.append(on_trace[0], x)
     y = np.append(on_trace[1], y)

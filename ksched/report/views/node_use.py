@@ -28,12 +28,12 @@ from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes
 
-MOST_ROWS = 80
-MOST_BINS = 48
-FEWEST_CELLS = 200
+MAX_ROWS = 80
+MAX_BINS = 48
+MIN_CELLS = 200
 CELL_BUDGET = 24_000
 """Cells of all heat maps of one report; more maps get coarser, so that the page stays small."""
-MOST_GROUPS = 12
+MAX_GROUPS = 12
 _SHADE_STEP = 5
 """Percentage points. Neighbouring cells of one shade are drawn as one."""
 
@@ -154,10 +154,10 @@ def replicate_title(comparison: Comparison, workload: str, run: Run) -> str:
 def map_size(maps: int) -> tuple[int, int] | None:
     """Return the (rows, bins) that the budget allows per map."""
     allowed = CELL_BUDGET // max(1, maps)
-    if allowed < FEWEST_CELLS:
+    if allowed < MIN_CELLS:
         return None
-    shrink = min(1.0, (allowed / (MOST_ROWS * MOST_BINS)) ** 0.5)
-    return int(MOST_ROWS * shrink), int(MOST_BINS * shrink)
+    shrink = min(1.0, (allowed / (MAX_ROWS * MAX_BINS)) ** 0.5)
+    return int(MAX_ROWS * shrink), int(MAX_BINS * shrink)
 
 
 def _rows(groups: pd.Series[str], most: int) -> npt.NDArray[np.int64]:
@@ -197,7 +197,7 @@ def _groups(nodes: pd.DataFrame) -> pd.Series[str]:
     divides_a_pool = bool((labels.groupby(pools).nunique() > 1).any())
     both = (pools + " " + labels).str.strip() if divides_a_pool else pools
     for names in (both, pools, labels):
-        if 1 < names.nunique() <= MOST_GROUPS:
+        if 1 < names.nunique() <= MAX_GROUPS:
             return names.replace("", "other")
     return pd.Series("other", nodes.index)
 

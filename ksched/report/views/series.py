@@ -17,8 +17,8 @@ from ksched.report.data.occupancy import integral, state_series
 from ksched.report.data.results import RunTables
 
 MEASURES = ("allocated", "imbalance", "stranded")
-MOST_POINTS = 120
-LEAST_POINTS = 16
+MAX_POINTS = 120
+MIN_POINTS = 16
 ROW_BUDGET = 12_000
 """Rows of curve data in one report; more curves get fewer points each, so that the file stays small."""
 
@@ -28,7 +28,7 @@ Floats = npt.NDArray[np.float64]
 def points(comparison: Comparison, resources: int) -> int:
     """Return the points per curve that the report's budget allows."""
     curves = max(1, len(comparison.policies) * len(comparison.workloads) * resources)
-    return int(np.clip(ROW_BUDGET // curves, LEAST_POINTS, MOST_POINTS))
+    return int(np.clip(ROW_BUDGET // curves, MIN_POINTS, MAX_POINTS))
 
 
 def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
@@ -161,7 +161,7 @@ def gain_by_load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> 
     ):
         part = {w: frame[frame["resource"] == resource] for w, frame in curves.items()}
         ends = [float(frame["x"].max()) for frame in part.values() if len(frame)]
-        grid = np.linspace(0, min(ends), MOST_POINTS // 2 + 1)[1:]
+        grid = np.linspace(0, min(ends), MAX_POINTS // 2 + 1)[1:]
         for policy in comparison.policies:
             gains = [g for frame in part.values() if (g := _gain(frame, policy, comparison.baseline, grid)) is not None]
             if policy == comparison.baseline or not gains:

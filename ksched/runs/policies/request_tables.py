@@ -29,7 +29,7 @@ _SUFFIXES: dict[str, dict[float, str]] = {
     MEMORY: {1: "", 2**10: "Ki", 2**20: "Mi", 2**30: "Gi", 2**40: "Ti"},
 }
 """What a number lacks under a header with a unit, by that unit's millicores or bytes."""
-_MOST_PLAIN_CORES = 49
+_MAX_PLAIN_CORES = 49
 """A higher whole number without a unit may be meant as millicores."""
 _MIN_BYTES = 1 << 20
 
@@ -160,7 +160,7 @@ def _amount(resource: str, cell: str, where: str) -> int | None:
         value = -1
     if value < 0 or (resource == CPU and not re.search(rf"([\dmn]|{_CORES})$", text)):
         raise InputError(f"expected a request of {resource}, not {cell!r}", where=where, hint=hint)
-    if resource == CPU and text.isdecimal() and int(text) > _MOST_PLAIN_CORES:
+    if resource == CPU and text.isdecimal() and int(text) > _MAX_PLAIN_CORES:
         raise InputError(f"{cell!r} may be cores or millicores", where=where, hint=f"write {text}m or {value}m")
     if resource == MEMORY and 0 < value < _MIN_BYTES:
         raise InputError(f"{cell!r} is less than one MiB of memory", where=where, hint=hint)

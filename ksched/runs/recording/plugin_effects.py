@@ -14,7 +14,7 @@ from ksched.runs.feature import Feature
 
 _USUAL_SHARE = 1 / 200
 """A counted decision takes none of the cheaper routes, and so costs several others."""
-_FEWEST_PODS = 32
+_MIN_PODS = 32
 _LARGEST_SHARE = 1 / 2
 _SCHEMA = pa.schema(
     dict.fromkeys(("profile", "plugin", "point"), pa.string()) | dict.fromkeys(("decisions", *EFFECTS), pa.int64())
@@ -23,7 +23,7 @@ _SCHEMA = pa.schema(
 
 def sampled_share(pods: int) -> float:
     """Return the share of a run's pods whose decisions are counted."""
-    return min(max(_FEWEST_PODS / max(pods, 1), _USUAL_SHARE), _LARGEST_SHARE)
+    return min(max(_MIN_PODS / max(pods, 1), _USUAL_SHARE), _LARGEST_SHARE)
 
 
 def count_effects(frameworks: Iterable[Framework], share: float) -> None:

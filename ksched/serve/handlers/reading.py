@@ -107,7 +107,7 @@ def _read(text: str) -> tuple[int, str]:
         ) from None
 
 
-MOST_WAITING = 10_000
+MAX_WAITING = 10_000
 """Maximum event backlog of a watch. Beyond it the watch is closed, as upstream, and the client restarts it."""
 _LONGEST_WATCH_S = 3600
 _REVISION_TIMEOUT_S = 3
@@ -206,7 +206,7 @@ class Reader:
             if initial is None:
                 waiting.extend(WatchEvent(ADDED, item) for item in listed.items)
             since = int(listed.resource_version)
-        limit = MOST_WAITING + len(waiting)
+        limit = MAX_WAITING + len(waiting)
         try:
             watcher = api.watch(served.model, selection, since, lambda event: _put(waiting, event, pace, limit))
         except ApiError as error:

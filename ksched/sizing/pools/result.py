@@ -16,7 +16,7 @@ from ksched.sizing.pools.drain_script import Move
 from ksched.sizing.pools.limits import named
 from ksched.sizing.result import Answer, Capacity
 
-_MOST_REASONS = 5
+_MAX_REASONS = 5
 
 
 @dataclass(frozen=True)
@@ -173,9 +173,9 @@ class PoolCapacity(Capacity):
             by_reason: dict[str, list[str]] = {}
             for pod, reason in pods.items():
                 by_reason.setdefault(reason, []).append(pod)
-            for reason, names in list(by_reason.items())[:_MOST_REASONS]:
+            for reason, names in list(by_reason.items())[:_MAX_REASONS]:
                 yield f"  {title} {named(names, 1)} ({reason})."
-            if others := sum(map(len, list(by_reason.values())[_MOST_REASONS:])):
+            if others := sum(map(len, list(by_reason.values())[_MAX_REASONS:])):
                 yield f"  {title} {count(others, 'other pod', ',')}, listed in pending.csv."
 
     def _explanations(self, answer: PoolAnswer) -> Iterator[str]:

@@ -19,7 +19,7 @@ LOAD_STEP = 1.01
 _LOAD_LEVELS = round(math.log(100) / math.log(LOAD_STEP))
 _PATIENCE = 4
 """Noise extends the check on each side of the answer up to this many times."""
-_LEAST_NOISE = 1.25
+_MIN_NOISE = 1.25
 """A miss is clear if it exceeds the target by this factor, times the noise that was observed."""
 
 
@@ -90,7 +90,7 @@ def check_around(probe: Probe, points: Mapping[int, Point], scale: Scale, around
     met = level = min(level for level, point in points.items() if point.meets)
     _check_above(probe, scale, met, around)
     while level > max(scale.lowest, met - _PATIENCE * around):
-        margin = _LEAST_NOISE * _noise(points)
+        margin = _MIN_NOISE * _noise(points)
         if sum(points[below].excess > margin for below in range(level, met)) >= around:
             break
         level -= 1

@@ -19,7 +19,7 @@ from ksched.tables.factories import make_node
 from ksched.testing.verify.cluster_record import Record
 
 ZONES = ("a", "b", "c")
-_MOST_WORKLOADS = 5
+_MAX_WORKLOADS = 5
 _SCALED = (Deployment, StatefulSet)
 _APPS = (Deployment, StatefulSet, DaemonSet)
 _WORKLOADS = (Deployment, StatefulSet, DaemonSet, Job)
@@ -81,7 +81,7 @@ class Users:
     # -- workloads --------------------------------------------------------------------------------------------
 
     def _create(self) -> None:
-        if sum(len(self._record.now(kind)) for kind in _WORKLOADS) < _MOST_WORKLOADS:
+        if sum(len(self._record.now(kind)) for kind in _WORKLOADS) < _MAX_WORKLOADS:
             make: Callable[[Users], Mapping[str, Any]] = self._pick(
                 Users._deployment, Users._deployment, Users._stateful_set, Users._daemon_set, Users._job, Users._pod
             )

@@ -11,7 +11,7 @@ from ksched.sim.delays import Uniform
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
 from ksched.sim.network import LinkQuality
 
-_MOST_MEMBERS = 7
+_MAX_MEMBERS = 7
 
 
 class FaultInjector(Observer):
@@ -134,7 +134,7 @@ class FaultInjector(Observer):
 
     def _add(self) -> None:
         """Add a member unless the limit is reached."""
-        if len(self._etcd.group.members) < _MOST_MEMBERS:
+        if len(self._etcd.group.members) < _MAX_MEMBERS:
             self._etcd.add_member(lambda response, error: None)
 
     def _remove(self) -> None:

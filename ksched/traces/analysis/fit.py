@@ -32,8 +32,8 @@ TRAINING_SHARE = 2 / 3
 MIN_JOBS_PER_SPLIT = 30
 BANDS = (0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 1)
 """The run time quantiles that separate classes."""
-MOST_ATOMS = 40
-MOST_TEMPLATES = 20_000
+MAX_ATOMS = 40
+MAX_TEMPLATES = 20_000
 FLURRY_S = 60
 """The longest gap between the jobs of one user session."""
 UNKNOWN_GIB = 1024
@@ -44,7 +44,7 @@ MAX_LOAD = 10.0
 """The highest load that the generator accepts."""
 OTHER_SEEDS = 2
 FEW_PODS = 1000
-MOST_PODS = 200_000
+MAX_PODS = 200_000
 """The number of pods generated to calibrate the load."""
 
 
@@ -124,7 +124,7 @@ def _at_rate(settings: GeneratorConfig, seen: Jobs) -> GeneratorConfig:
     """Set the load so that the arrival rate matches that of ``seen``."""
     wanted = _rate(seen)
     ((resource, load),) = settings.load.items()
-    trial = settings.model_copy(update={"pods": min(settings.pods, MOST_PODS)})
+    trial = settings.model_copy(update={"pods": min(settings.pods, MAX_PODS)})
     tried: list[tuple[float, float]] = []
     for _ in range(MAX_RATE_TRIALS):
         load = min(load, MAX_LOAD)
@@ -185,7 +185,7 @@ def _settings(trace: Trace, rows: Array, seen: Jobs, seed: int) -> GeneratorConf
         zones=(),
         users=number,
         user_zipf=_zipf(users),
-        templates_per_user=max(min(MOST_TEMPLATES // (number * len(classes)), 50), 1),
+        templates_per_user=max(min(MAX_TEMPLATES // (number * len(classes)), 50), 1),
         template_sigma_share=0.0,
         session_gap_s=gap,
         pools=_pools(trace),
@@ -260,10 +260,10 @@ def _classes(trace: Trace, rows: Array, seen: Jobs) -> list[WorkClass]:
 
 
 def _atoms(rows: Array) -> Iterator[tuple[Array, int]]:
-    """Count the distinct rows, reduced to :data:`MOST_ATOMS` quantiles if there are more."""
-    if len(np.unique(rows, axis=0)) > MOST_ATOMS:
+    """Count the distinct rows, reduced to :data:`MAX_ATOMS` quantiles if there are more."""
+    if len(np.unique(rows, axis=0)) > MAX_ATOMS:
         ordered = rows[np.lexsort(rows.T[::-1])]
-        rows = ordered[((np.arange(MOST_ATOMS) + 0.5) * len(rows) / MOST_ATOMS).astype(int)]
+        rows = ordered[((np.arange(MAX_ATOMS) + 0.5) * len(rows) / MAX_ATOMS).astype(int)]
     return zip(*np.unique(rows, axis=0, return_counts=True), strict=True)
 
 

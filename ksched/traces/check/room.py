@@ -17,7 +17,7 @@ from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 SLACK_US = 10 * US_PER_S
 """A replayed pod starts shortly after it arrives, and so ends later than in the trace."""
-MOST_TRIED = 3 * 10**7
+MAX_TRIED = 3 * 10**7
 """The largest product of pods and nodes for which packings are simulated."""
 FOREVER = 2**62
 PACKINGS = ("by first fit", "evenly over the nodes", "by best fit")
@@ -53,7 +53,7 @@ def room(trace: Trace) -> Room:
         start, end = np.zeros_like(start), np.full_like(end, FOREVER)
     if _never_full(cluster, devices, shape, Intervals(start, end)):
         return Room(True)
-    if waits or len(rows) * len(cluster.kind) > MOST_TRIED:
+    if waits or len(rows) * len(cluster.kind) > MAX_TRIED:
         return Room(False)
     return _tried(cluster, devices, rows, shape, np.argsort(np.concatenate([end, start]), kind="stable"))
 

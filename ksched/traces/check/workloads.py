@@ -11,7 +11,7 @@ from ksched.traces.replaying.dependencies import dependencies as resolve_depende
 from ksched.traces.replaying.remarks import left_out
 from ksched.traces.trace import Trace, column, logical_pods, workload_rows
 
-MOST_NAMED = 8
+MAX_NAMED = 8
 
 
 def counts(trace: Trace) -> Iterator[Finding]:
@@ -59,8 +59,8 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
     lists = zip(ids, trace.workloads["deps"].to_pylist(), strict=True)
     if cycle := find_cycle({workload: sources or () for workload, sources in lists}):
         members = [name(workload) for workload in reversed(cycle)]
-        if len(members) > MOST_NAMED:
-            members[MOST_NAMED:] = ["..."]
+        if len(members) > MAX_NAMED:
+            members[MAX_NAMED:] = ["..."]
         count = sum(map(len, graph.loops))
         text = f"{count} workloads form a dependency cycle: {' waits for '.join(members)}"
         yield Finding("dependency-loop", "error", text, {"workloads": count})

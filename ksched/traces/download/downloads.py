@@ -26,7 +26,7 @@ DEFAULT_MIRROR = "https://raw.githubusercontent.com"
 _PARTIAL = "partial"
 """The subfolder with the files of an archive that is not yet complete."""
 _OTHER_CACHE = "name another cache in $KSCHED_CACHE"
-_MOST_LISTED = 5
+_MAX_LISTED = 5
 _PROGRESS_EVERY = 50
 """After how many files a log gets a line in place of the bar."""
 _SETTLED_S = 2
@@ -217,11 +217,11 @@ def _reason(error: BaseException) -> str:
 
 def _manual_steps(files: list[PinnedFile], mirror: str, folder: Path) -> str:
     lines = [f"try again, name a mirror in ${MIRROR_VARIABLE}, or download by hand:"]
-    for file in files[:_MOST_LISTED]:
+    for file in files[:_MAX_LISTED]:
         lines.append(f"{mirror}/{file.location}")
         lines.append(f"  to {folder / file.name}")
-    if len(files) > _MOST_LISTED:
-        lines.append(f"and likewise {len(files) - _MOST_LISTED} more, up to {files[-1].name}")
+    if len(files) > _MAX_LISTED:
+        lines.append(f"and likewise {len(files) - _MAX_LISTED} more, up to {files[-1].name}")
     return "\n  ".join(lines)
 
 

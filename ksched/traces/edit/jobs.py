@@ -21,7 +21,7 @@ from ksched.traces.trace import Array, Trace, column, valid, with_column, worklo
 from ksched.traces.usage_windows import concatenated, copy_windows
 from ksched.traces.validate import EXTENSION_PREFIX
 
-MOST_NAMED = 10
+MAX_NAMED = 10
 
 
 def job_table(tables: Tables) -> dict[str, Any]:
@@ -103,8 +103,8 @@ def _values(expression: str, jobs: Mapping[str, Array]) -> str | None:
         if values.dtype == object and re.search(rf"\b{name}\b", expression.lower()):
             texts = {value for value in values if value is not None}
             there = sorted({text for value in texts for text in ((value,) if isinstance(value, str) else value)})
-            more = " ..." if len(there) > MOST_NAMED else ""
-            return f"{name} is {', '.join(there[:MOST_NAMED]) or 'unknown'}{more}"
+            more = " ..." if len(there) > MAX_NAMED else ""
+            return f"{name} is {', '.join(there[:MAX_NAMED]) or 'unknown'}{more}"
     return None
 
 

@@ -19,7 +19,7 @@ from ksched.traces.replaying.nodes import partition_label
 from ksched.traces.trace import Array, column
 
 ALL_NODES = "all"
-_MOST_NAMED = 3
+_MAX_NAMED = 3
 _KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
 
 
@@ -79,7 +79,7 @@ def nodes_of_kind(tables: Tables, kind: str) -> Array:
     selected = selected if selected.any() else is_named
     if not selected.any():
         firsts = np.unique(pools.pool, return_index=True)[1]
-        listed = ", ".join(map(_described, nodes.take(firsts[:_MOST_NAMED]).to_pylist()))
+        listed = ", ".join(map(_described, nodes.take(firsts[:_MAX_NAMED]).to_pylist()))
         hint = f"write a name, pool, GPU model, partition or filter such as 'gpus > 0'; the nodes include {listed}"
         raise InputError(f"no node matches {kind!r}", hint=hint)
     return selected
@@ -99,7 +99,7 @@ def _gone(before: pa.Table, is_gone: Array, kinds: Array) -> str:
         gone.setdefault(kinds[row], row)
     if not gone:
         return ""
-    largest = sorted(gone.values(), key=lambda row: -before["gpu_count"][row].as_py())[:_MOST_NAMED]
+    largest = sorted(gone.values(), key=lambda row: -before["gpu_count"][row].as_py())[:_MAX_NAMED]
     more = f", and {len(gone) - len(largest):,} more" if len(gone) > len(largest) else ""
     return f"; {_KINDS_REMOVED}: {', '.join(map(_described, before.take(largest).to_pylist()))}{more}"
 

@@ -18,7 +18,7 @@ from ksched.traces.pools import NodePools, described, pool_label
 from ksched.traces.price_table import SPOT, PricedNode, PriceTable, Row, described_machine
 from ksched.traces.trace import with_column
 
-_MOST_NAMED = 8
+_MAX_NAMED = 8
 _Matches = Sequence[tuple[PricedNode, Mapping[str, Row]]]
 """Each node, with the rows that its names have in a price table."""
 
@@ -129,4 +129,4 @@ def _without_price(nodes: Sequence[PricedNode], spare: Sequence[str], file: str 
 
 
 def _some(names: Iterable[str]) -> str:
-    return first_of(list(dict.fromkeys(names)), _MOST_NAMED)
+    return first_of(list(dict.fromkeys(names)), _MAX_NAMED)

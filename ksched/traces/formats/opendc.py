@@ -23,7 +23,7 @@ from ksched.traces.jobs.node_list import nodes_needed
 from ksched.traces.trace import Trace
 
 COLUMNS = ("id", "submission_time", "duration", "cpu_count", "mem_capacity")
-MOST_MIB = 1_000_000
+MAX_MIB = 1_000_000
 """Larger memory values are in KiB."""
 
 
@@ -67,7 +67,7 @@ def _read(path: Path, variant: str) -> Trace:
     if fragments.is_file() and "cpu_capacity" in tasks:
         files.append(fragments)
         usage = _usage(fragments, tasks)
-    unit = "KiB" if tasks["mem_capacity"].median() > MOST_MIB else "MiB"
+    unit = "KiB" if tasks["mem_capacity"].median() > MAX_MIB else "MiB"
     jobs = pd.DataFrame(
         {
             "job": tasks["id"],

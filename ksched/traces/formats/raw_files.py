@@ -24,9 +24,9 @@ from ksched.traces.table_reader.vocabulary import UNITS
 from ksched.traces.trace import Array, Trace, column, with_column
 
 Variants = Callable[[Path], Mapping[str, Path]]
-MOST_PODS = 10_000_000
+MAX_PODS = 10_000_000
 """The most pods of a trace, to bound the memory of reading it."""
-MOST_USAGE_BYTES = 1 << 30
+MAX_USAGE_BYTES = 1 << 30
 """The most bytes of raw usage files, likewise."""
 
 
@@ -34,10 +34,10 @@ def usage_files(paths: Iterable[Path], changes: dict[str, int]) -> list[Path]:
     """Return a data set's files of usage samples, or none if they are too large. ``changes`` then says so."""
     files = sorted(paths)
     size = sum(path.stat().st_size for path in files)
-    if size <= MOST_USAGE_BYTES:
+    if size <= MAX_USAGE_BYTES:
         return files
     problem = f"{files[0].name} and its like have {size / 2**30:,.1f} GiB"
-    changes[f"samples of usage: not read, {problem}; keep at most {MOST_USAGE_BYTES >> 30} GiB of them"] = 1
+    changes[f"samples of usage: not read, {problem}; keep at most {MAX_USAGE_BYTES >> 30} GiB of them"] = 1
     return []
 
 
@@ -173,9 +173,9 @@ def proposed_hosts(jobs: pd.DataFrame, memory_unit: str) -> tuple[pa.Table, str]
 def spread(jobs: pd.DataFrame, amounts: pd.Series[Any], resource: str, per_node: int) -> pd.DataFrame:
     """Split each job into a row of full ``pods`` with ``per_node`` of a resource, and a row for the remainder."""
     full, rest = np.divmod(amounts.to_numpy().astype(np.int64), per_node)
-    if full.sum() > MOST_PODS:
+    if full.sum() > MAX_PODS:
         hint = "read a part of the log, or use larger nodes if the format can: for NAME.swf, give --list NAME@64"
-        raise InputError(f"{int(full.sum()):,} pods are more than ksched can read ({MOST_PODS:,})", hint=hint)
+        raise InputError(f"{int(full.sum()):,} pods are more than ksched can read ({MAX_PODS:,})", hint=hint)
     filling, leaving = np.flatnonzero(full), np.flatnonzero(rest)
     rows = np.concatenate([filling, leaving])
     pods = np.concatenate([full[filling], np.ones_like(leaving)])

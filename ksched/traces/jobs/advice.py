@@ -42,10 +42,10 @@ _EXPECTED_CELLS = {
     "deadline": "times",
     **dict.fromkeys(("cpu", "memory", "gpu"), "amounts"),
 }
-_MOST_OFFERED = 3
-_MOST_PER_JOB = {"cpu": 4096, "gpu": 512}
+_MAX_OFFERED = 3
+_MAX_PER_JOB = {"cpu": 4096, "gpu": 512}
 """The largest median that a column of cores or GPUs is believed to have."""
-_FEWEST_ALIKE = 10
+_MIN_ALIKE = 10
 _HUGE_NODE = 1_000_000
 """In millicores: what one core becomes if its 1000 millicores are read as cores."""
 
@@ -201,7 +201,7 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     text = f"if {best} is, give {column_option(option, best)}"
     if unit:
         text += f" --unit {option}={unit}"
-    more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
+    more = ", ".join(column for column, _ in others[: _MAX_OFFERED - 1])
     return text + (f" (also possible: {more})" if more else "")
 
 
@@ -265,7 +265,7 @@ def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:
         return None
     if (values < -1).any() or not len(values := values[values > 0]):
         return None
-    if name not in _MOST_PER_JOB:
+    if name not in _MAX_PER_JOB:
         if name == "disk" and (values == 2**20).all():  # a flag
             return None
         return "" if name in _SIZES or np.median(values) < 1e8 else None
@@ -286,7 +286,7 @@ def _scaled_unit(name: str, values: Array) -> str:
     step = 50 if name == "cpu" else 25
     if median >= step and (values % step == 0).mean() > 0.7 and (values % (step / 5) == 0).mean() > 0.9:
         return "%" if median < 500 else "?"
-    return "?" if median > _MOST_PER_JOB[name] else ""
+    return "?" if median > _MAX_PER_JOB[name] else ""
 
 
 def _is_scaled(name: str, values: Array) -> bool:
@@ -308,7 +308,7 @@ def doubts(jobs: JobRows, units: Mapping[str, str], *, has_samples: bool) -> Ite
         elif name in jobs.chosen and re.search("capacity|allocatable", key):
             text = f"{taken.column} is read as the request of {name}, but is named like the size of a node"
             yield WarningRecord("doubtful-column", text, taken.column)
-        if name in _MOST_PER_JOB and name not in units and taken.unit in ("cores", "gpus"):
+        if name in _MAX_PER_JOB and name not in units and taken.unit in ("cores", "gpus"):
             values = getattr(jobs, name) / (1000 if name == "cpu" else 1)
             if (values > 0).any() and _is_scaled(name, values[values > 0]):
                 what, others = ("cores", ("%", "millicores")) if name == "cpu" else ("GPUs", ("%", "milli"))
@@ -317,7 +317,7 @@ def doubts(jobs: JobRows, units: Mapping[str, str], *, has_samples: bool) -> Ite
                 yield WarningRecord("unit", f"{text}, {taken.unit_hint(*others)}", taken.column)
     is_dated = jobs.clock.dates and "submit" in jobs.taken and "submit" not in jobs.chosen
     # Pods that already run when a measurement begins all have its first time.
-    if is_dated and not has_samples and len(jobs.submit) >= _FEWEST_ALIKE and not np.ptp(jobs.submit):
+    if is_dated and not has_samples and len(jobs.submit) >= _MIN_ALIKE and not np.ptp(jobs.submit):
         text = f"all jobs are submitted at one time ({jobs.taken['submit'].column}), as in a snapshot of a queue"
         text += ", which has no run times; export finished jobs, or give --column submit=COLUMN"
         yield WarningRecord("one-submission-time", text)
@@ -351,7 +351,7 @@ def _brief_lives(jobs: JobRows, seconds: Array, units: Mapping[str, str]) -> Ite
     end = jobs.taken.get("end")
     if "run" in jobs.taken or end is None or end.unit is not None or "end" in units or jobs.clock.dates:
         return
-    if len(seconds) >= _FEWEST_ALIKE and (median := float(np.median(seconds))) < 1:
+    if len(seconds) >= _MIN_ALIKE and (median := float(np.median(seconds))) < 1:
         options = " ".join(f"--unit {name}=days" for name in _TIMES if name in jobs.taken)
         text = f"the median run time is {median:.3g} s; if the times are in days, give {options}"
         yield WarningRecord("unit", text, end.column)
@@ -381,7 +381,7 @@ def _limit_is_usage(jobs: JobRows) -> Iterator[WarningRecord]:
     """Warn of a column such as ``walltime`` that has the time used, from which policies would know each run time."""
     known = jobs.has_run & (jobs.run > 0) & (jobs.limit > 0)
     run, limit = jobs.run[known] / US_PER_S, jobs.limit[known]
-    if "time_limit" not in jobs.chosen and len(np.unique(run)) >= _FEWEST_ALIKE:
+    if "time_limit" not in jobs.chosen and len(np.unique(run)) >= _MIN_ALIKE:
         multiple = np.round(limit / run)  # of the job's nodes or cores
         if ((multiple > 0) & np.isclose(limit, multiple * run, rtol=1e-6)).mean() > 0.9:
             text = f"{jobs.taken['time_limit'].column} is read as the time limit, but is a multiple of each run time"

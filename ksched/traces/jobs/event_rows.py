@@ -26,7 +26,7 @@ from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import EVENT_HEADER, ID_HEADER, MEANINGS, Step, event_of
 
-_MOST_KINDS = 20
+_MAX_KINDS = 20
 _AGREEING = 0.9
 """The share of the events that must follow each other as a job's do."""
 _UNKNOWN = -1
@@ -96,7 +96,7 @@ def join_events(table: InputTable, taken: dict[str, Taken], ignored: Collection[
 def _kind_columns(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str]) -> list[str]:
     """List the columns with few values that may tell the kinds of event, those named so first."""
     keys = [*ignored, *(column_key(taken[name].column) for name in ("state", "role") if name in taken)]
-    few = [key for key in keys if key not in rows.conflicting and 2 <= len(rows.text(key).unique()) <= _MOST_KINDS]
+    few = [key for key in keys if key not in rows.conflicting and 2 <= len(rows.text(key).unique()) <= _MAX_KINDS]
     return sorted(few, key=lambda key: not EVENT_HEADER.search(key))
 
 

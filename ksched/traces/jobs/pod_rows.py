@@ -25,7 +25,7 @@ from ksched.traces.jobs.job_rows import NEVER_STARTED, codes
 from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of, varies
 from ksched.traces.jobs.pod_requests import PodRequests
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, warn_of_repeats
+from ksched.traces.jobs.usage_windows import MAX_CONFLICTS, warn_of_repeats
 from ksched.traces.rows import Array, matches
 from ksched.traces.schema import JOINED_ROWS, EndState
 from ksched.traces.table_reader.cells import Clock, amounts
@@ -40,7 +40,7 @@ _LONGEST_GAP = 2.5
 """In steps: a pod may miss one sample. After a longer absence, its name is that of another pod."""
 _REGULAR = 2 / 3
 """The share of a pod's successive rows that must be one step apart."""
-_MOST_DUPLICATES = 0.4
+_MAX_DUPLICATES = 0.4
 """The share of the rows that may repeat a sample. Two equal containers in each pod would give a half."""
 _REPLICA = re.compile(r"replica(_?(id|name|index|no|number))?")
 _UID = re.compile(r"(.*pod[_.]?)?uu?id")
@@ -191,10 +191,10 @@ class _PodRows:
     def _accepts_as_duplicates(self, repeats: Array, begin: Array) -> bool:
         """Accept, with a warning, samples that a monitor wrote twice. Unnamed containers would differ in usage."""
         columns = [self._taken[name].column for name in USED if name in self._taken]
-        if not columns or self._has_containers or not 0 < repeats.mean() < _MOST_DUPLICATES:
+        if not columns or self._has_containers or not 0 < repeats.mean() < _MAX_DUPLICATES:
             return False
         samples = pd.DataFrame({"usage": identity(self._rows, columns, self._series), "begin": begin})
-        if (repeats & ~samples.duplicated().to_numpy()).mean() > MOST_CONFLICTS:
+        if (repeats & ~samples.duplicated().to_numpy()).mean() > MAX_CONFLICTS:
             return False
         warn_of_repeats(self._rows, self._subject, repeats)
         return True

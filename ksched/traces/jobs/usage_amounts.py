@@ -29,7 +29,7 @@ _PLAUSIBLE |= dict.fromkeys(("memory_used", "memory_peak"), (1 / 200, 3))
 """The range of a column's typical ratio to the requests."""
 _LARGEST_FRACTION = 2
 """Shares that all stay below this may be fractions as well as percentages."""
-_MOST_CORES = 16
+_MAX_CORES = 16
 """Without requests, a typical usage above this is not believed to be in cores."""
 
 
@@ -178,7 +178,7 @@ class _Measure:
         request = self._bases["request"]
         both = (numbers > 0) & (request > 0)
         if not both.any():
-            is_large = self._resource == "cpu" and (numbers > _MOST_CORES).sum() > (numbers > 0).sum() / 2
+            is_large = self._resource == "cpu" and (numbers > _MAX_CORES).sum() > (numbers > 0).sum() / 2
             if is_large and self._request_unit is None:
                 return self._doubted(None, "may be cores, millicores or percentages")
             return self._request_unit

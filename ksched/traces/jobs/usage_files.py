@@ -23,7 +23,7 @@ from ksched.traces.jobs.joined_rows import identity
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_amounts import read_measures
-from ksched.traces.jobs.usage_windows import MOST_CONFLICTS, container_parts, first_pods, for_each_pod, warn_of_repeats
+from ksched.traces.jobs.usage_windows import MAX_CONFLICTS, container_parts, first_pods, for_each_pod, warn_of_repeats
 from ksched.traces.jobs.wide_usage import stack_series
 from ksched.traces.rows import Array, Rows, matches, translated
 from ksched.traces.table_reader.cells import amounts
@@ -252,7 +252,7 @@ def _refuse_repeats(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFram
         differs[order[1:]] = (
             (np.diff(series[order]) == 0) & (np.diff(begin[order]) == 0) & (np.diff(values[order]) != 0)
         )
-        if differs.mean() > MOST_CONFLICTS:
+        if differs.mean() > MAX_CONFLICTS:
             rows.refuse(differs, taken[name].column, "differs from another row of the same pod and time", hint)
         if differs.any():
             warn_of_repeats(rows, taken[name].column, differs)

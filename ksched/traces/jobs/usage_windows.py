@@ -23,11 +23,11 @@ from ksched.traces.usage_windows import inside_gaps
 from ksched.units import US_PER_HOUR
 
 _STORED = {"cpu_used": "cpu_mean", "cpu_peak": "cpu_max", "memory_used": "mem_mean", "memory_peak": "mem_max"}
-_MOST_OUTSIDE = 0.25
+_MAX_OUTSIDE = 0.25
 """If a larger share of the samples lies outside the lives of their pods, the clocks may differ."""
 _MAX_UNSAMPLED = 0.1
 """If a larger share of the time lies in long gaps between samples, a replay may miss the peaks."""
-MOST_CONFLICTS = 0.01
+MAX_CONFLICTS = 0.01
 """The share of a table's rows that may give a pod a second value at one time, as a glitch of the monitor."""
 
 
@@ -248,7 +248,7 @@ def _within_lives(jobs: JobRows, windows: pd.DataFrame, notes: list[WarningRecor
             f"usage: {is_outside.sum():,} of {len(windows):,} samples are left out, since their pods did not run then"
         )
         rank = Rank.NOTE
-        if is_outside.mean() > _MOST_OUTSIDE and jobs.clock.strict:
+        if is_outside.mean() > _MAX_OUTSIDE and jobs.clock.strict:
             text += "; check the unit and zone of their times or, if these count from a pod's start, give "
             text += "--column usage.offset=COLUMN"
             rank = Rank.DECISIVE

@@ -82,7 +82,7 @@ _RANKS = {
     **dict.fromkeys(("missing-nodes", "repeated-nodes", "one-namespace", "some-namespaces"), Rank.DECISIVE),
     **dict.fromkeys(("kubelet-field", "unmodelled-kind"), Rank.MINOR),
 }
-_MOST_NAMES = 10
+_MAX_NAMES = 10
 _CORRECT = "correct this object, or remove it from the input"
 
 
@@ -252,7 +252,7 @@ class ClusterRecord:
     ) -> None:
         """Note something about the cluster that every run of the trace repeats."""
         if text not in self.warnings:
-            first = tuple(names[:_MOST_NAMES])
+            first = tuple(names[:_MAX_NAMES])
             rank = _RANKS.get(kind, Rank.NORMAL)
             self.warnings[text] = WarningRecord(kind, text, "", rank, "cluster", hint=hint, count=count, names=first)
 

@@ -11,7 +11,7 @@ from ksched.traces.table_reader.vocabulary import UNITS
 _GIB = 2**30
 _SMALLEST_HOST_DISK = 16 * _GIB
 _LARGER_UNIT = {"bytes": "kib", "kib": "mib", "mib": "gib"}
-_MOST_DRIVES = 32
+_MAX_DRIVES = 32
 _DOUBTFUL_RATIO = 16
 """A disk this many times smaller than the memory beside it suggests a larger unit."""
 
@@ -21,7 +21,7 @@ def disk_unit(rows: Rows, taken: Taken, values: Array, as_memory: str, memory: A
 
     A node's unit grows until its disk is plausible. A request may be small, so its unit is only doubted.
     """
-    if taken.of_nodes and is_kind_of_disk(taken.column) and (values % 1 == 0).all() and 1 < values.max() < _MOST_DRIVES:
+    if taken.of_nodes and is_kind_of_disk(taken.column) and (values % 1 == 0).all() and 1 < values.max() < _MAX_DRIVES:
         text = f"{values.max():.0f} is read as GiB, but may be a number of drives"
         remedy = f"if so, ignore the column with --column {taken.option}=; for a size, {taken.unit_hint('gib', 'tib')}"
         rows.warn(taken.column, "doubtful-column", f"{text}; {remedy}")

@@ -39,7 +39,7 @@ from ksched.traces.table_reader.usage_headers import parse_header
 
 _BUILT_IN_PERCENT = ("9", "10")
 _LITERAL = re.compile(r'"[^"]*"|\\.')
-_MOST_COLUMNS = 16_384
+_MAX_COLUMNS = 16_384
 _FIRST_ELEMENTS = 200_000
 
 
@@ -332,7 +332,7 @@ def percent_columns(path: Path, sheet: str) -> set[int]:
         if element.get("s") in styles and element.find("{*}v") is not None:
             columns.add(_column_number(element.get("r", "")))
         elif element.get("style") in styles:  # the default of a range of columns
-            columns.update(range(int(element.get("min", 1)) - 1, min(int(element.get("max", 0)), _MOST_COLUMNS)))
+            columns.update(range(int(element.get("min", 1)) - 1, min(int(element.get("max", 0)), _MAX_COLUMNS)))
     return columns
 
 
@@ -349,7 +349,7 @@ def _open_document_columns(book: zipfile.ZipFile, sheet: str) -> set[int]:
             elif tag == "table-row":
                 column = 0
             elif tag.endswith("table-cell"):
-                end = min(column + int(attributes.get("number-columns-repeated", 1)), _MOST_COLUMNS)
+                end = min(column + int(attributes.get("number-columns-repeated", 1)), _MAX_COLUMNS)
                 if name == sheet and attributes.get("value-type") == "percentage":
                     columns.update(range(column, end))
                 column = end

@@ -29,7 +29,7 @@ from ksched.objects.apis.devices import (
 from ksched_plugins.kubernetes.device_pools import CounterId, Pool, PoolDevice
 from ksched_plugins.kubernetes.shared_devices import has_capacity, taken
 
-MOST_DEVICES = 32
+MAX_DEVICES = 32
 """A claim cannot hold more (upstream: AllocationResultsMaxSize)."""
 _PREVENTING = ("NoSchedule", "NoExecute")
 
@@ -104,8 +104,8 @@ class Allocator:
         self._found = [[] for _ in claims]
         for number, requests in enumerate(self._claims):
             fewest = sum(min(self._number(number, wanted) for wanted in alternatives) for alternatives in requests)
-            if fewest > MOST_DEVICES:
-                text = f": number of requested devices {fewest} exceeds the claim limit of {MOST_DEVICES}"
+            if fewest > MAX_DEVICES:
+                text = f": number of requested devices {fewest} exceeds the claim limit of {MAX_DEVICES}"
                 raise AllocationError(text, number)
         try:
             return self._found if self._from(0, 0) else None
@@ -187,7 +187,7 @@ class Allocator:
             return False
         if have >= number:
             return self._from(claim, request + 1)
-        if len(self._found[claim]) + number - have > MOST_DEVICES:
+        if len(self._found[claim]) + number - have > MAX_DEVICES:
             raise _TooMany
         candidates = self._candidates if devices is None else devices[: have + 1]
         for position in range(start if devices is None else have, len(candidates)):

@@ -51,7 +51,7 @@ _NONE_LEFT = "cannot allocate all claims"
 _NO_CLAIMS = PostFilterResult(Status.unschedulable("no new claims to deallocate"))
 _ALTERNATIVES = 8
 """The score of a request's first alternative (upstream: FirstAvailableDeviceRequestMaxSize)."""
-_MOST_CONSUMERS = 256
+_MAX_CONSUMERS = 256
 """The maximum number of pods that share a claim (upstream: ResourceClaimReservedForMaxSize)."""
 
 
@@ -186,7 +186,7 @@ class DynamicResources:
     def _claim_problem(self, claim: ResourceClaim, pod: PodView, objects: Listers) -> str:
         """Return why a claim is unusable; "" if it is usable."""
         if claim.status.allocation is not None:
-            full = len(claim.status.reserved_for) >= _MOST_CONSUMERS and not is_reserved_for(claim, pod)
+            full = len(claim.status.reserved_for) >= _MAX_CONSUMERS and not is_reserved_for(claim, pod)
             if self._allocations.is_pending(claim):
                 return f"resource claim {claim.key} is in the process of being allocated"
             return "resourceclaim in use" if full else ""

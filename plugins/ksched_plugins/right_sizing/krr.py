@@ -12,7 +12,7 @@ from pydantic import Field
 from ksched.objects import CPU, MEMORY
 from ksched.tables import PodView, UsageSamples
 from ksched.tables.arrays import FloatArray
-from ksched.tables.usage_history import MOST_DAYS, STEP
+from ksched.tables.usage_history import MAX_DAYS, STEP
 from ksched.units import SECOND
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -25,7 +25,7 @@ class KRRArgs(PluginArgs):
 
     cpu_percentile: float = Field(95, gt=0, le=100, description="the percentile of each pod's CPU usage")
     memory_buffer_percentage: float = Field(15, ge=0, description="margin above peak memory usage, in percent")
-    history_duration: float = Field(336, gt=0, le=24 * MOST_DAYS, description="the hours of history")
+    history_duration: float = Field(336, gt=0, le=24 * MAX_DAYS, description="the hours of history")
     points_required: int = Field(100, ge=1, description="with fewer points of 75 s over all pods, requests stay")
     cpu_min: int = Field(10, ge=0, description="the smallest request, in millicores")
     mem_min: int = Field(100, ge=0, description="the smallest request, in MiB")

@@ -11,21 +11,21 @@ from ksched.framework import BestOnlyNormalizer, Cycle
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray
-from ksched.tables.usage_history import MOST_DAYS
+from ksched.tables.usage_history import MAX_DAYS
 from ksched_plugins.plugin_args import PluginArgs
 
 _FLOORS = {CPU: 25, MEMORY: 250 << 20}
 """The Vertical Pod Autoscaler's."""
-_FEWEST_SAMPLES = 24
+_MIN_SAMPLES = 24
 """Two hours. A workload with fewer is a newcomer."""
-_FEWEST_PEERS = 20
+_MIN_PEERS = 20
 _SIZE_STEP = 1.2
 
 
 class SummedPeakArgs(PluginArgs):
     """The arguments of SummedPeak."""
 
-    days: float = Field(7, ge=1, le=MOST_DAYS, description="days of usage history")
+    days: float = Field(7, ge=1, le=MAX_DAYS, description="days of usage history")
     cpu_headroom: float = Field(0, gt=-1, description="the fraction that is added to a node's peak of CPU")
     memory_headroom: float = Field(0.1, gt=-1, description="the fraction that is added to a node's peak of memory")
     newcomer_percentile: float | None = Field(
@@ -65,13 +65,13 @@ class SummedPeak:
         shares = self._peak_shares[resource]
         past = pod.usage_history(resource, days=self._args.days)
         past = past[~np.isnan(past)]
-        if len(past) >= _FEWEST_SAMPLES:
+        if len(past) >= _MIN_SAMPLES:
             if given:
                 shares[pod.job] = past.max() / given
             # A request that seldom changes lets the scheduler reuse its results.
             ratio = max(past.sum() / len(past) / _FLOORS[resource], 1)
             return float(_FLOORS[resource] * _SIZE_STEP ** round(math.log(ratio, _SIZE_STEP)))
-        if self._args.newcomer_percentile is None or len(shares) < _FEWEST_PEERS:
+        if self._args.newcomer_percentile is None or len(shares) < _MIN_PEERS:
             return given
         return given * float(np.percentile(list(shares.values()), self._args.newcomer_percentile))
 

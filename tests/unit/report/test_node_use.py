@@ -49,9 +49,9 @@ def test_nodes_of_one_kind_stand_together_in_natural_order() -> None:
 
 
 def test_many_maps_get_coarser_and_too_many_are_left_out() -> None:
-    assert map_size(6) == (node_use.MOST_ROWS, node_use.MOST_BINS)
+    assert map_size(6) == (node_use.MAX_ROWS, node_use.MAX_BINS)
     rows, bins = map_size(100)
-    assert node_use.FEWEST_CELLS <= rows * bins <= node_use.CELL_BUDGET // 100
+    assert node_use.MIN_CELLS <= rows * bins <= node_use.CELL_BUDGET // 100
     assert map_size(1000) is None
 
 
@@ -71,6 +71,6 @@ def test_rows_are_groups_of_neighbours_and_add_up_to_the_cluster(found: Comparis
 def test_a_big_cluster_is_binned_with_labels(tmp_path: Path) -> None:
     comparison = compare(open_results(fabricate(tmp_path, Plan({"a": Effect()}, seeds=(1,), nodes=5000, pods=60))))
     use = node_use.node_use(comparison, "demo", "cpu")
-    assert len(use.labels) == node_use.MOST_ROWS and use.is_merged
+    assert len(use.labels) == node_use.MAX_ROWS and use.is_merged
     assert sum(int(label.removesuffix(" nodes")) for label in use.labels) == 5000
-    assert len(use.cells) == node_use.MOST_ROWS * node_use.MOST_BINS
+    assert len(use.cells) == node_use.MAX_ROWS * node_use.MAX_BINS

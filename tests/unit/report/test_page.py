@@ -187,7 +187,7 @@ def test_the_forest_plot_holds_the_rows_of_the_comparison(found: Comparison) -> 
 def test_allocation_over_time_holds_the_bin_means_of_the_samples(found: Comparison, timed: Path) -> None:
     drawn = data_of(figure(found, "allocated"))
     mine = drawn[(drawn["policy"] == "default") & (drawn["resource"] == "CPU")]
-    assert len(mine) == series.MOST_POINTS
+    assert len(mine) == series.MAX_POINTS
     results = open_results(timed)
     # The mean over time of the drawn curve is the metric, up to the cut where the first seed ends.
     ends = [run.t_end_us for run in results.finished]

@@ -108,7 +108,7 @@ def test_rejections_are_recorded_without_an_evaluation_for_each(policy):
 
 @pytest.mark.slow
 def test_kinds_can_be_forgotten_at_any_time():
-    with patch.object(shortages, "_SPARE_COLUMNS", -JOBS), patch.object(shortages, "_MOST_COMPARISONS", 1):
+    with patch.object(shortages, "_SPARE_COLUMNS", -JOBS), patch.object(shortages, "_MAX_COMPARISONS", 1):
         assert_same(replay(), replay(**PLAIN))
 
 

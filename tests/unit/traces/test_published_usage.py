@@ -49,7 +49,7 @@ def test_azure_has_samples_as_far_as_its_readings_go_and_otherwise_means(tmp_pat
     (tmp_path / "vmtable.csv").write_text("a,s,d,0,3000,90,20,80,Unknown,4,8\nb,s,d,900,1500,90,50,80,Unknown,2,8\n")
     (tmp_path / "vm_cpu_readings-file-1-of-195.csv").write_text("0,a,1,99,10\n300,a,1,99,75\n")
     assert series(load_trace("azure-vm", data=tmp_path)) == {0: [(0, 400), (300, 3000), (600, 800)], 1: [(900, 1000)]}
-    monkeypatch.setattr(raw_files, "MOST_USAGE_BYTES", 10)
+    monkeypatch.setattr(raw_files, "MAX_USAGE_BYTES", 10)
     trace = load_trace("azure-vm", data=tmp_path)
     assert series(trace) == {0: [(0, 800)], 1: [(900, 1000)]}
     assert noted(trace, "only one value")

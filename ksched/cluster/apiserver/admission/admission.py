@@ -58,7 +58,7 @@ def topology_labels(objects: ObjectSource, node_name: str) -> dict[str, str]:
     return {key: labels[key] for key in (REGION_LABEL, ZONE_LABEL) if key in labels}
 
 
-_MOST_VARIANTS = 8
+_MAX_VARIANTS = 8
 
 # Shared by all clusters of the process: results about a spec are cached by its identity, so runs with the same pods
 # should get the same spec objects.
@@ -265,7 +265,7 @@ def _shared(given: PodSpec, completed: PodSpec) -> PodSpec:
     """Intern an admitted spec across clusters."""
     variants = _COMPLETED.get(given)
     if variants is None:
-        variants = _COMPLETED.put(given, deque(maxlen=_MOST_VARIANTS))
+        variants = _COMPLETED.put(given, deque(maxlen=_MAX_VARIANTS))
     for known in variants:
         if known == completed:
             return known

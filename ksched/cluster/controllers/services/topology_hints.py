@@ -18,7 +18,7 @@ from ksched.objects.core.networking import Endpoint, EndpointHints, EndpointSlic
 from ksched.objects.core.node import Node
 from ksched.objects.wellknown import ZONE_LABEL
 
-MOST_OVERLOAD = 0.2
+MAX_OVERLOAD = 0.2
 """Maximum relative overload of an endpoint."""
 _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
@@ -93,7 +93,7 @@ def allocate(shares: Mapping[str, float], endpoints: int) -> dict[str, Allocatio
     """Allocate endpoints to zones; return None if one would be overloaded."""
     if not shares or len(shares) > endpoints:
         return None
-    least = {zone: ceil(share * endpoints / (1 + MOST_OVERLOAD)) for zone, share in shares.items()}
+    least = {zone: ceil(share * endpoints / (1 + MAX_OVERLOAD)) for zone, share in shares.items()}
     spare = endpoints - sum(least.values())
     if spare < 0:
         return None
@@ -130,7 +130,7 @@ def _is_outdated(given: Mapping[str, int] | int, shares: Mapping[str, float]) ->
     if isinstance(given, int):
         return allocate(shares, given) is not None
     total = sum(given.values())
-    return not shares or any(given[zone] < ceil(total * share / (1 + MOST_OVERLOAD)) for zone, share in shares.items())
+    return not shares or any(given[zone] < ceil(total * share / (1 + MAX_OVERLOAD)) for zone, share in shares.items())
 
 
 def _moves(allocations: Mapping[str, Allocation], have: Mapping[str, int]) -> dict[str, list[str]]:

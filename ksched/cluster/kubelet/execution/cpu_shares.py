@@ -17,7 +17,7 @@ from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, pod_requests
 from ksched.tables.arrays import BoolArray, FloatArray
 
-_LEAST_SHARES = 2.0
+_MIN_SHARES = 2.0
 _SHARES_PER_MILLICORE = 1.024
 
 
@@ -65,7 +65,7 @@ def share_cpu(
 
 def _fill(demand: FloatArray, shares: FloatArray, capacity: FloatArray) -> FloatArray:
     """Return the weighted max-min fair allocation of each column."""
-    shares = np.maximum(shares, _LEAST_SHARES)
+    shares = np.maximum(shares, _MIN_SHARES)
     order = (demand / shares).argsort(axis=0, kind="stable"), np.arange(demand.shape[1])
     # If the most modest ones have all that they want, the others divide the rest. The highest such level holds.
     left = capacity - (demand[order].cumsum(axis=0) - demand[order])

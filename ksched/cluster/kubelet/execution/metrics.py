@@ -27,7 +27,7 @@ from ksched.units import MINUTE
 
 _LONGEST_LAG = 5 * MINUTE
 """The scrapes of this time are at hand. Older ones take a search of the whole log."""
-_MOST_CACHED = 16
+_MAX_CACHED = 16
 _STATISTICS = {"mean": mean_of_known, "deviation": deviation_of_known}
 
 
@@ -157,7 +157,7 @@ class MetricsServer:
             values = self._scrapes(resource, span, self._nodes)
         else:
             values = _STATISTICS[what](self._cached("scrapes", resource, names, span))
-        if len(self._cache) == _MOST_CACHED:
+        if len(self._cache) == _MAX_CACHED:
             del self._cache[next(iter(self._cache))]
         values = self._cache[what, resource, span] = readonly(values)
         return values

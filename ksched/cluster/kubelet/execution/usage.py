@@ -23,7 +23,7 @@ from ksched.tables.usage_history import History
 
 _SEARCHED_WINDOWS = 4096
 """The windows of all series of a node that one search for a crossing covers, which bounds the cost of a start."""
-_LEAST_LOOK_AHEAD = 16
+_MIN_LOOK_AHEAD = 16
 
 
 class Replica(NamedTuple):
@@ -196,7 +196,7 @@ class Load:
             time = self.stays.starts_of(rows, windows + 1).min()
             then = self.changed
         else:
-            ahead = max(_SEARCHED_WINDOWS // len(rows), _LEAST_LOOK_AHEAD)
+            ahead = max(_SEARCHED_WINDOWS // len(rows), _MIN_LOOK_AHEAD)
             time = self.stays.starts_of(rows, windows + ahead).min()
             steps = self.stays.sums(rows, now, min(time, NEVER // 2))
             time = steps.time[steps.level > load.threshold].min(initial=time)

@@ -136,7 +136,7 @@ def _gates(kinds: Iterable[str], conditions: tuple[Condition, ...]) -> _Conditio
 
 
 _NOW: dict[tuple[str, _ConditionContent, str], Condition] = {}
-_MOST_SHARED = 256
+_MAX_SHARED = 256
 
 
 def _condition(old: Condition | None, kind: str, content: _ConditionContent, now: str) -> Condition:
@@ -147,7 +147,7 @@ def _condition(old: Condition | None, kind: str, content: _ConditionContent, now
         now = old.last_transition_time or now  # only a change of status is a transition
     shared = _NOW.get((kind, content, now))
     if shared is None:
-        if len(_NOW) >= _MOST_SHARED:
+        if len(_NOW) >= _MAX_SHARED:
             _NOW.clear()
         texts = {name: text for name, text in (("reason", content.reason), ("message", content.message)) if text}
         shared = Condition(type=kind, status=content.status, last_transition_time=now, **texts)

@@ -28,7 +28,7 @@ from ksched.experiments.study.request import Request
 from ksched.question import Question
 from ksched.runs.policies.names import DEFAULT
 
-_MOST_IN_FOCUS = 3
+_MAX_IN_FOCUS = 3
 
 
 class Study(NamedTuple):
@@ -99,7 +99,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         draft.apply(choices)
         draft.keys.setdefault("question", title(request, asked.question, baseline.label))
         draft.keys.pop("focus", None)
-        if request.studied and (request.given.focus or len(request.studied) <= _MOST_IN_FOCUS):
+        if request.studied and (request.given.focus or len(request.studied) <= _MAX_IN_FOCUS):
             draft.keys["focus"] = list(request.studied)
     elif not draft.policies:
         draft.policies[DEFAULT] = {}

@@ -28,7 +28,7 @@ from ksched.runs.scaler_options.karpenter import KarpenterOptions, Reason
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray
 
-_MOST_AT_ONCE = 100
+_MAX_AT_ONCE = 100
 """Maximum number of nodes consolidated together."""
 Fits = Callable[[BoolArray], bool]
 """Tells whether the replacement's pods fit on any of some offerings."""
@@ -169,7 +169,7 @@ class Consolidation:
                 self.kept.note(one.name, Kept.NOT_EMPTY)
         free = self._free_capacity(places)
         if first <= Method.SEVERAL:
-            several = self._several(_within(used, allowed)[:_MOST_AT_ONCE], places, free)
+            several = self._several(_within(used, allowed)[:_MAX_AT_ONCE], places, free)
             if several is not None:
                 return several
         # Every candidate is tried alone, and the pools take turns.

@@ -34,7 +34,7 @@ from ksched.runs.scaler_options.karpenter import NodePool, Requirement
 from ksched.traces.price_table import SPOT
 from ksched.traces.replaying.pod_metadata import label_text
 
-_MOST_NAMES = 4
+_MAX_NAMES = 4
 _LIMITED = ("cpu", "memory", "ephemeral-storage", "pods", "nodes")
 
 
@@ -232,7 +232,7 @@ class Supply:
                 admitted.append(offering)
         self._lacking[name].update(undecided)
         for key, types in undecided.items():
-            names = first_of(list(types), _MOST_NAMES)
+            names = first_of(list(types), _MAX_NAMES)
             self._warn(name, f"leaves out {names}, whose label {key} is unknown: give the price table this column")
         return admitted
 
@@ -267,7 +267,7 @@ class Supply:
             left = [own for own in left if requirement.matches({**labels, **own, **pool.labels})]
             if not left:
                 problem = (
-                    f"can buy nothing: it requires {requirement}, and what is left has {first_of(values, _MOST_NAMES)}"
+                    f"can buy nothing: it requires {requirement}, and what is left has {first_of(values, _MAX_NAMES)}"
                 )
                 self._refuse(name, problem, "add such machines to the table of --price, or change the requirement")
                 return

@@ -21,17 +21,17 @@ from ksched.report.answer.sentences import costs_text
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.numbers import NOTHING, capitalised, scale
-from ksched.report.page.overview import MOST_NAMED
+from ksched.report.page.overview import MAX_NAMED
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.times import is_side_effect
 from ksched.report.page.tables import Cell, Matrix, Section, column_scale
 
-MOST_SPLIT = 12
+MAX_SPLIT = 12
 """With more policies, only the difference of the one in the finding is split."""
 _CAUSE_CAPTION = "Each panel sums to the difference of means. Gains are blue."
-_LEAST_LOSS = 0.005
+_MIN_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
-_MOST_OFFSET = 0.1
+_MAX_OFFSET = 0.1
 """If parts in the other direction exceed this share of a difference, shares of it mislead."""
 _TIE = 1e-6
 """The relative difference below which two variants are equal."""
@@ -84,9 +84,9 @@ def _run_time_cause(parts: pd.DataFrame) -> str:
     totals = parts[parts["by"] == "size"].groupby("metric")[["part_s"]].sum()["part_s"]
     run_s = float(totals[TIME_ON_NODES])
     wait_s = float(totals["job_completion_mean"]) - run_s
-    if abs(run_s) <= _LEAST_LOSS * abs(wait_s):
+    if abs(run_s) <= _MIN_LOSS * abs(wait_s):
         return ""
-    if abs(wait_s) <= _LEAST_LOSS * abs(run_s):
+    if abs(wait_s) <= _MIN_LOSS * abs(run_s):
         return " It comes from run times."
     return f" Run times {_effect(run_s, 'the mean')}, and waits {_effect(wait_s, 'it')}."
 
@@ -108,8 +108,8 @@ def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: st
     )
     is_one_job = largest / total > 0.5 and not math.isclose(largest, part)
     offset = -parts.loc[parts["by"] == most["by"], "share"].clip(upper=0).sum()
-    is_opposed = most["share"] > 1 and offset > _MOST_OFFSET
-    if is_opposed or largest / total - 1 > _MOST_OFFSET:
+    is_opposed = most["share"] > 1 and offset > _MAX_OFFSET
+    if is_opposed or largest / total - 1 > _MAX_OFFSET:
         text = f"The {subject}, {_time(total)}, is the net of opposite effects: {group} {_effect(part, 'the mean')}"
         text += f" (one of them alone by {_time(largest)})" if is_one_job else ""
         text += "." if math.isclose(part, total) else f", and the other jobs {_effect(total - part, 'it')}."
@@ -118,7 +118,7 @@ def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: st
         text += f"; one of them alone makes {_percent(largest / total)}." if is_one_job else "."
     kinds = parts[parts["by"] != "period"]
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
-    if least["share"] > -_LEAST_LOSS:
+    if least["share"] > -_MIN_LOSS:
         return text
     amount = _time(least["difference_s"])
     other = f"{capitalised(least['group'])} ({_percent(least['job_share'])}) {'lose' if total < 0 else 'gain'} {amount}"
@@ -142,7 +142,7 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     if (chosen := explained(comparison, workload)) is None:
         return None
     policy, metric = chosen
-    policies = comparison.policies[1:] if len(comparison.policies) <= MOST_SPLIT else (policy,)
+    policies = comparison.policies[1:] if len(comparison.policies) <= MAX_SPLIT else (policy,)
     data = pd.concat([comparison.causes(one, workload).assign(policy=one) for one in policies], ignore_index=True)
     parts = comparison.causes(policy, workload).query("metric == @metric")
     if not len(parts):
@@ -247,9 +247,9 @@ def _chosen_variant(comparison: Comparison, workload: str, family: str, chosen: 
     equal = [policy for policy, mean in means.items() if math.isclose(mean, means[chosen], rel_tol=_TIE)]
     if len(equal) == len(means) > 1:
         return f"The variants of {family} have equal {name}."
-    values = " or ".join(_values(comparison, policy, workload) for policy in equal[:MOST_NAMED])
-    if len(equal) > MOST_NAMED:
-        values += f" or {nouns.count(len(equal) - MOST_NAMED, 'other variant')}"
+    values = " or ".join(_values(comparison, policy, workload) for policy in equal[:MAX_NAMED])
+    if len(equal) > MAX_NAMED:
+        values += f" or {nouns.count(len(equal) - MAX_NAMED, 'other variant')}"
     value = column_scale(comparison, [column], [workload]).value(means[chosen])
     return f"In {name}, {family} is best with {values} ({value})."
 

@@ -12,7 +12,7 @@ from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import Scale
 from ksched.report.page.tables import Cell, Matrix, Section
 
-_MOST_POLICIES = 12
+_MAX_POLICIES = 12
 _NODES = Scale(1.0, 1, "")
 
 
@@ -26,7 +26,7 @@ def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | Non
     if comparison.question.metric != NODES_IN_USE:
         return None
     frames = []
-    for policy, runs in list(comparison.runs[workload].items())[:_MOST_POLICIES]:
+    for policy, runs in list(comparison.runs[workload].items())[:_MAX_POLICIES]:
         parts = pd.concat([_sparse_nodes(comparison.tables(run)) for run in runs])
         if len(parts):
             frames.append(parts.groupby(["by", "group"], sort=False, as_index=False).mean().assign(policy=policy))

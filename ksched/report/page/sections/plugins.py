@@ -6,7 +6,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.plugin_effects import HEADINGS, effect_shares, share_texts, telling
 from ksched.report.page.tables import Cell, Matrix, Section
 
-_MOST_POLICIES = 12
+_MAX_POLICIES = 12
 
 
 def plugins_section(comparison: Comparison, workload: str) -> Section | None:
@@ -18,7 +18,7 @@ def plugins_section(comparison: Comparison, workload: str) -> Section | None:
     own = {name for of_policy in runs.values() for name in of_policy[0].facts.get("own_plugins", ())}
     headings = {effect: heading for effect, heading in HEADINGS.items() if shares[effect].notna().any()}
     tables = []
-    for policy in list(runs)[:_MOST_POLICIES]:
+    for policy in list(runs)[:_MAX_POLICIES]:
         rows = []
         for row in telling(shares[shares["policy"] == policy], own).to_dict("records"):
             texts = [f"{row['decisions']:,}", *share_texts(row, headings)]

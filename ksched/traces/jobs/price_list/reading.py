@@ -26,7 +26,7 @@ from ksched.traces.table_reader.usual_columns import Taken, assign, usual_names
 from ksched.traces.table_reader.vocabulary import NODE_COLUMNS, NODE_MEANINGS, PRICE_COLUMNS
 from ksched.traces.validate import conform
 
-_MOST_NAMES = 4
+_MAX_NAMES = 4
 _AZURE_MACHINES = r"(?i)^virtual machines|^\S+ series( linux)?$"
 
 
@@ -158,7 +158,7 @@ def _in_region(rows: Rows, column: str, nodes: Sequence[PricedNode]) -> Rows:
         is_other = pc.is_in(cells, value_set=pa.array(others, pa.utf8()))
         return rows.without(np.asarray(is_other), "another region")
     if len(regions) > 1 or (regions and places):
-        text = f"no node is known to be in {first_of(regions, _MOST_NAMES)}; keep only the prices of their region"
+        text = f"no node is known to be in {first_of(regions, _MAX_NAMES)}; keep only the prices of their region"
         rows.warn(column, "other-region", text)
     return rows
 

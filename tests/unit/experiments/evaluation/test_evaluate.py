@@ -179,7 +179,7 @@ def test_an_optional_table_has_the_rows_of_the_runs_that_have_it():
 
 @pytest.mark.slow
 def test_a_report_without_stored_decisions(tmp_path, monkeypatch):
-    monkeypatch.setattr("ksched.experiments.inspection.divergence.MOST_PODS", 0)
+    monkeypatch.setattr("ksched.experiments.inspection.divergence.MAX_PODS", 0)
     policies = {"default": {}, "pack": {"score": {"BestFit": 1}}, "picky": Picky}
     result = ksched.evaluate(policies, JOBS, nodes=NODES, replay={"decisions": "none"}, jobs=1, progress=False)
     page = result.report(tmp_path, figures=False).read_text()

@@ -78,7 +78,7 @@ def test_diff_and_first_divergence(counted, none):
 
 
 def test_a_late_divergence_comes_from_the_pods(counted, none, monkeypatch):
-    monkeypatch.setattr(divergence, "MOST_PODS", 1)
+    monkeypatch.setattr(divergence, "MAX_PODS", 1)
     monkeypatch.setattr(divergence, "recall", None)
     (expected,), (found,) = ksched.divergences(counted), ksched.divergences(none, SIDES[1])
     for name in ("pod", "time_us", "node", "baseline_node", "decisions"):

@@ -73,7 +73,7 @@ def samples_by_second(replicas, job, resource):
 @pytest.mark.parametrize("seed", range(4))
 def test_histories_equal_a_sum_by_the_second(seed, tmp_path, monkeypatch):
     if seed % 2:  # windows are begun again several times
-        monkeypatch.setattr(history, "_FEWEST_COLUMNS", 1)
+        monkeypatch.setattr(history, "_MIN_COLUMNS", 1)
     replicas = random_replicas(seed)
     exact = {(job, name): samples_by_second(replicas, job, name) for job in "abcde" for name in ("cpu", "memory")}
     for now_s, jobs_by_row, seen in readings(replicas, tmp_path / "seen", cluster={"full_model": seed > 1}):
@@ -114,7 +114,7 @@ class Summing:
 @pytest.mark.slow
 @pytest.mark.parametrize("scaler", ["karpenter", "cluster-autoscaler"])
 def test_sums_follow_nodes_that_come_and_go(scaler, monkeypatch):
-    monkeypatch.setattr(history, "_FEWEST_COLUMNS", 1)
+    monkeypatch.setattr(history, "_MIN_COLUMNS", 1)
     autoscaling = {"groups": {"g": {"resources": {"cpu": 2, "memory": "8Gi"}, "max": 9, "price": 1}}, "scaler": scaler}
     keys = {"usage": {}, "autoscaling": autoscaling, "defaults": "fixed", "jobs": 1, "progress": False}
     (run,) = ksched.evaluate({"p": Summing}, trace_of(*random_replicas(1), cpu=1), **keys).results.finished

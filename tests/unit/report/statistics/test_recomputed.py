@@ -373,7 +373,7 @@ def test_groups_are_the_maximal_sets_within_the_critical_difference(seed):
 @pytest.mark.parametrize("shift", [-9, -0.3, 0, 0.3, 9])
 @pytest.mark.parametrize(("n", "scale"), [(17, 1), (20, 0.01), (23, 100)])
 def test_counted_walsh_averages_equal_the_listed_ones(monkeypatch, n, scale, shift):
-    monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 16)
+    monkeypatch.setattr(signed_ranks, "_MAX_EXACT", 16)
     changes = scale * np.random.default_rng(n).normal(shift, 1, n)
     averages = sorted(map(np.mean, itertools.combinations_with_replacement(changes, 2)))
     for confidence in (0.5, 0.8, 0.9, 0.95):
@@ -421,11 +421,11 @@ def test_results_are_immutable(result):
 
 @pytest.mark.parametrize("changes", [[1, 1, 1, 1, 1.25], [-1.25, -1, -1, -1, -1], [-3, 1, 1, 1, 7], [2] * 5])
 def test_counted_walsh_averages_hit_ties_exactly(monkeypatch, changes):
-    monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
+    monkeypatch.setattr(signed_ranks, "_MAX_EXACT", 4)
     assert signed_ranks.typical_change(changes, [0] * 5).estimate == changes[2]
 
 
 def test_a_counted_walsh_average_may_exceed_all_changes_but_one(monkeypatch):
-    monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
+    monkeypatch.setattr(signed_ranks, "_MAX_EXACT", 4)
     found = signed_ranks.typical_change([-91, 1, 2, 3, 4, 5, 6, 100], [0] * 8)
     assert (found.low, found.high) == exactly((-44, 52))
