@@ -133,7 +133,8 @@ def examples(page):
         is_file = block.startswith("# file:")
         if not is_file:
             shared += [text for text in texts if text not in shared]
-        if classes:
+        needs_training = "np.load(" in block
+        if classes and not needs_training:
             own = [ast.get_source_segment(block, node) for node in classes]
             yield classes[-1].name, block if is_file else "\n".join(shared) + "\n\n\n" + "\n\n\n".join(own) + "\n"
 

@@ -37,6 +37,8 @@ SIGNALS = "0.14.0/signals"
 WORKFLOW = "0.15.0/workflow"
 GRID = "0.15.0/grid"
 TABLES = "0.15.0/tables"
+OWN_CLUSTER = "0.16.0/own_cluster"
+TESTBED = "0.16.0/testbed"
 TRACE_HASHES = {
     "columns": "d7fd0e837de50fa64967ce2bd7f29d401cde4603ad657e9f0e4902a39fab5c22",
     "speeds": "a3e30168836dedf6e68eaef073ad55399e536d3cc35be8ddb2118c898823df6c",
@@ -241,7 +243,7 @@ def test_explain_life_and_diff_simulate_a_consolidation_again(folder):
     assert_simulated_again(run_of(folder, "eager", 1), run_of(folder, "current", 1))
 
 
-@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS, WORKFLOW, GRID, TABLES)
+@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS, WORKFLOW, GRID, TABLES, OWN_CLUSTER, TESTBED)
 def test_the_report_needs_only_the_stored_tables(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -318,3 +320,11 @@ def test_a_stored_workflow_keeps_its_edges_and_is_simulated_again(folder):
 def test_explain_life_and_diff_simulate_a_cell_of_a_grid_again(folder, cell):
     runs = [find_run(folder / "results", axes={"policy": policy, **cell}) for policy in ("shortest-first", "default")]
     assert_simulated_again(*runs)
+
+
+@pytest.mark.parametrize(("folder", "policy"), [(OWN_CLUSTER, "cleanest"), (TESTBED, "packed")], indirect=["folder"])
+def test_explain_life_and_diff_simulate_a_workload_on_own_nodes_again(folder, policy):
+    run = run_of(folder, policy, 1)
+    own_nodes = pd.read_csv(folder / "nodes.csv")["name"]
+    assert {row["node"] for row in run.rows("nodes")} == set(own_nodes)
+    assert_simulated_again(run, run_of(folder, "default", 1))
