@@ -55,13 +55,18 @@ def without_placeholders(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
                 found, negative = np.isin(values, marks), values < 0
             else:
                 found, negative = matches(cells, rf"^({'|'.join(map(str, marks))})([.,]0+)?$"), matches(cells, r"^-\d")
-            if name in ("end", "run"):
+            if name in ("end", "run", "deadline", "relative_deadline"):
                 found |= np.isposinf(values) if is_number else matches(cells, _OPEN_END)
             if found.any() and not (negative & ~found).any():
                 example = rows.written(int(found.argmax()), one.column)
                 rows.note(one.column, f"{example} read as unknown in {found.sum():,} of {len(rows):,} rows")
                 rows = rows.with_columns({rows.names[column_key(one.column)]: pc.if_else(found, None, cells)})
     return rows
+
+
+def _agree_with_wait(seconds: Array, span: Array, wait: Array) -> Array:
+    """Return which durations equal end minus submission. A job that starts before its submission is no evidence."""
+    return _agree(seconds, span + wait, 1.01, 1) & (wait >= 0)
 
 
 def _agree(seconds: Array, expected: Array, factor: float | Array, resolution: float) -> Array:
@@ -123,7 +128,7 @@ def with_run_unit(rows: Rows, taken: Taken, recorded: Recorded) -> Taken:
 
     def support(unit: str) -> tuple[float, float]:
         seconds = readings[unit][known]
-        roughly = _agree(seconds, span, factor, recorded.resolution) | _agree(seconds, span + wait, 1.01, 1)
+        roughly = _agree(seconds, span, factor, recorded.resolution) | _agree_with_wait(seconds, span, wait)
         return roughly.mean(), _agree(seconds, span, 1.01, 0).mean()
 
     unit = max(readings, key=support)
@@ -145,7 +150,8 @@ def includes_wait(seconds: Array, recorded: Recorded) -> bool:
     """Return whether run times are in fact end minus submission."""
     known = ~np.isnan(seconds + recorded.span + recorded.wait)
     seconds, span, wait = seconds[known], recorded.span[known], recorded.wait[known]
-    with_wait, without = _agree(seconds, span + wait, 1.01, 1), _agree(seconds, span, 1.01, recorded.resolution)
+    with_wait = _agree_with_wait(seconds, span, wait)
+    without = _agree(seconds, span, 1.01, recorded.resolution)
     return bool(known.any() and with_wait.mean() >= 0.9 and with_wait.sum() > without.sum())
 
 

@@ -4,8 +4,10 @@ import math
 import re
 
 import numpy as np
+import pandas as pd
 import pytest
 
+import ksched
 from ksched.errors import InputError
 from ksched.traces.jobs import consistency
 from ksched.traces.jobs.advice import suggestions
@@ -25,6 +27,7 @@ NAN = math.nan
         ("cpu", [2**31 - 1], 1),
         ("memory", [2**31 - 1, -99], 1),
         ("run", [2**32 - 1], 1),
+        ("deadline", [math.inf, 50], 1),
         ("pods", [-1], 1),
         ("priority", [-1], 0),
         ("attempt", [-1], 0),
@@ -131,11 +134,18 @@ def test_the_unit_of_run_times_matches_half_of_the_recorded_times(run, span, wai
         ([1000] * 9 + [5, NAN], 600, 400, True),
         ([1000] * 8 + [5], 600, 400, False),
         ([1000], 600, NAN, False),
+        ([0.1], 100, -100, False),
     ],
 )
 def test_run_times_include_the_wait_if_nine_in_ten_do(seconds, span, wait, expected):
     recorded = Recorded(*(np.full(len(seconds), float(one)) for one in (span, wait)), 3)
     assert consistency.includes_wait(array(*seconds), recorded) is expected
+
+
+def test_a_start_before_its_submission_lends_no_unit_to_run_times():
+    times = {"submit": [110, 230, 350], "start": [10, 30, 50], "end": [110, 230, 350]}
+    trace = ksched.traces.from_jobs(pd.DataFrame(times | {"duration": [100, 200, 100], "cpu": 1}))
+    assert trace.pods["run_us"].to_pylist() == [100e6, 200e6, 100e6]
 
 
 def test_a_run_time_contradicts_the_record_beyond_a_tenth():
