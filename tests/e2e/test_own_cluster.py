@@ -93,6 +93,12 @@ def test_the_summary_names_the_pods_that_fit_none_of_the_nodes():
     assert "no node has more than 8000m (and 2 more)" in summary and "disk=tape, which no node has" in summary
 
 
+def test_the_summary_names_the_templates_whose_node_name_is_dropped():
+    given = [workload("Deployment", "web", 2), workload("Deployment", "pinned", nodeName="old")]
+    summary = command("compare", manifests(*given), "--nodes", "nodes.csv", *QUICK).partition("runs done")[2]
+    assert "the nodeName in the template of Deployment default/pinned is dropped" in summary
+
+
 def test_a_study_in_which_nothing_fits_is_refused_and_leaves_nothing():
     with pytest.raises(InputError, match="1 of 1 pod fit none"):
         command("compare", manifests(workload("Deployment", "large", cpu="12")), "--nodes", "nodes.csv", *QUICK)

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import warnings
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from pathlib import Path
 
 from ksched.common.files import file_sha256
+from ksched.common.nouns import first_of
 from ksched.errors import InputError
 from ksched.objects import (
     Deployment,
@@ -232,7 +233,17 @@ def _apply(objects: Sequence[KubeObject], record: ClusterRecord, dump: DumpFiles
     if held := [one for one in applied.submissions if one.hold]:
         text = f"workloads wait in Kueue ({len(held):,}), so their pods are left out, such as {held[0].title}: "
         record.warn("refused-pods", f"{text}{held[0].hold}", count=len(held), names=[one.title for one in held])
+    _warn_of_pinned_templates(record, [one.source for one in applied.submissions])
     return applied.objects
+
+
+def _warn_of_pinned_templates(record: ClusterRecord, workloads: Iterable[KubeObject]) -> None:
+    """Warn of the workloads whose pods would bypass the scheduler, since a policy places them all the same."""
+    pinned = [f"{one.KIND} {one.key}" for one in workloads if at(one.to_dict(), "spec.template.spec.nodeName")]
+    if pinned:
+        text = f"the nodeName in the template of {first_of(pinned, 3)} is dropped, so each policy places the pods"
+        hint = "to keep them on a node, use a nodeSelector on kubernetes.io/hostname"
+        record.warn("pinned-templates", text, count=len(pinned), names=pinned, hint=hint)
 
 
 def _raise_without_pods(source: KubeObject, reason: str | None, where: str) -> None:
