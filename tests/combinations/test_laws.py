@@ -57,9 +57,9 @@ def tables_of(seed):
 
 
 @cache
-def study(seed, names=("a", "b", "c"), label="mine"):
+def study(seed, names=("a", "b", "c"), label="mine", tie_break=None):
     """Compare a copy of FirstFit on tables with these file names, which are listed in their alphabetical order."""
-    folder = scratch_folder() / f"laws-{seed}-{label}"
+    folder = scratch_folder() / f"laws-{seed}-{label}-{names[0]}-{tie_break}"
     for name, scenario in zip(names, tables_of(seed), strict=True):
         write_trace(scenario._trace(), folder / name)
     (folder / "mine.py").write_text(PLACEBO)
@@ -70,6 +70,8 @@ def study(seed, names=("a", "b", "c"), label="mine"):
         "axes": {"policy": {label: "mine.py"}, "load": [1, 2]},
         "trace": {"path": sorted(names), "edit": {"load": "${load}"}},
     }
+    if tie_break:
+        keys["cluster"] = {"scheduler": {"tie_break": tie_break}}
     (folder / "experiment.yaml").write_text(yaml.safe_dump(keys, sort_keys=False))
     sweep = ksched.run_experiment(folder / "experiment.yaml", folder / "results", jobs=1, progress=False)
     sweep.raise_failures()
@@ -167,14 +169,23 @@ def test_a_further_win_never_turns_a_gain_into_a_loss(seed):
             assert GridEstimates(comparison, column).gain("mine") > 0
 
 
-@seeds
-def test_the_names_and_the_order_of_files_change_no_verdict(seed):
-    def verdicts(comparison):
-        answer = comparison.answer
-        differences = [result.difference for result in answer.grid_results]
-        return answer.best_built_in, answer.panel_ties, [(one.other, one.verdict, one.is_worse) for one in differences]
+def verdicts(comparison):
+    answer = comparison.answer
+    differences = [result.difference for result in answer.grid_results]
+    return answer.best_built_in, answer.panel_ties, [(one.other, one.verdict, one.is_worse) for one in differences]
 
-    assert verdicts(study(seed)) == verdicts(study(seed, ("z", "y", "x"), "another"))
+
+@seeds
+def test_the_names_of_files_and_policies_change_no_verdict(seed):
+    assert verdicts(study(seed)) == verdicts(study(seed, ("x", "y", "z"), "another"))
+
+
+@pytest.mark.sample(2, release=3)
+@pytest.mark.parametrize("seed", range(36))
+def test_the_order_of_files_changes_no_verdict_unless_chance_breaks_ties(seed):
+    """A table's position is its seed, so another order would draw other nodes among equally good ones."""
+    in_order = study(seed, tie_break="name")
+    assert verdicts(in_order) == verdicts(study(seed, ("z", "y", "x"), tie_break="name"))
 
 
 @seeds
