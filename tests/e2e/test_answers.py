@@ -221,13 +221,3 @@ def test_a_saving_in_nodes_is_set_against_moves(asked, cost):
     base = {name: [0] for name in mine} | {asked: [30]}
     (finding,) = invented({"base": base, "mine": mine}, primary=[asked]).answer.findings
     assert [one.metric.name for one in finding.costs] == [cost]
-
-
-def test_a_workload_without_requests_is_not_told_to_raise_its_load(cli):
-    Path("jobs.csv").write_text("job,submit,run\n" + "".join(f"j{job},{10 * job},60\n" for job in range(6)))
-    policies = ("--baseline", "default", "--policy", "ShortestJobFirst", "--rival", "FIFO")
-    done = cli("compare", "jobs.csv", *policies, "-o", "out", "-j", "1", "--no-figures")
-    assert done.code == 0, done.err
-    text = " ".join(done.out.split())
-    assert "Give its pods requests" in text
-    assert "--load" not in text

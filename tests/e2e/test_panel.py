@@ -1,12 +1,14 @@
 """The automatic rival is the best of a panel of built-in policies, and a placebo never beats it."""
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pandas as pd
 import pytest
 
 import ksched
+from ksched.experiments.study.panel_replays import _Goal
 from ksched.report.analysis.panel import stored_ranking
 
 pytestmark = pytest.mark.slow
@@ -157,3 +159,10 @@ def test_heft_is_a_rival_on_a_workflow(compared):
     assert comparison.answer.column.metric == "makespan"
     assert {"heft", "cpop", "peft"} <= set(stored_ranking(comparison.results).policies)
     assert "heft" in comparison.policies
+
+
+@pytest.mark.parametrize("better", ["lower", "higher"])
+@pytest.mark.parametrize("values", [{}, {"cpu": np.nan}, {"gpu": 1.0}])
+def test_a_table_without_a_value_is_never_the_baselines_worst(values, better):
+    metric = Mock(return_value=values, better=better)
+    assert _Goal(metric, "cpu").badness(None) == -np.inf

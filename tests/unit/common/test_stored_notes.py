@@ -64,3 +64,10 @@ def test_commas_in_the_name_of_an_ignored_column_do_not_count():
         f"jobs, ignored columns: {name}"
         in from_jobs([{"submit": 0, "run": 1, "cpu": 1, name: "x"}], drop_columns="*").notes
     )
+
+
+@pytest.mark.parametrize(("count", "is_shortened"), [(10, False), (11, True)])
+def test_more_than_ten_ignored_columns_are_only_counted(count, is_shortened):
+    job = {"submit": 0, "cpu": 1} | {f"other_{letter}": "x" for letter in "abcdefghijk"[:count]}
+    notes = from_jobs([job], drop_columns="*").manifest.import_notes()
+    assert (f"jobs: {count} ignored columns" in notes) == is_shortened

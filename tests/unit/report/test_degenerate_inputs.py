@@ -8,13 +8,16 @@ from ksched.report.page.validity import warnings
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("submit", "advises_load"), [([0, 5], True), ([0, 0], False)])
-def test_nodes_without_resources_give_a_tie(submit, advises_load):
-    jobs = pd.DataFrame({"job": ["a", "b"], "submit": submit, "run": 100, "cpu": 0, "mem_gb": 0})
-    nodes = pd.DataFrame({"name": ["n"], "cpu": 0, "mem_gb": 0})
+@pytest.mark.parametrize(
+    ("cpu", "submit", "remedy"),
+    [(1, [0, 5], "--load"), (1, [0, 0], "more pods"), (0, [0, 5], "requests"), (0, [0, 0], "requests")],
+)
+def test_a_single_node_gives_a_tie_and_advice_that_applies(cpu, submit, remedy):
+    jobs = pd.DataFrame({"job": ["a", "b"], "submit": submit, "run": 100, "cpu": cpu, "mem_gb": 0})
+    nodes = pd.DataFrame({"name": ["n"], "cpu": 2 * cpu, "mem_gb": 0})
     result = ksched.evaluate(["default", "MostAllocated"], jobs, nodes=nodes, jobs=1, progress=False)
     (advice,) = [text for text in warnings(result.comparison) if "cannot distinguish" in text]
-    assert ("--load" in advice) == advises_load
+    assert [one for one in ("--load", "more pods", "requests") if one in advice] == [remedy]
 
 
 @pytest.mark.slow

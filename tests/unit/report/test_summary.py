@@ -16,7 +16,7 @@ from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_v
 from ksched.report.answer.columns import answer_column
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import Difference, MetricColumn
-from ksched.report.answer.sentences import clause
+from ksched.report.answer.sentences import clause, names
 from ksched.report.page import validity
 from ksched.report.page.numbers import Change, change, range_text, scale
 from ksched.report.page.tables import metric_cell
@@ -436,3 +436,8 @@ def test_reasons_are_averaged_over_all_runs_of_a_policy(found: Comparison) -> No
 @pytest.mark.parametrize(("low", "text"), [(-54.2, "54%"), (-55.2, "54 to 55%")])
 def test_an_interval_whose_ends_round_alike_is_one_number(low, text):
     assert range_text(Change(-54, low, -53.9, is_relative=True), "nodes", signed=False) == text
+
+
+def test_a_single_further_policy_is_named_instead_of_counted():
+    assert names(list("abcd")) == "a, b, c and d"
+    assert names(list("abcde")) == "a, b, c and 2 more policies"

@@ -8,6 +8,7 @@ import pytest
 
 from ksched.common.csv_files import END
 from ksched.errors import InputError
+from ksched.traces import from_jobs
 from ksched.traces.jobs.batch_systems import translate_system
 from ksched.traces.jobs.slurm import InputTable, is_sacct, translate_sacct, translate_sinfo
 from ksched.traces.table_reader.sacct_syntax import rejoin_free_text, rejoin_lines
@@ -479,3 +480,15 @@ def test_the_records_of_qacct_and_htcondor(tmp_path):
     assert rows.lines.tolist() == [1, 2, 3, 4]
     with pytest.raises(InputError, match=pattern("log:3", "JSON object")):
         read(tmp_path / "log", f"{json.dumps(ad)}\n\n5")
+
+
+def test_a_file_of_sacct_may_have_a_bar_in_a_job_name(tmp_path):
+    lines = [
+        "JobIDRaw|JobName|Submit|ElapsedRaw|AllocCPUS|State",
+        "1|plain|2026-03-02T09:00:00|60|2|COMPLETED",
+        "2|this|that|2026-03-02T09:01:00|120|4|COMPLETED",
+    ]
+    (tmp_path / "sacct.txt").write_text("\n".join(lines))
+    pods = from_jobs(tmp_path / "sacct.txt").pods
+    assert pods["run_us"].to_pylist() == [60e6, 120e6]
+    assert pods["cpu_milli"].to_pylist() == [2000, 4000]

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from ksched.traces.check import Finding, check
+from ksched.traces.check.demand import unfit_shapes
 from tests.unit.messages import Mentions
 
 from .factories import GIB, S, trace
@@ -260,3 +261,8 @@ def test_a_wait_for_cpu_and_memory_on_different_nodes_is_not_blamed_on_gpus() ->
 def test_a_higher_load_is_advised_only_if_arrivals_can_come_faster(second_s, is_advised):
     finding = found(trace([{"count": 100}], [{"t_submit": 0}, {"t_submit": second_s * S}]))["low-load"]
     assert ("--load" in finding.message) == is_advised
+
+
+def test_the_pods_that_fit_no_node_are_counted() -> None:
+    made = trace([{"cpu_milli": 4000.0}], [{"cpu_milli": milli} for milli in (1000.0, 9000.0, 9000.0, 12000.0)])
+    assert sum(pods for _, pods in unfit_shapes(made)) == 3
