@@ -404,3 +404,11 @@ def test_the_advice_for_a_table_derived_from_slurm_gives_its_totals():
 def test_gpus_in_a_list_of_another_form_are_refused_rather_than_lost(cell):
     with pytest.raises(InputError, match=pattern("row 1", "gres/gpu=N")):
         imported({"res": [cell]}, columns={"gpu": "res"})
+
+
+@pytest.mark.parametrize(("timezone", "is_advised"), [(None, True), ("UTC", False)])
+def test_an_end_in_a_repeated_hour_asks_for_a_time_zone_only_once(timezone, is_advised):
+    jobs = pd.DataFrame({"submit": ["2026-10-25 02:50"], "end": ["2026-10-25 02:10"], "cpu": 1})
+    with pytest.raises(InputError, match="is before the start") as raised:
+        ksched.traces.from_jobs(jobs, timezone=timezone)
+    assert ("--timezone" in str(raised.value)) == is_advised
