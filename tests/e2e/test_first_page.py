@@ -134,6 +134,19 @@ def test_call_latency_leads_with_its_distribution(cli):
     assert shares == {"default": [0, 0, 75, 100], "MostAllocated": [75, 100, 100, 100]}
 
 
+def test_the_band_of_call_latency_spans_the_replicates(tmp_path):
+    """The seed puts the only replica beside its callers, or 20 ms away."""
+    (tmp_path / "calls.csv").write_text("caller,called,rate,zone\n,web,30,east\n")
+    (tmp_path / "trips.csv").write_text("from,to,rtt_ms\neast,west,20\n")
+    web = pd.DataFrame({"service": ["web"], "submit": 0, "end": 600, "cpu": 1, "mem_gb": 1})
+    cluster = nodes(["near", "far"], zone=["east", "west"])
+    traffic = {"calls": str(tmp_path / "calls.csv"), "round_trips": str(tmp_path / "trips.csv")}
+    result = ksched.evaluate(["default"], web, nodes=cluster, traffic=traffic, seed=[1, 2, 3, 4, 5, 6], **QUIET)
+    curve = data_of(result.plot("latency_cdf"))
+    low, mean, high = (np.interp(10, curve["latency"], curve[column]) for column in ("lo", "share", "hi"))
+    assert 0 == low < mean < high == 100
+
+
 def test_a_change_that_is_noise_has_no_causes_on_the_first_page(tmp_path):
     cluster = nodes(speed=[1.0001, 1, 1, 1])
     result = ksched.evaluate(["default", "FirstFit"], jobs(), nodes=cluster, primary=["imbalance_mean.cpu"], **QUIET)
