@@ -180,6 +180,7 @@ def test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals(study):
     comments, _, table = text.partition(r"\begin{table*}")
     assert r"\begin{table" not in table and "imported" not in text
     assert re.search(r"^% .*imbalance", comments, re.MULTILINE)
+    assert "There is no space" not in comments
     (caption,) = re.findall(r"\\caption.*", table)
     assert "CPU load imbalance by policy" in caption and "6 seeds" in caption
     assert "30 jobs (30 pods) on 4 nodes" in caption or "3 settings" in caption
