@@ -77,7 +77,7 @@ def compared_input(
             name = experiment_name(str(override.value))
     store = ResultStore(scratch_folder() if dry_run else output or default_output(name))
     _print_import(dict(zip(sources, manifests, strict=False)), store, verbose=verbose)
-    if not study.buys_nodes and not cluster:
+    if not study.buys_nodes:
         for table, manifest in zip(sources, manifests, strict=False):
             _require_a_fitting_job(manifest, table)
     # Each version has its own folder, since stored results or a running comparison may need the previous one.
