@@ -26,8 +26,10 @@ from ksched.traces.table_reader.vocabulary import UNITS
 
 _UNSET = (2**31 - 1, 2**32 - 2, 2**32 - 1)
 """What 32-bit fields hold for "no value" or "unlimited", as in Slurm's database."""
-_OPEN_END = r"(?i)^(\*|\+?inf(inity)?|∞|never|open|running|ongoing|active|9999-12-31.*)$"
-"""Ends and lifetimes that say that a job outlives the trace."""
+_NEVER = r"\*|\+?inf(inity)?|∞|never|9999-12-31.*"
+_STILL_RUNNING = rf"{_NEVER}|open|running|ongoing|active"
+_OPEN_ENDS = {"end": _STILL_RUNNING, "run": _STILL_RUNNING, "deadline": _NEVER, "relative_deadline": _NEVER}
+"""By column, the words which say that a job outlives the trace, or has no deadline."""
 _NEGATIVE = (-1, -99, -999, -9999)
 _LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
 """Millicores, bytes and GPUs that no node is assumed to exceed if there is no node list."""
@@ -55,8 +57,8 @@ def without_placeholders(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
                 found, negative = np.isin(values, marks), values < 0
             else:
                 found, negative = matches(cells, rf"^({'|'.join(map(str, marks))})([.,]0+)?$"), matches(cells, r"^-\d")
-            if name in ("end", "run", "deadline", "relative_deadline"):
-                found |= np.isposinf(values) if is_number else matches(cells, _OPEN_END)
+            if name in _OPEN_ENDS:
+                found |= np.isposinf(values) if is_number else matches(cells, rf"(?i)^({_OPEN_ENDS[name]})$")
             if found.any() and not (negative & ~found).any():
                 example = rows.written(int(found.argmax()), one.column)
                 rows.note(one.column, f"{example} read as unknown in {found.sum():,} of {len(rows):,} rows")

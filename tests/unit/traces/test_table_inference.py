@@ -39,6 +39,12 @@ def test_placeholders_are_emptied_unless_other_values_are_negative(name, cells, 
     assert noted(rows, f"{emptied} of {len(cells)} rows") == bool(emptied)
 
 
+@pytest.mark.parametrize(("name", "emptied"), [("end", 2), ("deadline", 1)])
+def test_a_state_can_replace_an_end_but_not_a_deadline(name, emptied):
+    rows = consistency.without_placeholders(*matched({name: ["Never", "active", "50"]}))
+    assert rows.columns[name].null_count == emptied
+
+
 @pytest.mark.parametrize(
     ("columns", "unit"),
     [
