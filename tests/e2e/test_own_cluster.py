@@ -319,6 +319,12 @@ def test_errors_name_the_node_table_and_not_its_copy():
     assert "kth-busy" not in str(caught.value)
 
 
+def test_an_error_names_the_folder_of_a_node_table_if_that_is_missing():
+    with pytest.raises(InputError, match="no such node table") as caught:
+        evaluate("stored", nodes="moved/nodes.csv")
+    assert Path(caught.value.where).parts[-2:] == ("moved", "nodes.csv")
+
+
 def test_the_price_of_electricity_is_not_offered_as_that_of_a_node():
     assert "missing-column" not in kinds(from_jobs(JOBS, NODES.assign(electricity_price=[0.1, 0.2, 0.3])))
 

@@ -232,7 +232,8 @@ def _apply_edits(trace: Trace, edits: TraceEdits, data: Path | None) -> Trace:
             change = edit(tables, *arguments)
         except InputError as error:
             where = error.where
-            if where and edit in (other_nodes, with_signal_files):  # the file may be a copy among the results
+            # The file may be a copy among the results. Its folder is of interest only if that is missing.
+            if where and edit in (other_nodes, with_signal_files) and Path(where).parent.is_dir():
                 where = Path(where).name
             raise InputError(f"{name}: {error.message}", where=where, hint=error.hint) from None
         tables = change.tables
