@@ -425,11 +425,8 @@ def _check_signals(trace: Trace, replay: dict[str, Any]) -> None:
 
 def _assumed(trace: Trace) -> dict[str, Any]:
     named = named_workload_of(trace)
-    invented = "" if named is None else named.invented
-    if trace.manifest.applied.has_other_nodes:
-        invented = invented.removeprefix("the nodes, ").removeprefix("the nodes and ")
     assumed = {
-        "invented": invented,
+        "invented": named and named.invented(has_other_nodes=trace.manifest.applied.has_other_nodes),
         "has_rollouts": bool(has_rollouts(trace.workloads).any()),
         "request_factors": trace.manifest.applied.requests,
     }

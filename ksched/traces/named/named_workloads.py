@@ -113,9 +113,8 @@ class NamedWorkload:
         nodes = f"{count(self.node_count, 'node')} of {self.node_text}"
         return f"{self.cells} cells, each with {nodes}" if self.cells else nodes
 
-    @property
-    def invented(self) -> str:
-        """What every answer names as invented."""
+    def invented(self, *, has_other_nodes: bool = False) -> str:
+        """Return what every summary names as invented."""
         return ""
 
     @property
@@ -163,20 +162,20 @@ class ServiceWorkload(NamedWorkload):
         text = f"{self.days:g} days of {self.data_set.name} with measured usage, on {self._nodes_text}"
         return text if self.overcommitment == 1 else f"{text}, with 1/{self.overcommitment} of the requests"
 
-    @property
-    def invented(self) -> str:
-        """What every answer names as invented."""
-        parts = ["the nodes"]
+    def invented(self, *, has_other_nodes: bool = False) -> str:
+        """Return what every summary names as invented."""
+        parts = [] if has_other_nodes else ["the nodes"]
         if self.invented_size:
             parts.append(f"the pods' size ({self.invented_size})")
         if self.overcommitment != 1:
             parts.append(f"requests of 1/{self.overcommitment} of a pod's size")
-        return f"{', '.join(parts)} and the daily replacement of each pod"
+        replacement = "the daily replacement of each pod"
+        return f"{', '.join(parts)} and {replacement}" if parts else replacement
 
     @property
     def edit_note(self) -> str:
         """The edit, as one sentence for reports."""
-        return f"{super().edit_note}; invented: {self.invented}"
+        return f"{super().edit_note}; invented: {self.invented()}"
 
 
 @dataclass(frozen=True)
@@ -188,15 +187,14 @@ class TrafficWorkload(NamedWorkload):
         """One line for lists of traces."""
         return f"{self.job_count} services of {self.data_set.name} with their traffic, on {self._nodes_text}"
 
-    @property
-    def invented(self) -> str:
-        """What every answer names as invented."""
+    def invented(self, *, has_other_nodes: bool = False) -> str:
+        """Return what every summary names as invented."""
         return "daily rollouts, absolute sizes, latencies and the calls' directions"
 
     @property
     def edit_note(self) -> str:
         """The edit, as one sentence for reports."""
-        return f"the named workload {self.name} is {self.description}; invented: {self.invented}"
+        return f"the named workload {self.name} is {self.description}; invented: {self.invented()}"
 
 
 _BITBRAINS = ServiceWorkload(

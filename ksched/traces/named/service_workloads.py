@@ -45,7 +45,7 @@ def build_services(workload: ServiceWorkload, read_source: Callable[[], Trace]) 
 
     epoch_us = manifest.epoch_unix_us
     changed = {
-        "edits": (f"where {workload.where}", f"from {workload.first_day}d", f"invented: {workload.invented}"),
+        "edits": (f"where {workload.where}", f"from {workload.first_day}d", f"invented: {workload.invented()}"),
         "epoch_unix_us": None if epoch_us is None else epoch_us + workload.first_day * DAY_S * US_PER_S,
     }
     manifest = workload_manifest(workload, manifest.model_copy(update=changed), tables)
@@ -55,7 +55,7 @@ def build_services(workload: ServiceWorkload, read_source: Callable[[], Trace]) 
 def build_with_traffic(workload: TrafficWorkload, source: Trace) -> Trace:
     """Build a workload from a cluster whose pods never change."""
     tables = with_rolling_updates(source.tables())
-    manifest = source.manifest.model_copy(update={"edits": (f"invented: {workload.invented}",), "content_hash": None})
+    manifest = source.manifest.model_copy(update={"edits": (f"invented: {workload.invented()}",), "content_hash": None})
     return Trace.from_tables(workload_manifest(workload, manifest, tables), tables, workload.name)
 
 
