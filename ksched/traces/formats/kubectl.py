@@ -233,7 +233,7 @@ def _apply(objects: Sequence[KubeObject], record: ClusterRecord, dump: DumpFiles
     if held := [one for one in applied.submissions if one.hold]:
         text = f"workloads wait in Kueue ({len(held):,}), so their pods are left out, such as {held[0].title}: "
         record.warn("refused-pods", f"{text}{held[0].hold}", count=len(held), names=[one.title for one in held])
-    _warn_of_pinned_templates(record, [one.source for one in applied.submissions])
+    _warn_of_pinned_templates(record, [one.source for one in applied.submissions if not isinstance(one.source, Pod)])
     return applied.objects
 
 
