@@ -107,7 +107,7 @@ def test_an_error_leaves_nothing_behind(cli, words, named):
 
 @pytest.mark.slow
 def test_jobs_that_fit_no_listed_node_are_accepted_if_an_autoscaler_may_add_others(cli):
-    groups = "autoscaling={groups: {large: {resources: {cpu: 4, memory: 2Ti}, max: 3}}}"
+    groups = "autoscaling={groups: {large: {resources: {cpu: 4, memory: 2Ti}, start: 1, max: 3}}}"
     words = ("compare", *TABLE, "--unit", "memory=TiB", "--policy", "MostAllocated", "--dry-run")
     assert "no job fits" in cli(*words).err
     assert "MostAllocated" in succeed(cli, *words, "--set", groups)
