@@ -523,9 +523,10 @@ def _replicates(result: Difference, replicate_name: str) -> str:
         text += f" and ties in {evidence.ties}"
     if evidence.typical is None:
         return text
+    scope = " where they differ" if evidence.ties else ""  # the test drops ties
     if result.verdict in ("better", "worse"):
-        return f"{text}, typically by {_interval(evidence.typical, result.unit, signed=False)} (95% CI)"
-    return f"{text}, with a typical change of {_interval(evidence.typical, result.unit)} (95% CI)"
+        return f"{text}, typically by {_interval(evidence.typical, result.unit, signed=False)}{scope} (95% CI)"
+    return f"{text}, with a typical change of {_interval(evidence.typical, result.unit)}{scope} (95% CI)"
 
 
 def caveat(difference: Difference) -> str:

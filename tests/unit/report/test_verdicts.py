@@ -73,6 +73,15 @@ def test_enough_replicates_that_mostly_tie_are_not_called_too_few():
     assert "ties in 9" in finding(comparison) and "too few" not in finding(comparison)
 
 
+@pytest.mark.parametrize("ties", [0, 3])
+def test_the_summary_says_that_the_typical_change_leaves_out_ties(ties):
+    waits = 100.0 + np.arange(8 + ties)
+    lower = waits * np.concatenate([np.linspace(0.5, 0.6, 8), np.ones(ties)])
+    comparison = invented({"fifo": {"job_wait_mean": waits}, "it": {"job_wait_mean": lower}})
+    assert "typically by" in finding(comparison)
+    assert ("where they differ" in finding(comparison)) == bool(ties)
+
+
 class Superstitious:
     """Shortest job first, but longest first if the very first job runs for 77 s."""
 
