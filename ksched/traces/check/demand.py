@@ -102,7 +102,7 @@ def _overload(trace: Trace, curves: Mapping[str, Curve]) -> Iterator[Finding]:
     last = int(column(trace.pods, "t_submit").max(initial=0))
     for resource, mean in _fractions(trace, {r: _mean_until(curves[r], last) for r in RESOURCES}).items():
         if mean > 1:
-            text = f"the mean offered load on {resource} is {mean:.2f} while pods arrive: the queue only grows"
+            text = f"while pods arrive, the mean demand for {resource} is {mean:.2f} of the capacity: the queue grows"
             yield Finding("overload", "warning", text, {f"mean_{resource}": mean})
 
 
