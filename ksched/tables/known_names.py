@@ -179,7 +179,7 @@ class KnownNames:
                 reason = "the metrics server reports only cpu and memory"
             return f'usage of "{name}" reads as NaN everywhere, or as `unknown=` says: {reason}'
         if kind == "estimate":
-            return "pods have no estimated run time: a replay gets one from the key estimates"
+            return "pods have no estimated run time: give the trace some, as with replay: {estimates: run-time}"
         if kind == "column":
             missing = "queue, tenant or user" if name == "owner" else name
             present = ", ".join(self._columns()) or "no optional column"
