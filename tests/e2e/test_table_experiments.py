@@ -110,6 +110,8 @@ def test_set_reaches_the_import_and_the_experiment(cli):
         ("seed1.csv --draws 3 --set trace.replicates.draws=4", "conflicts with --draws"),
         ("seed1.csv --unit run=s --set trace.units.run=h", "conflicts with --unit"),
         ("quickstart --set trace.gangs=true", "applies only to a job table"),
+        ("quickstart --unit run=s", "--unit applies only to a job table"),
+        ("study --unit run=s", "--unit does not apply to an experiment file"),
         ("seed*.csv --draws 3", "replicates already"),
         ("seed*.csv --set trace.replicates.periods=3", "replicates already"),
         ("seed*.csv --set seed=3", "none of the 2 tables"),

@@ -98,6 +98,7 @@ REFUSED = {
     "a missing column": ("job;cores\na;1\n", ":1: column cpu_cores is missing; the header is job,cores"),
     "a column twice": ("job,cpu cores,CPU_cores\na,1,2\n", ":1: column cpu cores appears twice"),
     "a short row": ("job,cpu_cores,model\na,1,\nb,2\n", ":3: 2 cells, the header has 3 columns"),
+    "a long row": ("job,cpu_cores\na,1,\nb,2,5\n", ":3: 3 cells, the header has 2 columns"),
     "an open quote": ('job,cpu_cores\n"a,1\nb,2\n', ":2: a quote is opened and not closed"),
     "an open quote in the last cell": ('job,cpu_cores\na,"1\nb,2\n', ":2: a quote is opened and not closed"),
     "an open quote in a long file": ('job,cpu_cores\n"a,1\n' + "b,2\n" * 50_000, "a quote is opened and not closed"),
