@@ -27,11 +27,11 @@ def record(
 ) -> None:
     """Record a cluster's jobs, pods, nodes and queues over time, for ksched traces convert recording.
 
-    Uses only kubectl get, and needs the verbs get, list and watch. Secrets and ConfigMaps are never fetched.
+    Only reads, through kubectl, and needs the verbs get, list and watch. Secrets and ConfigMaps are never fetched.
     """
     from ksched.common import nouns
     from ksched.common.times import parse_duration
-    from ksched.live.kubectl import get_command
+    from ksched.live.kubectl import find_kubectl
     from ksched.live.recorder import Recorder
     from ksched.units import SECOND
 
@@ -41,8 +41,8 @@ def record(
         raise InputError(str(error), where="--duration") from None
     if str(output) == "-":
         raise InputError("a recording needs a file, to be continued after an interruption", where="--output")
-    command = get_command(context, kubeconfig, where="ksched record", hint="install it, or record where it is")
-    recorder = Recorder(command, output, lambda message: typer.echo(message, err=True), keep_annotation or ())
+    kubectl = find_kubectl(context, kubeconfig, where="ksched record", hint="install it, or record where it is")
+    recorder = Recorder(kubectl, output, lambda message: typer.echo(message, err=True), keep_annotation or ())
     verb = "recording to" if recorder.file.interrupted is None else "continuing"
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:

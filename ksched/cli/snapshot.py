@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
@@ -53,9 +52,9 @@ def snapshot(
 ) -> None:
     """Export a cluster's scheduling state for ksched capacity, compare and explain -f.
 
-    Uses only kubectl get, and writes only the fields that ksched reads. Secrets and ConfigMaps are never fetched.
+    Only reads, through kubectl, and writes only the fields that ksched reads. Secrets and ConfigMaps are never fetched.
     """
-    from ksched.live.kubectl import get_command, other_kinds
+    from ksched.live.kubectl import find_kubectl, other_kinds
     from ksched.objects.kinds import KINDS
     from ksched.objects.manifests import written_whole
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
@@ -65,7 +64,7 @@ def snapshot(
         hint = "give --keep-annotation to ksched traces import, or leave out --full"
         raise InputError("--full already keeps every annotation", where="--keep-annotation", hint=hint)
     hint = "install it, or run `kubectl get ... -A -o json` where it is: ksched explain -f reads that"
-    command = get_command(context, kubeconfig, where="ksched snapshot", hint=hint)
+    command = find_kubectl(context, kubeconfig, where="ksched snapshot", hint=hint).get
     counts: Counter[str] = Counter()
     destination = nullcontext(sys.stdout) if str(output) == "-" else written_whole(output)
     with destination as file, keeping_annotations(keep_annotation or ()):
@@ -115,11 +114,7 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
 
     where = f"kubectl get {resources[0]}{',...' if resources[1:] else ''}"
     asked = [*command, ",".join(resources), "--all-namespaces", "-o", "json"]
-    try:
-        # Output is captured, so the user would not see a password prompt.
-        done = subprocess.run(asked, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-    except OSError as error:
-        raise InputError(f"{command[0]} cannot be run: {error.strerror}", where=where) from None
+    done = kubectl.run(asked)
     error_lines = kubectl.error_lines(done.stderr)
     if done.returncode and resources[0] not in ("nodes", "pods"):
         absent = _ABSENT.search("\n".join(error_lines))

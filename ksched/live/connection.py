@@ -12,15 +12,14 @@ from pathlib import Path
 from typing import Any, Self
 
 import aiohttp
-import yaml
-from kubernetes.aio.client import ApiClient, Configuration
-from kubernetes.aio.config import ConfigException, load_incluster_config, load_kube_config
 
 from ksched._compat import renamed_argument
+from ksched._version import __version__
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.common.sockets import verify_like_go
 from ksched.errors import InputError
+from ksched.live.credentials import Credential, Credentials
 from ksched.live.diagnostics import without_credentials
+from ksched.live.kubeconfig import Kubeconfig, load_kubeconfig
 
 JSON, MERGE_PATCH = "application/json", "application/merge-patch+json"
 _MAX_RETRIES = 10
@@ -34,10 +33,10 @@ _WATCH_S = 300
 
 
 class Unreachable(ApiError):
-    """The api-server did not answer."""
+    """The api-server did not answer, or there was no credential with which to ask it."""
 
-    def __init__(self, host: str, why: str) -> None:
-        super().__init__(503, "ServiceUnavailable", f"{host} does not answer: {why}")
+    def __init__(self, host: str, why: str, problem: str = "does not answer") -> None:
+        super().__init__(503, "ServiceUnavailable", f"{host} {problem}: {why}")
 
 
 class Backoff:
@@ -60,27 +59,31 @@ class Connection:
     """
 
     @renamed_argument("tell", "log")
-    def __init__(self, kubeconfig: Path | None, log: Callable[[str], object]) -> None:
+    def __init__(self, kubeconfig: Kubeconfig | Path | None, log: Callable[[str], object]) -> None:
         self.may_write: Callable[[], bool] = lambda: True
         """Asked just before each request that changes something."""
-        self._kubeconfig = kubeconfig
+        self.kubeconfig = kubeconfig if isinstance(kubeconfig, Kubeconfig) else load_kubeconfig(kubeconfig)
+        """Read once, so that a later change of the current context does not lead to another cluster."""
+        self._server = str(self.kubeconfig.server).rstrip("/")
+        self._credentials = Credentials(self.kubeconfig)
         self._log = log
-        self._configuration = Configuration()
-        self._client: ApiClient
+        self._session: aiohttp.ClientSession
         self._answers: bool | None = None
         """Whether the api-server answered last time; None before the first."""
 
     async def __aenter__(self) -> Self:
-        await self._log_in()
-        try:
-            self._client = ApiClient(self._configuration)
-        except OSError as error:
-            raise self._useless(error) from None
-        verify_like_go(self._client.rest_client.ssl_context)
+        await self._credentials.get()
+        headers = [("Accept", JSON), ("User-Agent", f"ksched/{__version__}")]
+        headers += self.kubeconfig.user.impersonation_headers()
+        if self.kubeconfig.cluster.disable_compression:
+            headers.append(("Accept-Encoding", "identity"))
+        self._session = aiohttp.ClientSession(
+            headers=headers, proxy=self.kubeconfig.proxy, cookie_jar=aiohttp.DummyCookieJar()
+        )
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        await self._client.close()
+        await self._session.close()
 
     async def version(self) -> str:
         """Fetch the Kubernetes version, such as "v1.36.2"; raise InputError if refused."""
@@ -89,7 +92,8 @@ class Connection:
             for kind in ("nodes", "pods"):
                 await self.request("GET", f"/api/v1/{kind}", {"limit": 1})
         except ApiError as error:
-            raise self._useless(error.message) from None
+            message = without_credentials(" ".join(error.message.split()))
+            raise InputError(message, where=self.kubeconfig.where) from None
         return str(found.get("gitVersion"))
 
     async def request(
@@ -136,26 +140,26 @@ class Connection:
         content_type: str,
         timeout: aiohttp.ClientTimeout,
     ) -> aiohttp.ClientResponse:
-        async def send() -> aiohttp.ClientResponse:
-            call = await self._client.param_serialize(
-                method,
-                path,
-                query_params=list((query or {}).items()),
-                header_params={"Accept": JSON, "Content-Type": content_type},
-                body=body,
-                auth_settings=["BearerToken"],
-            )
+        async def send(credential: Credential) -> aiohttp.ClientResponse:
             if method != "GET" and not self.may_write():
                 raise ApiError(403, "Forbidden", "this instance has lost its lease")
-            answer = await self._client.call_api(*call, _request_timeout=timeout)
-            response: aiohttp.ClientResponse = answer.response
-            return response
+            server_name = self.kubeconfig.cluster.tls_server_name if self._server.startswith("https") else None
+            return await self._session.request(
+                method,
+                self._server + path,
+                params=query,
+                data=None if body is None else json.dumps(body).encode(),
+                headers={"Content-Type": content_type, **credential.headers},
+                ssl=credential.tls,
+                server_hostname=server_name or None,
+                timeout=timeout,
+            )
 
-        answer = await send()
-        if answer.status == 401:  # tokens of plugins and files run out
+        credential = await self._credential()
+        answer = await send(credential)
+        if answer.status == 401:  # the credentials of plugins and files run out
             answer.release()
-            await self._log_in()
-            answer = await send()
+            answer = await send(await self._credential(rejected=credential))
         # An eviction rests on a plan, which would be outdated after the pause.
         is_eviction = method == "POST" and path.endswith("/eviction")
         for _ in range(0 if is_eviction else _MAX_RETRIES):
@@ -164,38 +168,21 @@ class Connection:
                 break
             answer.release()
             await asyncio.sleep(int(seconds))
-            answer = await send()
+            answer = await send(await self._credential())
         if self._answers is False:
             self._log("the api-server is reachable again")
         self._answers = True
         return answer
 
-    async def _log_in(self) -> None:
-        """Read the credentials, as they are now."""
+    async def _credential(self, rejected: Credential | None = None) -> Credential:
+        """Treat a plugin that fails like an outage: no request is sent, and the caller tries again later."""
         try:
-            if self._kubeconfig is None:
-                load_incluster_config(client_configuration=self._configuration)
-            elif not self._kubeconfig.is_file():
-                raise ConfigException("there is no such file")
-            else:
-                await load_kube_config(
-                    config_file=str(self._kubeconfig), client_configuration=self._configuration, persist_config=False
-                )
-        except (ConfigException, yaml.YAMLError, OSError) as error:
-            raise self._useless(error) from None
-        except (TypeError, ValueError, KeyError, AttributeError):
-            raise self._useless("not a valid kubeconfig") from None
+            return await self._credentials.get(rejected)
+        except InputError as error:
+            raise self._unreachable(error, "cannot be asked without a credential") from None
 
-    def _useless(self, why: object) -> InputError:
-        text = without_credentials(" ".join(str(why).split()))
-        if self._kubeconfig is None:
-            return InputError(
-                f"not running inside a cluster: {text}", where="--kubeconfig", hint="name the kubeconfig of a cluster"
-            )
-        return InputError(text, where=str(self._kubeconfig))
-
-    def _unreachable(self, error: Exception) -> Unreachable:
-        unreachable = Unreachable(self._configuration.host, str(error) or type(error).__name__)
+    def _unreachable(self, error: Exception, problem: str = "does not answer") -> Unreachable:
+        unreachable = Unreachable(self._server, without_credentials(str(error)) or type(error).__name__, problem)
         if self._answers:
             self._answers = False
             self._log(unreachable.message)

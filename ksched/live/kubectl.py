@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 from ksched.common.documents import decoded, load_documents
 from ksched.errors import InputError
@@ -21,13 +24,58 @@ UNREADABLE = re.compile(r"Error from server \((?:Forbidden|NotFound)\): ")
 _LOG_LINE = re.compile(r"[IWEF]\d{4} ")
 
 
-def get_command(context: str | None, kubeconfig: Path | None, *, where: str, hint: str) -> list[str]:
-    """Return the words of ``kubectl get``. Raise InputError with ``where`` and ``hint`` if there is no kubectl."""
-    kubectl = shutil.which("kubectl")
-    if kubectl is None:
+class Kubectl(NamedTuple):
+    """The words of ``kubectl get`` for one context, and the path in its server's address, such as Rancher's."""
+
+    get: list[str]
+    server_path: str = ""
+
+    def raw_prefix(self) -> str:
+        """Return what must precede the path of ``get --raw`` to reach this cluster.
+
+        Before 1.34, kubectl drops the server's path there, and so may reach another cluster. Its version does not
+        tell, since some builds dispatch to others. The address of a request in its log does, and with either
+        behaviour this request stays below the server's path.
+        """
+        if not self.server_path:
+            return ""
+        log = run([*self.get, "-v=6", "--request-timeout=30s", "--raw", f"{self.server_path}/version"]).stderr
+        keeps_path = f"{self.server_path}{self.server_path}/version".encode() in log
+        return "" if keeps_path else self.server_path
+
+
+def find_kubectl(context: str | None, kubeconfig: Path | None, *, where: str, hint: str) -> Kubectl:
+    """Find kubectl and its cluster. Raise InputError with ``where`` and ``hint`` if there is no kubectl."""
+    program = shutil.which("kubectl")
+    if program is None:
         raise InputError("there is no kubectl on the PATH", where=where, hint=hint)
-    flags = {"--context": context, "--kubeconfig": kubeconfig}
-    return [kubectl, *(word for flag, value in flags.items() if value for word in (flag, str(value))), "get"]
+
+    def command(context: str | None) -> list[str]:
+        flags = {"--context": context, "--kubeconfig": kubeconfig}
+        return [program, *(word for flag, value in flags.items() if value for word in (flag, str(value)))]
+
+    try:
+        view = json.loads(run([*command(None), "config", "view", "-o", "json"]).stdout)
+        current = context or view["current-context"]
+        cluster = _entry(view, "cluster", _entry(view, "context", current)["cluster"])
+        server = urlsplit(cluster["server"])
+    except (ValueError, LookupError, TypeError):
+        # Without a context, kubectl uses the pod's service account, or its first request says what is wrong.
+        return Kubectl([*command(context), "get"])
+    # Each call names the context, or `kubectl config use-context` would lead the later ones to another cluster.
+    return Kubectl([*command(current), "get"], server.path.rstrip("/") if server.netloc else "")
+
+
+def _entry(kubeconfig: Any, kind: str, name: str) -> Any:
+    return {entry["name"]: entry[kind] for entry in kubeconfig[f"{kind}s"]}[name]
+
+
+def run(command: list[str]) -> subprocess.CompletedProcess[bytes]:
+    """Run kubectl without standard input: its output is captured, so the user would not see a prompt."""
+    try:
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    except OSError as error:
+        raise InputError(f"{command[0]} cannot be run: {error.strerror}", where="kubectl") from None
 
 
 def other_kinds() -> list[type[KubeObject]]:

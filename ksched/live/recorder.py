@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
-from ksched.live.kubectl import UNREADABLE, answers, error_lines, other_kinds, remedy
+from ksched.live.kubectl import UNREADABLE, Kubectl, answers, error_lines, other_kinds, remedy
 from ksched.live.recording_file import Key, RecordingFile, key_of, name_of
 from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, JOB, KUEUE_WORKLOAD, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at
@@ -87,9 +87,10 @@ def _left_out(kind: ServedKind, message: str) -> str:
 class _Requests:
     """Runs kubectl, and ends all that still run when it is stopped."""
 
-    def __init__(self, command: list[str]) -> None:
+    def __init__(self, kubectl: Kubectl) -> None:
         self.stopped = threading.Event()
-        self._command = command
+        self._command = kubectl.get
+        self._prefix = kubectl.raw_prefix()
         self._running: set[subprocess.Popen[bytes]] = set()
         self._lock = threading.Lock()
 
@@ -101,7 +102,7 @@ class _Requests:
                 if self.stopped.is_set():
                     raise _Failure("stopped", where=where)
                 try:
-                    asked = [*self._command, "--raw", path]
+                    asked = [*self._command, "--raw", self._prefix + path]
                     process = subprocess.Popen(asked, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
                 except OSError as error:
                     raise _Failure(f"{self._command[0]} cannot be run: {error.strerror}", where=where) from None
@@ -305,7 +306,7 @@ class Recorder:
     """Records a cluster, read-only.
 
     Args:
-        command: The words of ``kubectl get``.
+        kubectl: The program and its cluster.
         path: A new file, or a recording to continue.
         report: Receives messages about the connection and about kinds that cannot be read.
         annotations: The annotations to keep in addition to the allow-list.
@@ -315,9 +316,9 @@ class Recorder:
     """
 
     def __init__(
-        self, command: list[str], path: Path, report: Callable[[str], None], annotations: Sequence[str] = ()
+        self, kubectl: Kubectl, path: Path, report: Callable[[str], None], annotations: Sequence[str] = ()
     ) -> None:
-        self._requests = _Requests(command)
+        self._requests = _Requests(kubectl)
         for kind in _REQUIRED:
             self._requests.get(kind.path(limit=1))
         cluster = None

@@ -32,6 +32,7 @@ from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
 from ksched.live.inputs import Attach
+from ksched.live.kubeconfig import Kubeconfig
 from ksched.live.leadership import Leadership, SideLoop
 from ksched.live.observer import Observer
 from ksched.live.parsing import Parser
@@ -137,7 +138,7 @@ async def schedule(
                 stack.callback(comparison.log_summary)
             else:
                 allows_moves = await check_move_permissions(connection, configuration, warn)
-                leadership = await stack.enter_async_context(_leading(kubeconfig, lease, watchdog, process))
+                leadership = await stack.enter_async_context(_leading(connection.kubeconfig, lease, watchdog, process))
                 connection.may_write = leadership.is_leader
                 events = Events(connection)
                 recorders.append(events)
@@ -158,7 +159,7 @@ async def schedule(
 
 @asynccontextmanager
 async def _leading(
-    kubeconfig: Path | None, lease: Lease, watchdog: Watchdog, process: Process
+    kubeconfig: Kubeconfig, lease: Lease, watchdog: Watchdog, process: Process
 ) -> AsyncIterator[Leadership]:
     """Acquire and hold the lease; raise KschedError when it is lost.
 

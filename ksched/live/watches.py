@@ -120,7 +120,15 @@ class Watches:
         query = {**source.query, "limit": _PAGE}
         items: list[KubeObject] = []
         while True:
-            page = await self._connection.request("GET", path_of(source.cls), query)
+            try:
+                page = await self._connection.request("GET", path_of(source.cls), query)
+            except ApiError as error:
+                if error.code != 410 or "continue" not in query:
+                    raise
+                # Like client-go's pager, ask for everything at once: another series of pages might expire too.
+                query = source.query
+                items.clear()
+                continue
             items += [obj for document in page["items"] or () if (obj := self._read(source, document)) is not None]
             if not page["metadata"].get("continue"):
                 break

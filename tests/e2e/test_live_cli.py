@@ -22,10 +22,10 @@ current-context: c
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (None, "there is no such file"),
-        ("", "valid kubeconfig"),
-        ("a: [", "while parsing a flow node"),
-        ("clusters: []", "Expected key current-context"),
+        (None, "No such file"),
+        ("", "it is empty"),
+        ("a: [", "not valid YAML"),
+        ("clusters: []", "current-context: is missing"),
         pytest.param(NOBODY_THERE, f"{CLOSED_PORT} does not answer", id="nobody there"),
     ],
 )
@@ -35,7 +35,7 @@ def test_a_wrong_kubeconfig_is_one_line(
     if content is not None:
         (tmp_path / "kubeconfig").write_text(content)
     said = cli(command, "--kubeconfig", "kubeconfig")
-    assert said.complains("kubeconfig: ", message)
+    assert said.complains("kubeconfig:", message)
     assert said.err.count("\n") == 1
 
 
@@ -54,10 +54,10 @@ def test_one_of_several_profiles_is_chosen_by_its_name(cli: Cli, tmp_path: Path)
     assert said.complains("there is no profile 'c'", "a, b")
 
 
-def test_an_unreachable_api_server_is_named_without_its_password(cli: Cli, tmp_path: Path) -> None:
+def test_a_password_in_the_address_is_refused_without_showing_it(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "kubeconfig").write_text(NOBODY_THERE.replace("://", "://me:hunter2@"))
     result = cli("scheduler", "--kubeconfig", "kubeconfig")
-    assert result.complains("does not answer")
+    assert result.complains("server contains credentials")
     assert "hunter2" not in result.err
 
 

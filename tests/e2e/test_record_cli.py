@@ -107,7 +107,9 @@ def test_it_writes_the_changes_that_matter_and_no_secrets(cli):
     assert lines("Node") == [("LISTED", "n1"), ("MODIFIED", "n1")]
     assert "s3cret" not in Path("r.jsonl").read_text()
     asked = Path("asked").read_text()
-    assert all(line.startswith("--kubeconfig my.conf get --raw /api") for line in asked.splitlines())
+    view, *requests = asked.splitlines()
+    assert view == "--kubeconfig my.conf config view -o json"
+    assert all(line.startswith("--kubeconfig my.conf get --raw /api") for line in requests)
     assert "secrets" not in asked
     assert "configmaps" not in asked
     trace = load_trace("recording", data="r.jsonl")
@@ -201,3 +203,36 @@ def test_it_discovers_kueue_and_names_what_it_cannot_read(cli):
     text = Path("r.jsonl").read_text()
     assert 'v1beta1","kind":"Workload"' in text
     assert 'v1alpha1","kind":"Topology"' in text
+
+
+# Logs the address of each request as kubectl does. Below /c/team is the team's cluster, and at the root another.
+KUBECTL_BEHIND_RANCHER = """#!/bin/sh
+case "$*" in *"config view"*) exec cat view.json;; esac
+for path; do :; done
+path=$KEPT$path
+echo "$*|$path" >> asked
+case "$*" in *-v=6*) echo "I0101 00:00:00.0 1 round_trippers.go:560] GET https://rancher.test$path" >&2;; esac
+case $path in
+*watch*) exec sleep 20;;
+/c/team/api/v1/nodes*) cat nodes_limit_500;;
+*) echo '{"metadata": {"resourceVersion": "1"}, "items": []}';;
+esac
+"""
+
+
+@pytest.mark.parametrize("kept", ["", "/c/team"])
+def test_every_request_goes_to_the_first_context_and_below_its_path(cli, monkeypatch, kept):
+    Path("bin/kubectl").write_text(KUBECTL_BEHIND_RANCHER)
+    monkeypatch.setenv("KEPT", kept)
+    servers = {"root": "https://rancher.test", "team": "https://rancher.test/c/team/"}
+    view = {
+        "current-context": "team",
+        "contexts": [{"name": name, "context": {"cluster": name}} for name in servers],
+        "clusters": [{"name": name, "cluster": {"server": server}} for name, server in servers.items()],
+    }
+    answer("view.json", view)
+    assert record(cli, "0").code == 0
+    assert lines("Node") == [("LISTED", "n1")]
+    _probe, *requests = asked = Path("asked").read_text().splitlines()
+    assert all(line.startswith("--context team ") and "|/c/team/" in line for line in asked)
+    assert all("|/c/team/api" in line for line in requests)

@@ -69,7 +69,8 @@ def test_a_snapshot_answers_questions_and_holds_no_secrets(cli: Cli, tmp_path: P
     assert pod["metadata"]["annotations"] == {"kubernetes.io/config.mirror": "x"}
     assert pod["metadata"]["labels"] == {"env": "test"}
     assert cli("explain", "-f", "cluster.json", "--pod", "shop/web-0").out.startswith("shop/web-0 goes to n1")
-    asked = (tmp_path / "asked").read_text().splitlines()
+    view, *asked = (tmp_path / "asked").read_text().splitlines()
+    assert view == "--kubeconfig my.conf config view -o json"
     assert all(line.startswith("--context prod --kubeconfig my.conf get ") for line in asked)
     assert not [line for line in asked if "secret" in line or "configmap" in line]
 
@@ -115,5 +116,5 @@ def test_without_kubectl_the_message_says_what_to_do(cli: Cli, monkeypatch: pyte
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no interpreter lines")
 def test_a_kubectl_that_cannot_be_run_is_named_and_not_the_file(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "bin" / "kubectl").write_text("#!/no/such/interpreter\n")
-    assert cli("snapshot").complains("kubectl get nodes", "No such file or directory")
+    assert cli("snapshot").complains("kubectl cannot be run", "No such file or directory")
     assert not (tmp_path / "cluster.json").exists()

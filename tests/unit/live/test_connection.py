@@ -13,7 +13,11 @@ from aiohttp.test_utils import RawTestServer
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.live import connection
+from ksched.live.parsing import Parser
+from ksched.live.watches import Watches, WatchSource
+from ksched.objects import Node
 from ksched.serve.credentials import write_kubeconfig
+from ksched.testing import make_node
 
 from .harness import in_loop
 
@@ -87,3 +91,33 @@ async def test_a_refused_eviction_is_not_repeated(tmp_path) -> None:
     async with connected(tmp_path, respond) as api:
         with pytest.raises(ApiError, match="429"):
             await api.request("POST", "/pods/web/eviction", body={})
+
+
+@in_loop
+async def test_the_path_of_the_server_is_kept_and_no_token_is_sent_without_tls(tmp_path) -> None:
+    async def handler(request):
+        return web.json_response({"path": request.path_qs, "authorization": request.headers.get("Authorization")})
+
+    async with RawTestServer(handler, host="127.0.0.1") as server:
+        write_kubeconfig(tmp_path / "kubeconfig", f"http://127.0.0.1:{server.port}/c/team/?x=1", None, "s3cret")
+        async with connection.Connection(tmp_path / "kubeconfig", print) as api:
+            seen = await api.request("GET", "/api/v1/pods", {"limit": 1})
+    assert seen == {"path": "/c/team/api/v1/pods?limit=1", "authorization": None}
+
+
+@in_loop
+async def test_paging_ends_although_every_continue_token_expires() -> None:
+    queries = []
+
+    async def request(method, path, query):
+        queries.append(dict(query))
+        if "continue" in query:
+            raise ApiError(410, "Expired", "the continue token is too old")
+        names = ["gone"] if "limit" in query else ["a", "b"]
+        metadata = {"resourceVersion": "7", "continue": "more" if "limit" in query else ""}
+        return {"metadata": metadata, "items": [make_node(name).to_dict() for name in names]}
+
+    watches = Watches(SimpleNamespace(request=request), None, None, Parser(print), print)
+    listed = await asyncio.wait_for(watches._list(WatchSource(Node)), 5)
+    assert [node.name for node in listed.items] == ["a", "b"]
+    assert queries == [{"limit": 500}, {"limit": 500, "continue": "more"}, {}]
