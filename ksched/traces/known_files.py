@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import glob
+import json
 import os
 import re
 from collections.abc import Iterable, Iterator
@@ -272,5 +273,4 @@ def _kind_of(path: Path) -> _Kind | None:
 def _beginning(path: Path) -> str:
     with opened(path) as file:
         start = file.read(1 << 14)
-    is_wide = start[:2] in (b"\xff\xfe", b"\xfe\xff")  # as PowerShell redirects output
-    return start.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\r", "")
+    return start.decode(json.detect_encoding(start), "replace").replace("\r", "")

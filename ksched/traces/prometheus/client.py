@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import ipaddress
+import json
 import os
 import re
 import ssl
@@ -293,8 +294,7 @@ def _token_in(path: Path) -> str:
 def _secret_in(path: Path) -> str:
     try:
         content = path.read_bytes()
-        is_wide = content.startswith((b"\xff\xfe", b"\xfe\xff"))  # as PowerShell writes files
-        return content.decode("utf-16" if is_wide else "utf-8-sig").strip()
+        return content.decode(json.detect_encoding(content)).strip()
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", where=str(path)) from None
     except UnicodeError:
