@@ -5,12 +5,12 @@ from __future__ import annotations
 import importlib.metadata
 from functools import cache
 
-_SHIPPED_PACKAGES = ("ksched", "ksched_plugins")
+SHIPPED_PACKAGES = ("ksched", "ksched_plugins")
 
 
 def is_shipped_module(module: str) -> bool:
     """Return whether a module is part of ksched or of its plugins."""
-    return module.partition(".")[0] in _SHIPPED_PACKAGES
+    return module.partition(".")[0] in SHIPPED_PACKAGES
 
 
 @cache

@@ -58,9 +58,12 @@ def _former_root(directory: Path) -> Path | None:
     origin = read_json(directory / ORIGIN)
     if "root" in origin:
         return Path(origin["root"])
-    return next(
-        (folder.parent for folder in Path(origin.get("experiment") or "").parents if folder.name == INPUTS), None
-    )
+    texts = [text for _, text in _texts(_content(directory / "experiment.yaml"), "")]
+    for path in map(Path, [origin.get("experiment") or "", *texts]):
+        for held in (path, *path.parents):
+            if held.is_absolute() and held.parent.name == INPUTS and os.path.exists(directory / INPUTS / held.name):
+                return held.parents[1]
+    return None
 
 
 def with_moved_files(settings: Any, directory: Path) -> Any:

@@ -139,7 +139,7 @@ def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Pat
     errors = []
     for file in experiment_files(root, experiment):
         try:
-            return _with_recorded_settings(run, _locate_inputs(run, file, data))
+            return _rebuilt(run, file, data)
         except InputError as error:
             errors.append(error)
     raise InputError(
@@ -164,8 +164,8 @@ def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
     return list(dict.fromkeys(places))
 
 
-def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
-    """Plan the run's cell from the current experiment file, to find its trace and plugins."""
+def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
+    """Plan the run's cell from the experiment file, which finds its trace and plugins, then restore its settings."""
     facts = run.facts
     kept = run.directory.root / FILE
     document = experiment_document(kept if kept.is_file() else file)
@@ -189,10 +189,15 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
         return spec_of_fragments(fragments, seed, file, data, facts["config"]["probes"], cell, experiment.energy)
 
-    with suppress(InputError):
-        return plan(cell.policy.data)
-    # Installed plugins need neither the profile file nor the fragment that named them.
-    return plan({})
+    try:
+        planned = plan(cell.policy.data)
+    except InputError:
+        # Installed plugins need neither the profile file nor the fragment that named them.
+        # Any other is unknown without them, and the first error says why.
+        with suppress(InputError):
+            return _with_recorded_settings(run, plan({}))
+        raise
+    return _with_recorded_settings(run, planned)
 
 
 def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:

@@ -30,13 +30,8 @@ from ksched.framework.configure.copying import instance_factory
 from ksched.framework.configure.file_access import note_plugin_module
 from ksched.framework.configure.fingerprint import Fingerprint, editable_file
 from ksched.framework.configure.models import Loader, loaded_models, with_current_classes
-from ksched.framework.configure.pickling import (
-    CodePickler,
-    cached,
-    own_variables,
-    quiet_pickling,
-    unpickle,
-)
+from ksched.framework.configure.moved_names import MigratingUnpickler
+from ksched.framework.configure.pickling import CodePickler, own_variables, quiet_pickling, unpickle
 from ksched.framework.configure.plugin_sources import Read, source_digest
 from ksched.framework.configure.private_copy import PrivateCopy, active_copy, is_isolating, note_user_code, originals
 from ksched.framework.configure.structure import Call, last, new_class
@@ -49,7 +44,6 @@ _NEW_LOCKS = {"lock": threading.Lock, "RLock": threading.RLock}
 _DEEPEST_PATH = 5
 _held: dict[str, Any] = {}
 """The objects of this process that snapshots refer to instead of containing them."""
-_cached = cached  # the snapshots of earlier releases name it
 
 
 class Identity(NamedTuple):
@@ -276,7 +270,7 @@ def _members(owner: object) -> Mapping[Any, Any]:
     return getattr(owner, "__dict__", {})
 
 
-class _Unpickler(pickle.Unpickler):
+class _Unpickler(MigratingUnpickler):
     destination: PrivateCopy
 
     def persistent_load(self, key: tuple[Any, ...]) -> object:
