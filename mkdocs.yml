@@ -104,7 +104,6 @@ nav:
           - api/testing.md
           - api/plugin-contract.md
           - api/components.md
-          - reference/earlier-names.md
       - Policies:
           - reference/gallery.md
           - reference/plugins.md

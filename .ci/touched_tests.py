@@ -19,7 +19,6 @@ MIRRORS = {"ksched": "tests/unit", "plugins/ksched_plugins": "tests/plugins"}
 ALSO_TESTED_IN = {
     "ksched/__init__.py": ["tests/unit/test_public.py"],
     "ksched/__main__.py": ["tests/e2e/test_plugins_cli.py"],
-    "ksched/_compat": ["tests/released"],
     "ksched/common/accounting": ["tests/unit/runs/jobs", "tests/unit/report/test_job_metrics.py"],
     "ksched/cluster/kubelet/execution": ["tests/unit/features/run_time", "tests/unit/features/usage"],
     "ksched/common/csv_files.py": ["tests/unit/traces/test_batch_fields.py", "tests/unit/traces/test_csv_text.py"],
@@ -63,7 +62,6 @@ ALSO_TESTED_IN = {
     "ksched/experiments/study/overrides.py": ["tests/e2e/test_table_experiments.py"],
     "ksched/traces/kubernetes": ["tests/clusters"],
     "plugins/ksched_plugins": ["tests/plugins/test_contract.py"],
-    "plugins/ksched_plugins/compat": ["tests/released"],
     "plugins/ksched_plugins/examples": ["tests/plugins/packing"],
     "deploy": ["tests/e2e/test_deployment.py"],
     ".ci": ["tests/ci"],

@@ -17,7 +17,6 @@ import gc
 import importlib.util
 from typing import TYPE_CHECKING, Any
 
-from ksched import _compat
 from ksched._version import __version__
 
 if TYPE_CHECKING:
@@ -48,8 +47,6 @@ if TYPE_CHECKING:
     from ksched.tables import NodeTable as NodeTable
     from ksched.testing.contract.check import check_plugin as check_plugin
     from ksched.traces import load_trace as load_trace
-
-_compat.install()
 
 _PUBLIC = {
     "Evaluation": "ksched.experiments.evaluation:Evaluation",

@@ -1,4 +1,4 @@
-"""Write the pages of ``public_api.toml``: the names to import today, and those kept for earlier programs."""
+"""Write the page of ``public_api.toml``."""
 
 from __future__ import annotations
 
@@ -6,16 +6,15 @@ import pkgutil
 from collections.abc import Iterable, Mapping
 
 from markup import markdown_table
-from public_names import Name, Section, by_module, listed, plugin_classes, runnable_modules, value_of
+from public_names import Name, by_module, listed, plugin_classes, runnable_modules, value_of
 from python_reference import page_by_name
 
 _PUBLIC_API = """\
 # Public API
 
-A program written against a release keeps working in every later one, as far as it uses what this page or the
-[list of earlier names](earlier-names.md) has.
-Results and traces that a release stored keep opening. Correcting a wrong result is not a break; the changelog says
-what to run again.
+A program that follows the manual of the last release keeps working, unless users gain from a break. Then the old form
+gets an error, and the changelog has the upgrade step. This page lists what such a program may use.
+The results, traces and recordings of every release [keep opening](../releases.md#compatibility).
 
 Everything else is internal, and may change or move without notice.
 
@@ -29,7 +28,7 @@ Everything else is internal, and may change or move without notice.
 
 ## Python
 
-Import these names in new code. Classes and functions link to their documentation. Their parameters are public too,
+Classes and functions link to their documentation. Their parameters are public too,
 and so are the [members](#members) below.
 Built-in plugins and example experiments may also import internal names, so check the imports of a file that you copy.
 """
@@ -46,44 +45,30 @@ _MEMBERS = """\
 A class keeps these members under each of its import paths, and so do its subclasses.
 """
 
-_EARLIER_NAMES = """\
-# Names kept for earlier programs
-
-A release listed these names as public, so they keep working, under the same promise as the
-[public API](public-api.md). Most are helpers of built-in plugins, or former paths. Prefer the public API in new code.
-A name that has been replaced [gives a warning](../releases.md#upgrading) with its replacement.
-"""
-
 
 def public_api() -> str:
-    """Return the page of the names to import today."""
+    """Return the page of the public names."""
     plugins = {name: f"plugins.md#{plugin.lower()}" for name, plugin in plugin_classes().items()}
     names = listed().keys() - plugins.keys()
     parts = (
         _PUBLIC_API,
         _table(names, reference_links(names)) + "\n",
-        _runnable("current"),
+        _runnable(),
         _PLUGINS,
         _table(plugins, plugins) + "\n",
-        _members("current"),
+        _members(),
     )
     return "\n".join(parts)
 
 
-def earlier_names() -> str:
-    """Return the page of the names that only a release's promise keeps."""
-    names = listed("earlier").keys() - listed().keys()
-    return "\n".join((_EARLIER_NAMES, _table(names, {}) + "\n", _runnable("earlier"), _members("earlier")))
-
-
-def _runnable(section: Section) -> str:
-    modules = ", ".join(f"`{module}`" for module in runnable_modules(section))
+def _runnable() -> str:
+    modules = ", ".join(f"`{module}`" for module in runnable_modules())
     return f"These modules run with `python -m`: {modules}.\n"
 
 
-def _members(section: Section) -> str:
+def _members() -> str:
     rows = []
-    for (module, name), members in sorted(listed(section).items()):
+    for (module, name), members in sorted(listed().items()):
         if members:
             rows.append((f"`{module}.{name}`", ", ".join(f"`{member}`" for member in members)))
     return f"{_MEMBERS}\n{markdown_table(('class', 'members'), rows)}"

@@ -10,36 +10,34 @@ from functools import cache
 from importlib.metadata import entry_points
 from itertools import groupby
 from pathlib import Path
-from typing import Literal
 
 Name = tuple[str, str]
 """A module and a name in it."""
-Section = Literal["current", "earlier"]
 
 LIST = Path(__file__).with_name("public_api.toml")
 _CONTENT = tomllib.loads(LIST.read_text("utf-8"))
 
 
-def listed(section: Section = "current") -> dict[Name, list[str]]:
-    """Return the names of a section, each with the members that are listed beside it."""
-    return {(module, name): members for module, names in _CONTENT[section].items() for name, members in names.items()}
+def listed() -> dict[Name, list[str]]:
+    """Return the public names, each with the members that are listed beside it."""
+    return {(module, name): members for module, names in _CONTENT["current"].items() for name, members in names.items()}
 
 
-def runnable_modules(section: Section = "current") -> list[str]:
+def runnable_modules() -> list[str]:
     """Return the modules that users run with ``python -m``."""
-    return list(_CONTENT["runnable"][section])
+    return list(_CONTENT["runnable"]["current"])
 
 
-def public_members(cls: type, section: Section = "current") -> set[str]:
-    """Return the members that a section lists for a class, under any path, or for one of its bases."""
-    by_class = _members_by_class(section)
+def public_members(cls: type) -> set[str]:
+    """Return the members that are listed for a class, under any path, or for one of its bases."""
+    by_class = _members_by_class()
     return {member for base in cls.__mro__ for member in by_class.get(base, ())}
 
 
 @cache
-def _members_by_class(section: Section) -> dict[object, list[str]]:
+def _members_by_class() -> dict[object, list[str]]:
     by_class = defaultdict(list)
-    for name, members in listed(section).items():
+    for name, members in listed().items():
         if members:
             by_class[value_of(name)] += members
     return by_class

@@ -16,7 +16,7 @@ from gallery import gallery
 from markup import Row, anchor, find_repeated, join_equal_rows, markdown_table, plain_docstring
 from model_keys import key_tables, keys_page, section_links
 from plugin_errors import plugin_errors
-from public_api import earlier_names, public_api
+from public_api import public_api
 from pydantic import BaseModel
 from python_reference import api_pages
 
@@ -428,7 +428,6 @@ MODELS = (
 PAGES: dict[str, Callable[[], str]] = {
     "commands": command_line,
     "public-api": public_api,
-    "earlier-names": earlier_names,
     "plugins": plugin_list,
     "gallery": lambda: gallery(shipped_plugins(), shipped_plugins(STRATEGIES)),
     "plugin-errors": plugin_errors,

@@ -6,9 +6,7 @@ import atexit
 import gc
 import os
 import sys
-import warnings
 
-from ksched._compat.deprecation import PATTERN
 from ksched.common.garbage import raise_collection_threshold
 
 
@@ -26,9 +24,6 @@ def main() -> None:
     from ksched.errors import KschedError
 
     make_output_safe()
-    # Python hides deprecations outside __main__, and so in every plugin file. -W options come first.
-    if not sys.warnoptions:
-        warnings.filterwarnings("default", PATTERN, DeprecationWarning)
     try:
         app(standalone_mode=True)
     except KschedError as error:

@@ -14,14 +14,14 @@ from numbers import Real
 from typing import Any, NamedTuple
 
 from ksched.errors import KschedError
-from ksched.framework.descheduling import STRATEGY_POINTS
-from ksched.framework.diagnostics.mistakes import hooks, plugin_error
+from ksched.framework.diagnostics.mistakes import checked_hooks, plugin_error
 from ksched.framework.normalizers import Normalizer
 from ksched.framework.protocols import JOB_STAGES, POINTS, has_method, is_shipped
 from ksched.tables import PodView
 
-_HOOKS_WITHOUT_PROTOCOL = ("normalize_placement_score", "connect_workloads", "required_resources", "concerns")
-_HOOKS = (*hooks(), *STRATEGY_POINTS.values(), *_HOOKS_WITHOUT_PROTOCOL)
+_PROMISED_METHODS = ("required_resources", "concerns")
+"""These are called only for a plugin that makes the promise which names them."""
+_HOOKS = (*checked_hooks(), *_PROMISED_METHODS)
 _PROMISING_HOOKS = frozenset({"is_dormant", "retry_signature"})
 _DEFAULT_BATCH_SIZE = 100
 
@@ -214,7 +214,7 @@ DECLARATIONS: Mapping[str, Declaration] = {
 def read_plugin(plugin: Any) -> PluginRecord:
     """Read a plugin or its class. The record of a class lacks what properties and the constructor declare.
 
-    An attribute with an invalid value declares nothing: it may be the plugin's own, and older than the declaration.
+    An attribute with an invalid value declares nothing: the plugin may use the name for something else.
     """
     cls = plugin if isinstance(plugin, type) else type(plugin)
     name = getattr(plugin, "name", cls.__name__)
@@ -277,7 +277,4 @@ def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:
     candidates = [hook for hook in possible if not isinstance(attributes.get(hook), properties)]
     names = {hook for hook in candidates if has_method(plugin, hook)}
     names -= _PROMISING_HOOKS.difference(vars(cls))
-    # A subclass of a shipped job policy may reject pods, and then relies on the events that its base has retired.
-    if not is_shipped(cls) and callable(getattr(plugin, "events_to_register", None)):
-        names.add("events_to_register")
     return frozenset(names)

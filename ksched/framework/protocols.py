@@ -1,8 +1,9 @@
 """The plugin contract: every extension point, when it is called and what it may return.
 
 A policy is a class with a ``name`` and a method per extension point it takes part in. No base class is needed: the
-framework looks at which methods exist. These protocols are the specification; the points, their names and order are
-kube-scheduler's (upstream: pkg/scheduler/framework/interface.go), the arrays are ours.
+framework looks at which methods exist. A method with a hook's name is that hook, whatever its parameters are called,
+and a plugin is refused if one cannot take the hook's arguments. These protocols are the specification; the points,
+their names and order are kube-scheduler's (upstream: pkg/scheduler/framework/interface.go), the arrays are ours.
 
 The constructor takes the validated ``Args`` if the class has a pydantic model of that name. Otherwise its
 parameters with a number, text or flag as their default are the arguments;
@@ -25,7 +26,6 @@ Coscheduling, which an experiment otherwise adds for the gangs of its trace.
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias, TypeVar, runtime_checkable
@@ -35,7 +35,6 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common.entry_points import is_shipped_module
-from ksched.framework.code_names import mentioned_names
 from ksched.framework.cycle import Cycle
 from ksched.framework.events import EventToRegister
 from ksched.framework.eviction_order import EvictionOrder
@@ -600,9 +599,6 @@ class RequestsPlugin(Protocol):
     Return ``{"cpu": millicores, "memory": bytes}``, which the containers share in their given proportions, or such a
     mapping for each container's name. None and NaN keep a request. Limits stay, a request is capped at its limit, and
     the QoS class follows. Several plugins act in turn.
-
-    If a scheduler's plugin calls this method itself, it may be a helper that is older than the hook. A warning then
-    says so, and ``changes_requests = True`` in the class makes it the hook.
     """
 
     def set_requests(self, pod: PodView) -> Mapping[str, float | Mapping[str, float] | None] | None: ...
@@ -649,40 +645,7 @@ OUTER_POINTS = (*SCALING_POINTS, REQUESTS)
 GROUP_POINTS = ("placementGenerate", "placementScore")
 """Points that kube-scheduler has since v1.36: a configuration shows them only where they have plugins."""
 
-
-_LATER: dict[str, tuple[str, ...]] = {
-    "plan_jobs": ("plan", "jobs", "nodes"),
-    "place": ("cycle", "pods", "nodes"),
-    "generate_placements": ("cycle", "group", "nodes"),
-    "score_placement": ("cycle", "group", "placement"),
-    "placement_feasible": ("cycle", "group", "progress"),
-    "score_offerings": ("pods", "offerings", "nodes"),
-    "accept_consolidation": ("proposal", "nodes"),
-    "set_requests": ("pod",),
-    "replace_pods": ("workload",),
-    "sign_pod": ("pod",),
-    "retry_signature": ("cycle", "pod"),
-    "pod_ended": ("pod", "node_name", "phase"),
-    "pod_gone": ("pod", "now"),
-    "is_dormant": ("pod", "kinds", "affinity_terms"),
-    "observe": ("objects",),
-}
-"""ksched 0.1.0 left these names to authors. A method is meant for ksched only if its parameters have these names."""
-
-
 JOB_STAGES = ("admit", "topology", "allocate", "backfill")
-_Method = TypeVar("_Method", bound=Callable[..., Any])
-
-
-def retired(method: _Method) -> _Method:
-    """Mark a hook that remains only for subclasses to call: it does not enable its extension point."""
-    vars(method)["is_retired"] = True
-    return method
-
-
-def had_point(cls: type, point: str) -> bool:
-    """Return whether a class or one of its bases has retired the hook of an extension point."""
-    return any(hasattr(vars(base).get(POINTS[point]), "is_retired") for base in cls.__mro__)
 
 
 def is_shipped(plugin: object) -> bool:
@@ -692,12 +655,7 @@ def is_shipped(plugin: object) -> bool:
 
 def has_method(plugin: object, method: str) -> bool:
     """Return whether a plugin (class or instance) has a method of the contract."""
-    found = getattr(plugin, method, None)
-    if not callable(found) or hasattr(found, "is_retired"):
-        return False
-    if method == "set_requests" and has_requests_helper(plugin if isinstance(plugin, type) else type(plugin)):
-        return False
-    return method not in _LATER or _parameters(getattr(found, "__func__", found)) == _LATER[method]
+    return callable(getattr(plugin, method, None))
 
 
 _Result = TypeVar("_Result")
@@ -713,26 +671,3 @@ def weak_cache(function: Callable[[Any], _Result]) -> Callable[[Any], _Result]:
         return results[key]
 
     return cached
-
-
-@weak_cache
-def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
-    """Return the names of a method's parameters after ``self``."""
-    return tuple(inspect.signature(function).parameters)[1:]
-
-
-@weak_cache
-def has_requests_helper(cls: type) -> bool:
-    """Return whether ``set_requests`` has the form of the hook, but may be a helper from before ksched 0.11.0."""
-    method: Any = getattr(cls, POINTS[REQUESTS], None)
-    if not inspect.isfunction(method) or _parameters(method) != _LATER["set_requests"]:
-        return False
-    if is_shipped_module(method.__module__) or getattr(cls, "changes_requests", False) is True:
-        return False
-    # Earlier releases refused a plugin without another hook.
-    if not any(has_method(cls, hook) for point, hook in POINTS.items() if point != REQUESTS):
-        return False
-    # These names are as new as the hook.
-    if has_method(cls, "replace_pods") or mentioned_names(cls) & {"usage_history", "container_requests"}:
-        return False
-    return "set_requests" in mentioned_names(cls, outside="set_requests")

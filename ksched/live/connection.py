@@ -13,7 +13,6 @@ from typing import Any, Self
 
 import aiohttp
 
-from ksched._compat import renamed_argument
 from ksched._version import __version__
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.errors import InputError
@@ -58,7 +57,6 @@ class Connection:
     is called with a line when the connection is lost, and when it is back.
     """
 
-    @renamed_argument("tell", "log")
     def __init__(self, kubeconfig: Kubeconfig | Path | None, log: Callable[[str], object]) -> None:
         self.may_write: Callable[[], bool] = lambda: True
         """Asked just before each request that changes something."""

@@ -14,7 +14,6 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched._compat import renamed_argument
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare_for_report
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
@@ -101,7 +100,6 @@ def _detailed_workloads(comparison: Comparison, names: Collection[str] | None) -
     return [workload for workload in comparison.workloads if workload in names]
 
 
-@renamed_argument("departed", "divergences")
 def report_tables(comparison: Comparison, divergences: Sequence[Divergence] = ()) -> dict[str, pd.DataFrame]:
     """Build the tables that go with the report, by file name."""
     return {

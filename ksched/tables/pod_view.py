@@ -13,7 +13,6 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from ksched._compat.main_container import MAIN, RequestsWithMain, is_from_table, means_whole_pod
 from ksched.objects import (
     Container,
     GpuRequest,
@@ -540,10 +539,7 @@ class PodView:
     @property
     def container_requests(self) -> Mapping[str, Mapping[str, int]]:
         """The requests of each container and sidecar by its name, in the units of :attr:`requests`."""
-        requests = container_requests(self.info.spec)
-        if MAIN not in requests and is_from_table(self):
-            return RequestsWithMain(requests)
-        return requests
+        return container_requests(self.info.spec)
 
     def usage_history(
         self, resource: str, *, days: float = 7, unknown: Unknown = "nan", container: str | None = None
@@ -559,7 +555,7 @@ class PodView:
             container: One of :attr:`container_requests`; by default their sum.
         """
         if container is not None:
-            container = self._resolve_container(container)
+            self._require_container(container)
         return history_of(resource).of_pod(query(resource, days, unknown), self, container)
 
     def usage_by_pod(self, resource: str, container: str, *, days: float = 7, after: int | None = None) -> UsageSamples:
@@ -567,16 +563,12 @@ class PodView:
 
         ``after`` leaves out those up to a ``time`` that an earlier call has returned.
         """
-        return history_of(resource).samples(query(resource, days), self, self._resolve_container(container), after)
+        self._require_container(container)
+        return history_of(resource).samples(query(resource, days), self, container, after)
 
-    def _resolve_container(self, name: str) -> str | None:
-        """Return the container that a plugin means, or None for the sum of several."""
-        if means_whole_pod(self, name):
-            first, *others = self.container_requests
-            return None if others else first
+    def _require_container(self, name: str) -> None:
         if name not in self.container_requests:
             raise ValueError(f"the pod has no container {name!r}, but {', '.join(self.container_requests)}")
-        return name
 
     def __repr__(self) -> str:
         return f"PodView({self.key})"

@@ -321,16 +321,7 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
         staging.mkdir()
         for name, table in tables.items():
             _write_table(table, TABLES[name], staging / f"{name}.parquet")
-        # Earlier releases reject unknown keys, so an empty one is left out.
-        data = manifest.model_dump(mode="json")
-        for key in ("records", "warnings", "has_proposed_nodes", "reference_mips"):
-            if not data[key]:
-                del data[key]
-        if not manifest.applied.requests:
-            del data["applied"]["requests"]
-        if not manifest.edits:
-            del data["applied"]
-        text = json.dumps(data, indent=2, ensure_ascii=False)
+        text = json.dumps(manifest.model_dump(mode="json"), indent=2, ensure_ascii=False)
         (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
         _publish(staging, directory, tables)
     except OSError as error:
@@ -353,10 +344,6 @@ def _publish(staging: Path, directory: Path, tables: Mapping[str, pa.Table]) -> 
 
 
 def _write_table(table: pa.Table, schema: TableSchema, path: Path) -> None:
-    # Earlier releases reject unknown columns, so one that they lack is left out if it is empty.
-    for name in ("price", "node", "cpu_rates", "container", "speed", "speed_row", "idle_watts", "max_watts", "pue"):
-        if name in table.column_names and table[name].null_count == len(table):
-            table = table.drop_columns(name)
     integers = [c.name for c in schema.columns if c.type in (pa.int64(), pa.int32())]
     pq.write_table(
         table,

@@ -1,5 +1,1 @@
 """The shipped scheduling policies."""
-
-from ksched import _compat
-
-_compat.install()

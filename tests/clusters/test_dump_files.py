@@ -116,11 +116,6 @@ def test_a_stored_trace_has_each_warning_as_a_record_and_as_a_note(tmp_path):
     assert [one.note for one in manifest.warnings] == [note for note in manifest.notes if note.startswith("warning")]
 
 
-def test_a_trace_without_warnings_has_no_key_that_earlier_releases_reject(tmp_path):
-    write_trace(ksched.load_trace(small().write(tmp_path)), tmp_path / "trace")
-    assert "warnings" not in json.loads((tmp_path / "trace" / "manifest.json").read_text(encoding="utf-8"))
-
-
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_seed")
 def test_results_that_have_only_notes_show_them_whole(tmp_path):

@@ -1,4 +1,4 @@
-"""The list of the public API has all that the manual uses, and all that a release has offered."""
+"""The list of the public API has all that the manual uses."""
 
 from __future__ import annotations
 
@@ -12,13 +12,12 @@ from pathlib import Path
 from types import ModuleType
 
 import pytest
-from public_api import earlier_names, public_api, reference_links
+from public_api import public_api, reference_links
 from public_names import listed, plugin_classes, public_members, runnable_modules, value_of
 
 from tests.released.freeze import public_signatures
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASED = ROOT / "tests" / "released"
 PACKAGE = r"ksched(?:_plugins)?"
 IMPORT = re.compile(rf"^(?:>>>)?\s*from ({PACKAGE}[\w.]*) import (\([^)]*\)|[\w, ]+)", re.MULTILINE)
 DOTTED = re.compile(rf"(?<![\w./-]){PACKAGE}(?:\.\w+)+(?::\w+)?")
@@ -35,7 +34,7 @@ pytestmark = pytest.mark.slow
 @cache
 def manual() -> str:
     """Return the text of all pages and notebooks. Of the Python reference, it has only the outlines."""
-    generated = {*ROOT.glob("docs/api/*.md"), ROOT / "docs/reference/earlier-names.md"}
+    generated = set(ROOT.glob("docs/api/*.md"))
     patterns = ("README.md", "docs/**/*.md", "docs/tools/api/*.md.in")
     paths = {path for pattern in patterns for path in ROOT.glob(pattern)} - generated
     pages = [path.read_text("utf-8") for path in sorted(paths)]
@@ -125,29 +124,6 @@ def test_an_unlisted_member_is_noticed() -> None:
     assert unlisted_members(page) == [".node_local_check", "Framework.break_tie", "pod.version"]
 
 
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_all_that_a_release_has_offered_is_listed() -> None:
-    names = listed().keys() | listed("earlier").keys()
-    offered = {name for path in RELEASED.glob("*/*signatures.json") for name in json.loads(path.read_text())}
-    for line in {line for path in RELEASED.glob("*/imports.txt") for line in path.read_text().splitlines()}:
-        module, _, imported = line.partition(": ")
-        offered |= {f"{module}:{name}" for name in imported.split(", ")}
-    missing = []
-    for entry in sorted(offered):
-        module, _, attribute = entry.partition(":")
-        name, _, member = attribute.partition(".")
-        if (module, name) not in names:
-            missing.append(entry)
-        elif member:
-            cls = value_of((module, name))
-            if member not in public_members(cls) | public_members(cls, "earlier"):
-                missing.append(entry)
-    assert missing == []
-
-    modules = {name for path in RELEASED.glob("*/modules.txt") for name in path.read_text().split()}
-    assert modules <= {*runnable_modules(), *runnable_modules("earlier")}
-
-
 def test_every_listed_name_and_member_exists() -> None:
     missing = []
     for name, members in listed().items():
@@ -172,9 +148,8 @@ def names_on(page):
     return {(module, name) for module, *names in rows for name in names}
 
 
-def test_every_listed_name_is_on_exactly_one_page() -> None:
+def test_every_listed_name_is_on_the_page() -> None:
     assert names_on(public_api()) == listed().keys()
-    assert names_on(earlier_names()) == listed("earlier").keys() - listed().keys()
 
 
 def test_a_release_freezes_the_listed_names_and_members() -> None:

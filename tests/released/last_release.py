@@ -21,7 +21,8 @@ from tests.released.missing_names import isolate_missing_names
 
 ROOT = Path(__file__).resolve().parents[2]
 ACCEPTED = Path("tests/released/accepted_failures.toml")
-REASONS = ("corrected", "wording", "internal")
+REASONS = ("intended", "corrected", "wording", "internal")
+REMOVED = "removed"
 PUBLIC_TESTS = (
     "tests/docs/test_documents.py::test_what_a_document_shows_happens",
     "tests/e2e",
@@ -32,10 +33,6 @@ PUBLIC_TESTS = (
     "tests/unit/testing/test_cluster.py",
     "tests/unit/experiments/tuning",
     "tests/unit/test_public.py",
-    # Up to 0.11.0:
-    "tests/unit/contract",
-    "tests/unit/evaluation",
-    "tests/unit/tuning",
 )
 """The manual's examples, the commands, and the packages whose tests mostly call public names."""
 SOURCE = ("ksched/", "plugins/")
@@ -98,6 +95,7 @@ def failures(folder, pytest_arguments):
 def accepted_failures(root):
     """Return the tests that may fail. Each is a case, or a function with all its cases."""
     sections = tomllib.loads((root / ACCEPTED).read_text("utf-8"))
+    sections.pop(REMOVED, None)
     if unknown := sections.keys() - REASONS:
         sys.exit(f"{ACCEPTED}: expected the sections {', '.join(REASONS)}, found {', '.join(sorted(unknown))}")
     accepted = {test for section in sections.values() for test in section}
@@ -106,6 +104,11 @@ def accepted_failures(root):
         if not _SINGLE_TEST.fullmatch(test):
             sys.exit(f"{ACCEPTED}: expected a single test, as tests/FILE::FUNCTION, found {test}")
     return accepted
+
+
+def removed_names(root):
+    """Return the public names of the last release that were removed or changed on purpose."""
+    return set(tomllib.loads((root / ACCEPTED).read_text("utf-8")).get(REMOVED, ()))
 
 
 def problems(failed, accepted):

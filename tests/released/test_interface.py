@@ -1,4 +1,4 @@
-"""What a released version let users name still has that name: commands, options, file keys, columns, Python."""
+"""The commands, options, file keys, columns and Python names of the last release remain, or have an upgrade step."""
 
 from __future__ import annotations
 
@@ -15,45 +15,47 @@ from pydantic import BaseModel
 from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from tests.released.interface import interface
+from tests.released.last_release import ROOT, releases, removed_names
 from tests.released.signatures import incompatibilities, signature
 
-VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
-IMPORTS = sorted({line for version in VERSIONS for line in (version / "imports.txt").read_text().splitlines()})
-SIGNATURES = sorted(Path(__file__).parent.glob("*/*signatures.json"))
-OTHER_MEMBERS = sorted(Path(__file__).parent.glob("*/other_members.txt"))
-MODULES = sorted({name for path in Path(__file__).parent.glob("*/modules.txt") for name in path.read_text().split()})
+RELEASE = Path(__file__).parent / list(releases(ROOT))[-1]
+IMPORTS = (RELEASE / "imports.txt").read_text().splitlines()
+MODULES = (RELEASE / "modules.txt").read_text().split()
+REMOVED = removed_names(ROOT)
 
 
-@pytest.fixture(scope="module")
-def today() -> dict[str, dict[str, list[str]]]:
-    return interface()
+def _label(area: str, thing: str, name: str) -> str:
+    """Write a Python member as ``signatures.json`` does."""
+    module, _, owner = thing.rpartition(".")
+    return f"{module}:{owner}.{name}" if area == "python" else f"{area}: {thing}: {name}"
 
 
-@pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
-def test_every_released_name_is_still_there(version: Path, today: dict[str, dict[str, list[str]]]) -> None:
-    released = json.loads((version / "interface.json").read_text())
+def test_every_released_name_is_still_there() -> None:
+    released = json.loads((RELEASE / "interface.json").read_text())
+    today = interface()
     missing = [
-        f"{area}: {thing}: {name}"
+        _label(area, thing, name)
         for area, things in released.items()
         for thing, names in things.items()
         for name in names
         if name not in today[area].get(thing, ())
     ]
     gone = [f"{area}: {thing}" for area, things in released.items() for thing in things if thing not in today[area]]
-    assert sorted({*gone, *missing}) == []
+    assert sorted({*gone, *missing} - REMOVED) == []
 
 
 @pytest.mark.parametrize("line", IMPORTS)
 def test_released_documents_import_what_they_imported(line: str) -> None:
     module, _, names = line.partition(": ")
     found = __import__(module, fromlist=names.split(", "))
-    assert [name for name in names.split(", ") if not hasattr(found, name)] == []
+    assert [name for name in names.split(", ") if not hasattr(found, name) and f"{module}:{name}" not in REMOVED] == []
 
 
-@pytest.mark.parametrize("path", SIGNATURES, ids=lambda path: f"{path.parent.name}-{path.stem}")
-def test_released_calls_still_bind(path: Path) -> None:
+def test_released_calls_still_bind() -> None:
     broken = {}
-    for name, released in json.loads(path.read_text()).items():
+    for name, released in json.loads((RELEASE / "signatures.json").read_text()).items():
+        if name in REMOVED:
+            continue
         module, _, attribute = name.partition(":")
         __import__(module, fromlist=attribute.split(".")[:1])
         value = pkgutil.resolve_name(name)
@@ -65,19 +67,6 @@ def test_released_calls_still_bind(path: Path) -> None:
         if released is not None and (current is None or any(incompatibilities(released, current))):
             broken[name] = (released, current)
     assert broken == {}
-
-
-@pytest.mark.parametrize("path", OTHER_MEMBERS, ids=lambda path: path.parent.name)
-def test_public_classes_keep_the_members_that_no_page_mentioned(path: Path) -> None:
-    gone = []
-    for name in path.read_text().split():
-        module, _, attribute = name.partition(":")
-        __import__(module, fromlist=attribute.split(".")[:1])
-        try:
-            pkgutil.resolve_name(name)
-        except AttributeError:
-            gone.append(name)
-    assert gone == []
 
 
 def test_load_experiment_replicates_a_trace_but_not_a_file() -> None:

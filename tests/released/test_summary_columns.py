@@ -1,4 +1,4 @@
-"""``Evaluation.summary()`` keeps the columns that each release gave it."""
+"""``Evaluation.summary()`` keeps the columns that the last release gave it."""
 
 import json
 from pathlib import Path

@@ -200,13 +200,8 @@ class RightSizingFeature(Feature[RightSizingOptions | None]):
             for pod in self._sizer.examples.values():
                 owner = self._sizer.owner(pod)
                 present[owner.name] += [(owner.namespace, owner.kind, one) for one in pod.container_requests]
-            absent = []
-            for row in plugin.named_containers:
-                example = self._sizer.examples.get(row.name)
-                if example is not None and row.matches_former_name(example):
-                    continue
-                if not any(starmap(row.matches, present[row.name])):
-                    absent.append(str(row))
+            rows = plugin.named_containers
+            absent = [str(row) for row in rows if not any(starmap(row.matches, present[row.name]))]
             if absent:
                 text = f"these rows of the table of requests match no container: {', '.join(absent)}"
                 known = ["/".join(filter(None, (*own[:2], name, own[2]))) for name in present for own in present[name]]

@@ -22,7 +22,6 @@ from typing import Any, Protocol
 
 import cloudpickle
 
-from ksched._compat.deprecation import silenced
 from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.reducers import reduce_known, reduce_type_variable, set_attributes
 from ksched.framework.configure.structure import Call, last, reduce_class, reduce_instance
@@ -220,7 +219,7 @@ def used_globals(function: FunctionType) -> dict[str, Any]:
 @contextmanager
 def quiet_pickling() -> Iterator[None]:
     """Suppress the warnings that the user's objects gave when they were made, or that concern pickling itself."""
-    with silenced(), warnings.catch_warnings():
+    with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)
         yield
 

@@ -21,7 +21,6 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
-from ksched._compat import EXTENSIONS
 from ksched.common.cache_files import cached_text
 from ksched.framework.configure.loaded_modules import changed_variables, loaded_digest
 from ksched.framework.configure.used_files import note_identified
@@ -60,8 +59,7 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
     """Return the files of ksched that every run executes, by path: ``ksched.runs``, the features and their imports."""
     root = _folder_of_ours("ksched")
     assert root is not None
-    extensions = [f"{name.replace('.', '/')}.py" for name in EXTENSIONS.values() if name.startswith("_compat.")]
-    patterns = ("runs/*.py", "features/*/__init__.py", "features/*/feature.py", *extensions)
+    patterns = ("runs/*.py", "features/*/__init__.py", "features/*/feature.py")
     entries = [file for pattern in patterns for file in (root / "ksched").glob(pattern)]
 
     def discover() -> str:

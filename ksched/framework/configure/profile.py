@@ -25,7 +25,6 @@ from ksched.framework.configure.configuration import (
     PluginSet,
     ProfileSpec,
 )
-from ksched.framework.configure.former_points import as_job_policy, as_requests_plugin, move_job_policies
 from ksched.framework.configure.input_files import check_files, file_hashes, located
 from ksched.framework.configure.other_tools import IDLE_WITHOUT, foreign_plugin
 from ksched.framework.configure.plugin_sources import read_source
@@ -34,7 +33,6 @@ from ksched.framework.extensions.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import GROUP_POINTS, OUTER_POINTS, POINTS, REQUESTS, SCALING_POINTS
-from ksched.objects.machinery.base import camel
 from ksched.objects.manifests import ManifestWarning
 
 EVERYTHING = "*"
@@ -317,9 +315,6 @@ def _profile(
 
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
     sets["multiPoint"] = _without_idle(sets["multiPoint"], where)
-    found |= {entry.name: as_job_policy(find(entry.name)) for entry in sets["jobs"].enabled}
-    found |= {entry.name: as_requests_plugin(find(entry.name)) for entry in sets[REQUESTS].enabled}
-    switched_off = move_job_policies(sets, find)
     multi = _merge(PluginSet.model_validate({"enabled": version.plugins}), sets["multiPoint"])
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}
     if listed["jobs"] and not listed["queueSort"]:  # the job policy was meant to replace the default
@@ -333,9 +328,6 @@ def _profile(
     known = {plugin.name for plugin in found.values()} | set(found)
     _check_disabled(sets, known | {plugin["name"] for plugin in version.plugins} | set(version.removed), where)
     args = _args(spec, found, base, where)
-    for name, switches in switched_off.items():
-        written = {key: value for key, value in args.get(name, {}).items() if camel(key) not in switches}
-        args[name] = written | dict.fromkeys(switches, False)
     profile = Profile(
         spec.scheduler_name,
         whole.percentage_of_nodes_to_score

@@ -22,10 +22,10 @@ from ksched.framework.configure.plugin_sources import Read, read_source, shipped
 from ksched.framework.configure.private_copy import active_copy, originals
 from ksched.framework.configure.spellings import likely_name
 from ksched.framework.descheduling import STRATEGY_POINTS
-from ksched.framework.diagnostics.mistakes import check_methods, meant_methods
+from ksched.framework.diagnostics.mistakes import check_assigned_hooks, check_methods, meant_methods
 from ksched.framework.kubernetes.version import DEFAULT, Features
 from ksched.framework.plugin_record import PluginRecord, read_plugin
-from ksched.framework.protocols import OUTER_POINTS, POINTS, has_method, weak_cache
+from ksched.framework.protocols import POINTS, has_method, weak_cache
 
 
 class Family(NamedTuple):
@@ -56,7 +56,7 @@ SNAPSHOT = ".pkl"
 def points_of(cls: type) -> list[str]:
     """Return the extension points a plugin of any family takes part in."""
     methods = {point: getattr(cls, method, None) for point, method in (POINTS | STRATEGY_POINTS).items()}
-    return [point for point, method in methods.items() if callable(method) and not hasattr(method, "is_retired")]
+    return [point for point, method in methods.items() if callable(method)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ class PluginClass:
         if _takes_features(self.cls):
             wanted["features"] = features or DEFAULT.features
         try:
-            return self.cls(*given, **wanted)
+            plugin = self.cls(*given, **wanted)
         except KschedError:
             raise
         except (Exception, SystemExit) as error:
@@ -107,6 +107,9 @@ class PluginClass:
                 hint="the constructor receives an Args instance if the plugin defines Args; otherwise its parameters "
                 "need defaults",
             ) from error
+        if not self.record.is_shipped:
+            check_assigned_hooks(plugin, self.name, where=where)
+        return plugin
 
 
 def args_model(cls: type) -> type[BaseModel] | None:
@@ -301,15 +304,13 @@ def _checked_name(cls: type, reference: str, where: str | None, family: Family) 
     args = getattr(cls, "Args", None)
     if args is not None and not (isinstance(args, type) and issubclass(args, BaseModel)):
         raise InputError(f"Args of plugin {name} ({reference}) is not a pydantic model", where=where)
-    # For a scheduler's hook with other parameter names, earlier releases have only warned.
-    hooks = (hook for point, hook in family.points.items() if point not in OUTER_POINTS or has_method(cls, hook))
-    if not any(callable(getattr(cls, hook, None)) for hook in hooks):
+    if not any(has_method(cls, hook) for hook in family.points.values()):
         suggestion = meant_methods(cls) if family is PLUGINS else None
         raise InputError(
             f"plugin {name} ({reference}) implements no extension point",
             where=where,
             hint=suggestion or "write at least one of: " + ", ".join(family.points.values()),
         )
-    if family is PLUGINS and not cls.__module__.startswith("ksched_plugins."):
+    if not is_shipped_module(cls.__module__):
         check_methods(cls, name, where=where)
     return name

@@ -7,7 +7,6 @@ import inspect
 import multiprocessing
 import sys
 import traceback
-import warnings
 from bdb import BdbQuit
 from collections.abc import Iterator, Mapping
 from functools import cache
@@ -17,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ksched.errors import NO_DEBUGGER, InputError, PluginError, PluginWarning, nearest
+from ksched.errors import NO_DEBUGGER, InputError, PluginError, nearest
 from ksched.framework import protocols
 from ksched.framework.code_names import mentioned_names
 from ksched.framework.cycle import NodeLocalPod
@@ -33,6 +32,8 @@ _DECLARED = {"normalizer": "normalizer", "nodelocal": "node_local", "arg": "Args
 _TYPO_SIMILARITY = 0.8
 """That of "socre" and "score"."""
 _WORDS_FOR_LATENCY = ("trip", "rtt", "distance", "delay")
+_ANY_INSTANCE = object()
+"""What a method is bound to, so that its parameters are those that a call has to give."""
 _OWN = ("ksched.", "ksched_plugins.")
 
 
@@ -48,9 +49,16 @@ def hooks() -> Mapping[str, tuple[str, ...]]:
     }
 
 
+@cache
+def checked_hooks() -> Mapping[str, tuple[str, ...]]:
+    """Add the hooks that have no protocol, and the descheduler's, to :func:`hooks`."""
+    others = {"normalize_placement_score": ("cycle", "group", "scores"), "connect_workloads": ("workloads",)}
+    return {**hooks(), **others, **dict.fromkeys(STRATEGY_POINTS.values(), ("nodes", "cycle"))}
+
+
 def definition(method: str) -> str:
     """Format a hook's signature, such as "def score(self, cycle, pod, nodes)"."""
-    return f"def {method}({', '.join(('self', *hooks()[method]))})"
+    return f"def {method}({', '.join(('self', *checked_hooks()[method]))})"
 
 
 def line_of(cls: type, method: str) -> str:
@@ -61,47 +69,27 @@ def line_of(cls: type, method: str) -> str:
 
 
 def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
-    """Raise InputError if a hook of a plugin has the wrong parameters."""
-    for method, parameters in hooks().items():
-        if not protocols.has_method(cls, method):
-            if method == "set_requests" and protocols.has_requests_helper(cls):
-                warnings.warn(
-                    f"plugin {name} calls its own {method}{line_of(cls, method)}, so that is the hook only where a "
-                    f"profile lists the plugin under `requests`; rename it to _{method} if it is a helper, or write "
-                    "changes_requests = True in the class if it is to change the requests of pods",
-                    PluginWarning,
-                    stacklevel=1,
-                )
-            elif _is_ignored_hook(cls, method):
-                warnings.warn(
-                    f"plugin {name}: ksched never calls {method}{line_of(cls, method)}, because its parameter names "
-                    f"differ from the hook's; write {definition(method)}, or rename it to _{method} if it is a helper",
-                    PluginWarning,
-                    stacklevel=1,
-                )
+    """Raise InputError if a method with a hook's name cannot take that hook's arguments."""
+    for method in checked_hooks():
+        member = inspect.getattr_static(cls, method, None)
+        if member is None or not protocols.has_method(cls, method):
             continue
-        found = inspect.getattr_static(cls, method, None)
-        if isinstance(found, FunctionType) and (problem := _wrong_parameters(found, parameters)):
-            raise InputError(
-                f"plugin {name}: {method}{line_of(cls, method)} {problem}",
-                where=where,
-                hint=f"write {definition(method)}",
-            )
+        if hasattr(type(member), "__get__"):
+            member = member.__get__(_ANY_INSTANCE, cls)
+        _check_hook(member, method, f"plugin {name}: {method}{line_of(cls, method)}", where)
 
 
-def _is_ignored_hook(cls: type, method: str) -> bool:
-    """Return whether a method with a hook's name but other parameter names may be meant as that hook.
+def check_assigned_hooks(plugin: object, name: str, *, where: str | None = None) -> None:
+    """Raise InputError if a hook that a plugin's constructor has assigned cannot take its arguments."""
+    for method, member in getattr(plugin, "__dict__", {}).items():
+        if method in checked_hooks() and callable(member):
+            _check_hook(member, method, f"plugin {name}: self.{method}", where)
 
-    It counts as a helper only if another method calls it and it cannot take the hook's arguments.
-    """
-    function = getattr(cls, method, None)
-    if not callable(function) or hasattr(function, "is_retired"):
-        return False
-    try:
-        inspect.signature(function).bind(None, *hooks()[method])
-    except TypeError:
-        return method not in mentioned_names(cls, outside=method)
-    return True
+
+def _check_hook(hook: Any, method: str, subject: str, where: str | None) -> None:
+    if problem := _wrong_parameters(hook, checked_hooks()[method]):
+        hint = f"write {definition(method)}, or rename it to _{method} if it is a helper"
+        raise InputError(f"{subject} {problem}", where=where, hint=hint)
 
 
 def misspelt(cls: type) -> Iterator[str]:
@@ -139,8 +127,7 @@ def meant_methods(cls: type) -> str | None:
     for written in _written(cls):
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())
         if meant is not None and meant in hooks():
-            problem = "has other parameter names" if meant == written else "is not an extension point"
-            return f"{written}{line_of(cls, written)} {problem}: write {definition(meant)}"
+            return f"{written}{line_of(cls, written)} is not an extension point: write {definition(meant)}"
     return None
 
 
@@ -160,16 +147,21 @@ def _plain(name: str) -> str:
     return name.lower().replace("_", "").replace("normalis", "normaliz").rstrip("s")
 
 
-def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | None:
-    """Describe a parameter mismatch; return None if the method accepts ``wanted``."""
-    signature = inspect.signature(function)
-    names = [p.name for p in signature.parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
-    if names[:1] == list(wanted[:1]):
-        return "has no self"
+def _wrong_parameters(hook: Any, wanted: tuple[str, ...]) -> str | None:
+    """Describe a parameter mismatch; return None if a bound method or other callable accepts ``wanted``."""
+    is_method = inspect.ismethod(hook)
     try:
-        signature.bind(None, *wanted)
+        signature = inspect.signature(hook.__func__ if is_method else hook)
+    except (TypeError, ValueError):  # compiled code may not reveal its parameters
+        return None
+    names = [p.name for p in signature.parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    if is_method and wanted and names[:1] == [wanted[0]]:
+        return "has no self"
+    arguments = ("self", *wanted) if is_method else wanted
+    try:
+        signature.bind(*arguments)
     except TypeError:
-        return f"takes ({', '.join(names)}), but is called with (self, {', '.join(wanted)})"
+        return f"takes ({', '.join(signature.parameters)}), but is called with ({', '.join(arguments)})"
     order = [name for name in names if name in wanted]
     if order != [name for name in wanted if name in names]:
         return f"takes {', '.join(order)} in the wrong order"

@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from numbers import Real
 from typing import Protocol
 
-from ksched._compat.main_container import means_whole_pod
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
 from ksched.framework.plugin_record import PluginRecord
@@ -83,9 +82,6 @@ def ask_requests(plugin: PluginRecord, pod: PodView) -> Sizes:
     for key, value in answer.items():
         if not isinstance(value, Mapping):
             sizes |= _sizes_for_total(plugin, pod, key, value)
-        elif means_whole_pod(pod, key):
-            for resource, wanted in value.items():
-                sizes |= _sizes_for_total(plugin, pod, resource, wanted)
         elif key in pod.container_requests:
             for resource, wanted in value.items():
                 if (own := _changed_amount(plugin, resource, wanted, pod.container_requests[key])) is not None:

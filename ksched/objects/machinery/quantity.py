@@ -104,10 +104,6 @@ class Quantity:
             return self
         return Quantity(_divide_away(self.nano, _MILLI_IN_NANO) * _MILLI_IN_NANO, None, self.format)
 
-    def fits_int64(self, *, milli: bool = False) -> bool:
-        """Return whether :meth:`value` (or :meth:`milli_value`) is within the int64 limits without clamping."""
-        return abs(self.nano) <= INT64_MAX * (_MILLI_IN_NANO if milli else _NANO)
-
     def canonical(self) -> str:
         """Return the text kubectl would print: no fraction digits, the largest suffix that loses nothing."""
         return _canonical(self.nano, self.format)

@@ -46,7 +46,6 @@ MetricValue = float | Mapping[str, float]
 Function = Callable[[RunTables], MetricValue]
 ENTRY_POINT_GROUP = "ksched.metrics"
 T = TypeVar("T")
-BETTER = ("lower", "higher", "none")
 
 COUNTED = ("pods", "jobs", "nodes", "groups")
 """Countable units ("fewer", not "less"), printed without a unit suffix."""

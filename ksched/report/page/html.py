@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 from markupsafe import Markup, escape
 
-from ksched._compat import renamed_argument
 from ksched.common.readings import distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.report import charts
@@ -72,7 +71,6 @@ _CODE = re.compile(r"(?<![\w`])(?::[a-z]+:(?=`))?(?P<marks>``?)(?P<code>[^`\n]+)
 """Text in one or two backticks, after a Sphinx role if there is one. A backtick within a word is not a mark."""
 
 
-@renamed_argument("departed", "divergences")
 def render(
     comparison: Comparison,
     figures: Mapping[str, Sequence[charts.Figure]],

@@ -10,6 +10,7 @@ Modules:
     effect_sizes: Standardized, rank-based and relative effects.
     power: Required seeds, detectable differences and the sequential stopping rule.
     ranks: Rankings over many workloads.
+    resampling: Bootstraps of a single trace, by time blocks or by jobs.
     coverage: A command that measures the intervals' coverage.
 
 Identical replicates count as one observation. Random draws come from counter-based streams named by the caller, so
@@ -22,9 +23,6 @@ Where to change what:
 """
 
 from __future__ import annotations
-
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
 
 from ksched.common.randomness import resampling_generator as generator
 from ksched.report.statistics.effect_sizes import cliffs_delta, hedges_g, rank_biserial, relative_difference
@@ -61,10 +59,8 @@ from ksched.report.statistics.power import (
     power_note,
 )
 from ksched.report.statistics.ranks import RankComparison, average_ranks, compare_ranks, friedman, nemenyi_difference
+from ksched.report.statistics.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
 from ksched.report.statistics.samples import skewness
-
-if TYPE_CHECKING:
-    from ksched._compat.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
 
 __all__ = [
     "BOOTSTRAP_FROM",
@@ -109,10 +105,3 @@ __all__ = [
     "t_test_p",
     "wilcoxon_p",
 ]
-
-
-def __getattr__(name: str) -> Any:
-    """Import the bootstraps that no report uses on demand, since their module imports this package."""
-    if name in ("Resampled", "block_bootstrap", "block_length", "job_bootstrap"):
-        return getattr(import_module("ksched._compat.resampling"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

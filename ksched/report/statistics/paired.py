@@ -11,11 +11,10 @@ Smyth, "Permutation p-values should never be zero", Stat. Appl. Genet. Mol. Biol
 from __future__ import annotations
 
 import math
-import warnings
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import Literal, TypeVar
+from typing import TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -85,7 +84,7 @@ def paired_difference(
     key: str = "",
     confidence: float = CONFIDENCE,
     resamples: int = RESAMPLES,
-    interval: Method | Literal["widened"] = "auto",
+    interval: Method = "auto",
 ) -> PairedDifference:
     """Compare two samples pair by pair. Pairs with a NaN are dropped.
 
@@ -125,9 +124,6 @@ def paired_difference(
         p = wilcoxon_p(d)
         note = TIED if mean == 0.0 else CONSTANT
         return known(rank_biserial=rank_biserial(d), p=p, p_wilcoxon=p, p_permutation=p, method="signs only", note=note)
-    if interval == "widened":
-        warnings.warn('the interval "widened" is now "studentised"', DeprecationWarning, stacklevel=2)
-        interval = "studentised"
     low, high, method = mean_interval(d, key=key, confidence=confidence, resamples=resamples, method=interval)
     return known(
         low=low,

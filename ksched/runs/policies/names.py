@@ -112,8 +112,6 @@ QUEUE_POLICIES = {
 def standard_name(name: str) -> str:
     """Resolve another spelling or an abbreviation: ``best_fit`` is BestFit, and ``SRPT`` is srtf."""
     known = (DEFAULT, *QUEUE_POLICIES, *SCORING_STRATEGIES, *registry.registered(), DIKTYO)
-    if name in ("srtf", "srsf"):  # a user's plugin may be older than these names
-        return meant_name(name, registry.registered()) or name
     if name in known:
         return name
     return meant_name(name, known) or name

@@ -21,6 +21,7 @@ from ksched.framework.decide.evaluation import PreFilterOutcome, merge
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.signatures import local_wants_score
 from ksched.framework.decide.verdicts import Verdicts
+from ksched.framework.diagnostics.mistakes import check_assigned_hooks, check_methods
 from ksched.framework.extensions.batch_plan import checked_rows
 from ksched.framework.listers import Listers
 from ksched.framework.plugin_record import read_plugin
@@ -166,6 +167,7 @@ def ask(
         The plugin's filter statuses and raw scores by node name.
 
     Raises:
+        InputError: A hook cannot take its arguments.
         PluginError: The plugin raised an exception or returned an invalid result.
 
     Examples:
@@ -174,7 +176,10 @@ def ask(
         >>> ask(FreeMemory(), make_pod(), [make_node("a"), make_node("b")], [(make_pod("x", memory="8Gi"), "a")]).raw
         {'a': 50, 'b': 100}
     """
-    return Probe(plugin, Listers(objects)).answer(make_table(nodes, placed), PodView(pod))
+    probe = Probe(plugin, Listers(objects))
+    check_methods(type(plugin), probe.record.name)
+    check_assigned_hooks(plugin, probe.record.name)
+    return probe.answer(make_table(nodes, placed), PodView(pod))
 
 
 class CachedColumns:

@@ -10,12 +10,14 @@ System, 1995), with one for every job conservative backfilling, both as in Mu'al
 from __future__ import annotations
 
 from collections.abc import Hashable
+from typing import Any
 
 import numpy as np
 from pydantic import Field
 
+from ksched.errors import InputError
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import is_shipped
+from ksched.framework.protocols import has_method, is_shipped
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, IntArray
 from ksched_plugins.backfilling.bookings import Booking, Bookings
@@ -43,6 +45,15 @@ class Backfill:
     Args = BackfillArgs
     job_stage = "backfill"
     saves_work = False
+
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        planner = next(base for base in cls.__mro__ if "plan_jobs" in vars(base))
+        if has_method(cls, "place") and planner is Backfill:
+            raise InputError(
+                f"job policy {cls.__name__}: place cannot change which jobs start; override plan_jobs instead, "
+                "or write plan_jobs = Backfill.plan_jobs in the class to place the jobs that Backfill starts"
+            )
 
     def __init__(self, args: BackfillArgs) -> None:
         self.batch_size = args.batch_size

@@ -15,7 +15,6 @@ from typing import NamedTuple
 import numpy as np
 from pydantic import Field, model_validator
 
-from ksched._compat import renamed_argument
 from ksched.framework import (
     DEFAULT_FEATURES,
     Code,
@@ -235,7 +234,6 @@ class DefaultPreemption:
         """Register no events: the rejecting filters register their own."""
         return ()
 
-    @renamed_argument("rejected", "helper")
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult:
         """Return the best node and its victims; otherwise clear an earlier nomination unless it is still valid."""
         ineligible = _ineligible(pod, helper)
@@ -261,7 +259,6 @@ class DefaultPreemption:
             result, message=self._message_format.format(node=result.nominated_node, victims=len(result.victims))
         )
 
-    @renamed_argument("rejected", "helper")
     def analyse(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> Analysis:
         """Return the data that :meth:`post_filter` examines for ``pod``, and the best candidates."""
         ineligible = _ineligible(pod, helper)

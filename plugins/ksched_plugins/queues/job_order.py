@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any, ClassVar
 
 import numpy as np
@@ -10,10 +9,11 @@ from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.diagnostics.plugin_watch import observe_rank
-from ksched.framework.protocols import has_method, is_shipped
+from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, IntArray
 from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.subclasses import refuse_sort_key
 
 PREEMPT = "a waiting job may preempt running jobs that rank below it"
 
@@ -34,8 +34,10 @@ class JobOrder:
     Args: ClassVar[type[OrderArgs]] = OrderArgs
     order_changes = False
     saves_work = False
-    _plan_with_pod_hooks: Callable[..., None]
-    """From ``compat``: the plan of a subclass that overrides the pod-level hooks of earlier releases."""
+
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        refuse_sort_key(cls, "override rank(self, pod, ran_s)")
 
     def __init__(self, args: OrderArgs) -> None:
         self._args = args
@@ -54,15 +56,6 @@ class JobOrder:
         return None
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        if self._has_pod_hooks():
-            self._plan_with_pod_hooks(plan, jobs)
-        else:
-            self._plan_by_rank(plan, jobs)
-
-    def _has_pod_hooks(self) -> bool:
-        return has_method(self, "queue_sort_key") or has_method(self, "pre_enqueue")
-
-    def _plan_by_rank(self, plan: JobPlan, jobs: JobTable) -> None:
         plan.only_starts += is_shipped(self) and not (self._args.preempt or self.order_changes)
         if np.count_nonzero(plan.waiting):
             ranks = self._job_ranks(plan, jobs)

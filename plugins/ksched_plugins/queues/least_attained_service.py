@@ -66,7 +66,7 @@ class LeastAttainedService(JobOrder):
         return max(self._thresholds[int(rank)] / max(job_size(pod), 1e-3) - ran_s, 0.0)
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        if self.order_changes or self._has_pod_hooks():
+        if self.order_changes:
             super().plan_jobs(plan, jobs, nodes)
             return
         queues, previous, turns = self._job_ranks(plan, jobs), plan.memory("queue", -1), plan.memory("turn")

@@ -6,9 +6,8 @@ from collections import defaultdict
 
 from pydantic import Field, NonNegativeInt
 
-from ksched._compat.main_container import MAIN, is_from_table
 from ksched.objects import CPU, MEMORY
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, OWNER_ANNOTATION
+from ksched.objects.wellknown import OWNER_ANNOTATION
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -27,10 +26,6 @@ class RequestRow(PluginArgs):
         """Return whether the row is about a container of a workload with its name."""
         is_of_kind = self.kind.casefold() in ("", kind.casefold())
         return is_of_kind and self.namespace in ("", namespace) and self.container in ("", container)
-
-    def matches_former_name(self, pod: PodView) -> bool:
-        """Return whether the row is about a pod of the job with its name, as 0.11.0 imported it from a table."""
-        return self.container == MAIN and self.matches(DEFAULT_NAMESPACE, "", MAIN) and is_from_table(pod)
 
     def __str__(self) -> str:
         return "/".join(filter(None, (self.namespace, self.kind, self.name, self.container)))
@@ -62,9 +57,6 @@ class RequestTable:
         """Look up each container."""
         kind, _, name = pod.plain_annotations.get(OWNER_ANNOTATION, f"/{pod.job}").partition("/")
         sizes = {}
-        for row in self._by_name.get(pod.job, ()):
-            if row.matches_former_name(pod):
-                sizes[MAIN] = {CPU: row.cpu, MEMORY: row.memory}
         for row in self._by_name.get(name, ()):
             for container in pod.container_requests:
                 if row.matches(pod.namespace, kind, container):

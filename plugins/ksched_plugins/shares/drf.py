@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from typing import Any
 
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import has_method
 from ksched.tables import NodeView
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray
 from ksched_plugins.shares.owners import OwnerArgs, cluster_shares
+from ksched_plugins.subclasses import refuse_sort_key
 
 
 class DominantResourceFairness:
@@ -24,17 +24,16 @@ class DominantResourceFairness:
     Args = OwnerArgs
     order_changes = True
     saves_work = False
-    _plan_with_pod_hooks: Callable[..., None]
-    """From ``compat``: the plan of a subclass that overrides the pod-level hooks of earlier releases."""
+
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        refuse_sort_key(cls, "override plan_jobs(self, plan, jobs, nodes)")
 
     def __init__(self, args: OwnerArgs) -> None:
         self._args = args
         self.named_owners = [(args.column, name) for name in args.weights]
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        if has_method(self, "queue_sort_key"):
-            self._plan_with_pod_hooks(plan, jobs, nodes)
-            return
         names, owner = jobs.groups(self._args.column)
         weights = np.array([self._args.weights.get(name, 1.0) for name in names])
         per_pod = cluster_shares(jobs, nodes)

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 from typing import Any
 
 import numpy as np
 from pydantic import Field
 
 from ksched.framework import Cycle, JobPlan, JobTable, Status
-from ksched.framework.protocols import has_method
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import NodeView, PodView
 from ksched.units import RESOURCE_UNITS, SECOND
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of
+from ksched_plugins.subclasses import refuse_sort_key
 
 _UNITS = {name: RESOURCE_UNITS[name].size for name in ("cpu", "memory")} | {GPU_MILLI: RESOURCE_UNITS["gpu"].size}
 
@@ -76,8 +75,10 @@ class FairShare:
     Args = FairShareArgs
     order_changes = True
     saves_work = False
-    _plan_with_pod_hooks: Callable[..., None]
-    """From ``compat``: the plan of a subclass that overrides the pod-level hooks of earlier releases."""
+
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        refuse_sort_key(cls, "override plan_jobs(self, plan, jobs, nodes)")
 
     def __init__(self, args: FairShareArgs) -> None:
         self._args = args
@@ -101,9 +102,6 @@ class FairShare:
         self._now, self._factors = max(self._now, round(plan.now_s * SECOND)), {}
         self._cluster_cpu = float(nodes.allocatable(CPU).sum()) or math.inf
         factors = np.array([self.factor(name) for name in names])[owner]
-        if has_method(self, "queue_sort_key"):
-            self._plan_with_pod_hooks(plan, jobs)
-            return
         points = self._points(factors, plan.now_s - jobs.submit_s, jobs.request(CPU) / self._cluster_cpu * jobs.pods)
         plan.fill(np.lexsort((-points, -jobs.priority)))
 

@@ -7,10 +7,10 @@ from typing import Annotated, Literal
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import Cycle, JobTable
+from ksched.framework import JobTable
 from ksched.objects import CPU, MEMORY
 from ksched.objects.gpu import GPU_MILLI
-from ksched.tables import WHOLE, NodeView, PodView
+from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray
 from ksched_plugins.plugin_args import PluginArgs
 
@@ -76,12 +76,6 @@ class Holdings:
         held = self.of.setdefault(owner, {})
         for resource, amount in amounts.items():
             held[resource] = held.get(resource, 0) + sign * amount
-
-
-def offered(cycle: Cycle) -> dict[str, int]:
-    """Return the cluster's total cpu, memory and milli-GPUs, where it has any."""
-    cpu, memory, gpus = _totals(cycle.cluster)
-    return {name: total for name, total in ((CPU, cpu), (MEMORY, memory), (GPU_MILLI, gpus * WHOLE)) if total}
 
 
 def _totals(nodes: NodeView) -> list[int]:

@@ -126,14 +126,11 @@ class Longest(JobOrder):
     def rank(self, pod, ran_s):
         return (-pod.estimated_run_s, pod.job)
 
-    def pre_filter(self, cycle, pod):
-        return super().pre_filter(cycle, pod)
-
 
 @pytest.mark.slow
-def test_a_released_subclass_works_at_its_former_point(tmp_path):
-    points = {"queueSort": {"disabled": [{"name": "*"}], "enabled": [{"name": f"{__name__}:Longest"}]}}
-    assert ends(run(tmp_path, "", [(0, 1, 1), (0, 3, 1), (0, 2, 1)], policy={"plugins": points})) == [6, 3, 5]
+def test_a_rank_may_be_a_tuple(tmp_path):
+    policy = {"plugins": {"jobs": {"enabled": [{"name": f"{__name__}:Longest"}]}}}
+    assert ends(run(tmp_path, "", [(0, 1, 1), (0, 3, 1), (0, 2, 1)], policy=policy)) == [6, 3, 5]
 
 
 @pytest.mark.slow

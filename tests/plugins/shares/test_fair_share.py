@@ -21,7 +21,7 @@ def cluster_of(plugin, node, **args):
     """A cluster of one node whose queue ``plugin`` orders."""
     module = {"DominantResourceFairness": "drf", "FairShare": "fair_share"}[plugin]
     reference = {"name": f"ksched_plugins.shares.{module}:{plugin}"}
-    points = {"queueSort": {"disabled": [{"name": "*"}], "enabled": [reference]}, "reserve": {"enabled": [reference]}}
+    points = {"multiPoint": {"enabled": [reference]}}
     profile = {"plugins": points, "pluginConfig": [{"name": plugin, "args": args}]}
     kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     return Cluster(node, profile=kind | {"profiles": [profile]})

@@ -269,12 +269,6 @@ def test_of_a_pod(sentence: str, made: Pod, attribute: str, value: object) -> No
     assert getattr(PodView(made), attribute) == value
 
 
-def test_the_former_column_of_cordons_warns_and_still_answers() -> None:
-    table = table_of("a", make_node("b", unschedulable=True))
-    with pytest.warns(DeprecationWarning, match="NodeView.unschedulable"):
-        assert table.unschedulable.tolist() == [False, True]
-
-
 def test_untolerated_taints_are_counted_whatever_their_effect():
     taints = [[], ["ci:PreferNoSchedule"], ["ci:NoSchedule"], ["ci:PreferNoSchedule", "old:PreferNoSchedule"]]
     nodes = NodeView(table_of(*(make_node(f"n{number}", taints=own) for number, own in enumerate(taints))))

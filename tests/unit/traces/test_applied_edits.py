@@ -48,13 +48,15 @@ def test_the_values_add_up_and_do_not_depend_on_the_wording(trace, tmp_path, edi
     ],
 )
 def test_a_manifest_that_has_only_the_words_gets_the_values(trace, tmp_path, lines, expected):
-    opened = _stored_with(trace, tmp_path, lines)
+    opened = _stored_with(trace, tmp_path, lines, without="applied")
     assert opened.manifest.applied == expected
     assert opened.content_hash == trace.content_hash
 
 
-def _stored_with(trace, folder, lines):
+def _stored_with(trace, folder, lines, without=None):
     write_trace(trace, folder)
     path = folder / "manifest.json"
-    path.write_text(json.dumps(json.loads(path.read_text()) | {"edits": lines}))
+    manifest = json.loads(path.read_text()) | {"edits": lines}
+    manifest.pop(without, None)
+    path.write_text(json.dumps(manifest))
     return load_trace(folder)

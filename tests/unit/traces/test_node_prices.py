@@ -1,6 +1,5 @@
 """The hourly prices of a node table."""
 
-import pyarrow.parquet as pq
 import pytest
 
 import ksched
@@ -71,10 +70,9 @@ def test_other_columns_are_not_prices(other):
     assert priced(other, drop_columns="*").content_hash == priced({}, drop_columns="*").content_hash
 
 
-def test_only_a_trace_with_prices_stores_the_column(tmp_path):
+def test_a_stored_trace_keeps_its_prices(tmp_path):
     write_trace(priced({}), tmp_path / "plain")
     write_trace(priced({"price": [1, 9]}), tmp_path / "priced")
-    assert "price" not in pq.read_schema(tmp_path / "plain/nodes.parquet").names
     assert column(ksched.load_trace(tmp_path / "plain").nodes, "price") == [None, None]
     assert column(ksched.load_trace(tmp_path / "priced").nodes, "price") == [1, 9]
 

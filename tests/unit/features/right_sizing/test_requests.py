@@ -5,7 +5,7 @@ import math
 import pytest
 
 import ksched
-from ksched.errors import InputError, PluginError, PluginWarning
+from ksched.errors import InputError, PluginError
 from ksched.framework.extensions.requests import ask_requests
 from ksched.framework.plugin_record import read_plugin
 from ksched.objects import Pod
@@ -138,27 +138,11 @@ class Roomy:
         return 100 * (nodes.allocatable("cpu") > 2000 * cores_of(self, pod))
 
 
-@pytest.mark.parametrize(
-    "members",
-    [
-        {"changes_requests": True},
-        {"score": lambda self, cycle, pod, nodes: 0},
-        {"replace_pods": lambda self, workload: []},
-        {"set_requests": lambda self, pod: {"cpu": pod.usage_history("cpu").max()}},
-    ],
-)
-def test_a_method_that_cannot_be_an_old_helper_is_the_hook(members):
-    cls = type("New", (), {"set_requests": Roomy.set_requests, "score": Roomy.score} | members)
-    assert read_plugin(cls()).implements("requests")
-
-
 @pytest.mark.slow
-def test_a_helper_becomes_the_hook_only_where_a_profile_lists_it():
+def test_a_hook_that_the_score_calls_too_sets_the_requests():
     jobs = [{"submit": 0, "run": 100, "cpu": 4}] * 2
-    policies = {"helper": Roomy, "hook": {"requests": [f"{__name__}:Roomy"]}}
-    with pytest.warns(PluginWarning, match="calls its own set_requests"):
-        result = ksched.evaluate(policies, jobs, nodes=[{"cpu": 4}], jobs=1, progress=False)
-    assert result.summary(["job_wait_mean"])["job_wait_mean"][list(policies)].tolist() == [50, 0]
+    result = ksched.evaluate({"default": {}, "mine": Roomy}, jobs, nodes=[{"cpu": 4}], jobs=1, progress=False)
+    assert result.summary(["job_wait_mean"])["job_wait_mean"][["default", "mine"]].tolist() == [50, 0]
 
 
 class OnlyReplaces:

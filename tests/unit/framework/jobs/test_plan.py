@@ -74,11 +74,10 @@ def test_fragmentation_rules_out_a_gang_that_the_totals_admit():
     """Three nodes of three CPUs hold three pods of two CPUs, not four."""
 
     def fits(plan, jobs):
-        with pytest.warns(DeprecationWarning, match="since ksched 0.6.0; use JobPlan.may_fit_on_nodes"):
-            return plan.may_fit(np.arange(4)).tolist(), plan.may_fit_on_nodes(np.arange(4)).tolist()
+        return plan.may_fit_on_nodes(np.arange(4)).tolist()
 
     pods = [*gang("a", 2, 2, 2), *gang("b", 2, 2, 2, 2), *gang("c", 3, 3, 3, 3), pod("d", 4)]
-    assert Scripted(nodes(3, 3, 3)).ask(fits, *pods) == ([True, False, False, False],) * 2
+    assert Scripted(nodes(3, 3, 3)).ask(fits, *pods) == [True, False, False, False]
 
 
 @pytest.mark.parametrize(

@@ -152,13 +152,6 @@ def test_a_comparison_says_which_spread_it_lacks(x, y, note):
     assert s.power_note(x, y).note == (note if note in ("", s.NO_REPLICATION) else "no spread between pairs")
 
 
-def test_the_former_name_of_the_studentised_interval_warns_its_caller():
-    with pytest.warns(DeprecationWarning, match="studentised") as caught:
-        found = s.paired_difference(skewed(6), np.zeros(6), interval="widened", resamples=99)
-    assert found == s.paired_difference(skewed(6), np.zeros(6), interval="studentised", resamples=99)
-    assert caught[0].filename == __file__
-
-
 @pytest.mark.parametrize("scale", [0.01, -1, 30])
 @pytest.mark.parametrize(
     ("x", "y"),

@@ -9,8 +9,8 @@ import pytest
 from numpy.typing import NDArray
 from scipy import signal, stats
 
-from ksched._compat import resampling
 from ksched.report import statistics as s
+from ksched.report.statistics import resampling
 
 
 def autoregressive(n: int, rho: float, seed: int) -> NDArray[np.float64]:

@@ -1,1 +1,0 @@
-"""Support for policies that were written when queue ordering, backfilling and quotas worked pod by pod."""

@@ -1,8 +1,0 @@
-class AppCap:
-    name = "AppCap"
-
-    def filter(self, cycle, pod, nodes):
-        app = pod.labels.get("app")
-        if app is None:
-            return None
-        return {"node has two pods of this app": nodes.pods_matching({"app": app}) >= 2}

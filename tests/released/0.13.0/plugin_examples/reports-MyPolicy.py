@@ -1,5 +1,0 @@
-class MyPolicy:
-    name = "MyPolicy"
-
-    def score(self, cycle, pod, nodes):
-        return 100 * (nodes.free("cpu") < nodes.allocatable("cpu"))
