@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import errno
 import gc
 import os
 import sys
@@ -31,7 +32,9 @@ def main() -> None:
         sys.exit(2)
     except KeyboardInterrupt:
         sys.exit(130)
-    except BrokenPipeError:
-        # `head` or `less` closed the pipe, which is no error. Without stdout the interpreter does not flush it at exit.
-        sys.stdout = None
-        sys.exit(0)
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
+            raise
+        sys.stdout = None  # or Python would try to flush it again at exit
+        sys.stderr.write(f"error: {error.filename or 'the output'} cannot be written: {error.strerror}\n")
+        sys.exit(2)

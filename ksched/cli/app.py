@@ -125,6 +125,17 @@ class _TaskGroups(TyperGroup):
             typer.echo(warning_line(f"{option} takes one value, so only the last one is used"), err=True)
         return super().resolve_command(ctx, args)
 
+    def invoke(self, ctx: Any) -> None:
+        """Run the command. Typer would end it silently on Ctrl-C, which may have stopped a plugin that hangs."""
+        try:
+            super().invoke(ctx)
+        except KeyboardInterrupt as interruption:
+            from ksched.framework.configure.abrupt_ends import interrupted
+
+            typer.echo(str(interruption) or interrupted(interruption), err=True)
+            raise typer.Exit(130) from None
+        typer.echo(nl=False)  # flush now, since at exit it is too late to report a full disk
+
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help, which begins with an example."""
         formatter.write(EXAMPLE)

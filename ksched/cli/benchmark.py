@@ -11,7 +11,11 @@ import typer
 from ksched.cli.options import DataFolder
 from ksched.cli.plugins import parse_arguments, warn_of_plugin
 from ksched.cli.run import Jobs, console, exiting_on_interrupt
+from ksched.common.ownership import OwnFiles, starts_with
+from ksched.common.shell import quoted
 from ksched.errors import KschedError, short_path
+
+_SCORECARD = "scorecard.csv"
 
 
 def benchmark(
@@ -49,7 +53,6 @@ def benchmark(
     from ksched.benchmark.suite import DEFAULT_SUITE
     from ksched.experiments.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
-    from ksched.experiments.store import writing
     from ksched.framework.configure import registry
     from ksched.framework.configure.private_copy import own_copy
     from ksched.runs.policies.names import plugins_of
@@ -84,7 +87,11 @@ def benchmark(
             typer.echo(json.dumps({"combined_score": 0.0, "error": str(error)}, indent=2))
         raise
     typer.echo(json.dumps(card.to_dict(), indent=2) if as_json else card)
-    with writing(card.directory):
-        card.frame.to_csv(card.directory / "scorecard.csv", index=False)
+    table = card.frame.to_csv(index=False).encode()
+    OwnFiles(card.directory, "scorecard", _unlisted_scorecard).replace({_SCORECARD: table})
     if not as_json:
-        typer.echo(f"Details: ksched report {short_path(card.directory)}/SCENARIO")
+        typer.echo(f"Details: ksched report {quoted(Path(short_path(card.directory), 'SCENARIO'))}")
+
+
+def _unlisted_scorecard(folder: Path) -> list[Path]:
+    return [folder / _SCORECARD] if starts_with(folder / _SCORECARD, b"scenario,metric,") else []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -12,6 +13,7 @@ from ksched.cli.options import DataFolder
 from ksched.cli.prices import Prices, parse_prices
 from ksched.cli.run import Jobs, exiting_on_interrupt
 from ksched.cli.table_options import TableOptions, with_cluster_flags
+from ksched.common.ownership import OwnFiles, starts_with
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
@@ -89,7 +91,6 @@ def capacity(
     """
     from ksched import sizing
     from ksched.experiments.file import FILE
-    from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
     from ksched.runs.policies.names import implied_estimates
     from ksched.traces.formats.kubectl import dump_name
@@ -129,15 +130,11 @@ def capacity(
     if isinstance(found, sizing.PoolCapacity):
         _write_plan(found, folder)
         return
-    with writing(folder):
-        (folder / "capacity.csv").write_text(to_csv(found.curve), encoding="utf-8")
-        (folder / "capacity.svg").write_text(found.plot().svg(), encoding="utf-8")
-    typer.echo(f"\nThe curve: {short_path(folder)}/capacity.svg and .csv, beside the result directories.")
+    written = _write_files(folder, {"capacity.csv": to_csv(found.curve), "capacity.svg": found.plot().svg()})
+    typer.echo(f"\nThe curve: {written['capacity.svg']} and {written['capacity.csv']}")
 
 
 def _write_plan(plan: PoolCapacity, folder: Path) -> None:
-    from ksched.common.files import replacing
-    from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
     from ksched.sizing.pools.drain_script import drain_script
 
@@ -146,12 +143,25 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
     policy, answer = next(iter(plan.answers.items()))
     if answer.drain_steps:
         files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added), answer.first_moves)
-    with writing(folder):
-        folder.mkdir(parents=True, exist_ok=True)
-        (folder / _SCRIPT).unlink(missing_ok=True)  # that of an earlier plan must not be run
-    for name, text in files.items():
-        with replacing(folder / name, "cannot write") as file:
-            file.write_bytes(text.encode())
-    typer.echo(f"\nThe nodes to remove or add, and each pod's node: {short_path(folder)}/nodes.csv and pods.csv")
+    written = _write_files(folder, files)
+    typer.echo(f"\nThe nodes to remove or add, and each pod's node: {written['nodes.csv']} and {written['pods.csv']}")
     if answer.drain_steps:
-        typer.echo(f"The commands that drain them under {policy}, in order: {short_path(folder)}/{_SCRIPT}")
+        typer.echo(f"The commands that drain them under {policy}, in order: {written[_SCRIPT]}")
+
+
+def _write_files(folder: Path, files: Mapping[str, str]) -> dict[str, str]:
+    """Replace the files of the last result, whose script must not be run. Return their paths for messages."""
+    own = OwnFiles(folder, "capacity", _unlisted_files)
+    paths = own.replace({name: text.encode() for name, text in files.items()})
+    return {name: short_path(path) for name, path in paths.items()}
+
+
+def _unlisted_files(folder: Path) -> Iterator[Path]:
+    if not any(starts_with(folder / "capacity.csv", b"policy,%s,metric," % axis) for axis in (b"nodes", b"load")):
+        return
+    yield folder / "capacity.svg"
+    for name in ("capacity", "pools", "nodes", "pods", "pending"):
+        if starts_with(folder / f"{name}.csv", b"policy,"):
+            yield folder / f"{name}.csv"
+    if starts_with(folder / _SCRIPT, b"#!/bin/sh\n# Read this before you run it."):
+        yield folder / _SCRIPT

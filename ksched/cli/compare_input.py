@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -34,6 +35,9 @@ from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest
 from ksched.traces.sources import is_known_trace, load_to_edit
 from ksched.traces.table_source import ImportKeys, import_options, refuse_job_options
+
+_VERSION = re.compile("[0-9a-f]{12,}")
+"""The name of a folder of inputs, which is a hash of its content."""
 
 
 @contextmanager
@@ -224,7 +228,7 @@ def _removed_if_unused(inputs: Path, store: ResultStore) -> Iterator[None]:
         experiment = store.root / FILE
         stored = experiment.read_bytes() if experiment.is_file() else b""
         for version in set(inputs.glob("*/")) - earlier:
-            if version.name.encode() not in stored:
+            if _VERSION.fullmatch(version.name) and version.name.encode() not in stored:
                 shutil.rmtree(version, ignore_errors=True)
         for folder in new_folders:
             with suppress(OSError):  # it has other content by now

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, TextIO
 import typer
 
 from ksched.cli.options import KubernetesOption
-from ksched.common.files import replacing
+from ksched.common.ownership import OutputFile
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def conformance(
     version = kubernetes or version_of(lines)
     totals = Agreement()
     shown: list[CaseResult] = []
-    with _results(out) as results:
+    with _results(out, file) as results:
         for result in _with_progress(run(lines, jobs=jobs or default_jobs(), kubernetes=version), len(lines)):
             totals.note(result)
             if results is not None:
@@ -94,12 +94,12 @@ def _first_line(file: Path) -> dict[str, object]:
 
 
 @contextmanager
-def _results(path: Path | None) -> Iterator[TextIO | None]:
+def _results(path: Path | None, cases: Path) -> Iterator[TextIO | None]:
     """Write the results file atomically."""
     if path is None:
         yield None
         return
-    with replacing(path, "cannot be written") as part, part.open("w", encoding="utf-8") as stream:
+    with OutputFile(path, inputs=[cases]).replacing() as part, part.open("w", encoding="utf-8") as stream:
         yield stream
 
 

@@ -8,6 +8,8 @@ from typing import Annotated
 
 import typer
 
+from ksched.common.files import staging_folder
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 
 _GENERATED = shutil.ignore_patterns("report", "results", "__pycache__")
@@ -17,41 +19,40 @@ def init(
     directory: Annotated[Path, typer.Argument(help="Output directory; must be new or empty.")] = Path("quickstart"),
 ) -> None:
     """Create a starter project: the quickstart, a sample trace and recording, and a policy template."""
-    from ksched.shipped import shipped
-
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InputError("is not an empty directory", where=str(directory), hint="choose a new directory")
     # An existing directory is filled and not replaced, since it may be the working directory of the user's shell.
     is_new = not directory.exists()
-    staging = directory / ".ksched.part"
-    if is_new:
-        staging = directory.parent / f".{directory.name}.part"
     try:
-        shutil.copytree(shipped("experiments/quickstart"), staging, ignore=_GENERATED)
-        shutil.copytree(shipped("traces/quickstart"), staging / "trace")
-        shutil.copy(shipped("experiments/pools/recording.jsonl.gz"), staging)
-        shutil.copytree(shipped("experiments/karpenter"), staging / "karpenter")
-        shutil.copytree(shipped("experiments/shop"), staging / "shop", ignore=_GENERATED)
-        _point_at_copies(staging)
-        for name, content in FILES.items():
-            (staging / name).write_text(content, encoding="utf-8")
-        if is_new:
-            staging.rename(directory)
-        else:
-            for entry in list(staging.iterdir()):
-                entry.rename(directory / entry.name)
-            staging.rmdir()
+        with staging_folder(directory.parent if is_new else directory) as staging:
+            _fill(staging)
+            if is_new:
+                staging.rename(directory)
+            else:
+                for entry in list(staging.iterdir()):
+                    entry.rename(directory / entry.name)
     except OSError as error:
-        shutil.rmtree(staging, ignore_errors=True)
         raise InputError(f"cannot write: {error.strerror}", where=str(directory)) from None
     typer.echo(f"wrote {directory}")
-    typer.echo(f"the quickstart:   ksched compare {directory / 'experiment.yaml'}")
+    typer.echo(f"the quickstart:   ksched compare {quoted(directory / 'experiment.yaml')}")
     typer.echo(f"your own policy:  edit {directory / 'my_policy.py'},")
-    typer.echo(f"                  then ksched compare {directory / 'my_experiment.yaml'}")
-    typer.echo(
-        f"a cluster's history: ksched traces convert recording --data {directory / 'recording.jsonl.gz'} -o pools"
-    )
-    typer.echo(f"right-sizing:     ksched compare {directory / 'shop' / 'history'} --policy KRR --autoscale")
+    typer.echo(f"                  then ksched compare {quoted(directory / 'my_experiment.yaml')}")
+    recording = quoted(directory / "recording.jsonl.gz")
+    typer.echo(f"a cluster's history: ksched traces convert recording --data {recording} -o pools")
+    typer.echo(f"right-sizing:     ksched compare {quoted(directory / 'shop' / 'history')} --policy KRR --autoscale")
+
+
+def _fill(folder: Path) -> None:
+    from ksched.shipped import shipped
+
+    shutil.copytree(shipped("experiments/quickstart"), folder, ignore=_GENERATED, dirs_exist_ok=True)
+    shutil.copytree(shipped("traces/quickstart"), folder / "trace")
+    shutil.copy(shipped("experiments/pools/recording.jsonl.gz"), folder)
+    shutil.copytree(shipped("experiments/karpenter"), folder / "karpenter")
+    shutil.copytree(shipped("experiments/shop"), folder / "shop", ignore=_GENERATED)
+    _point_at_copies(folder)
+    for name, content in FILES.items():
+        (folder / name).write_text(content, encoding="utf-8")
 
 
 def _point_at_copies(folder: Path) -> None:

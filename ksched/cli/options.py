@@ -50,7 +50,7 @@ TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or
 RawData = Annotated[
     Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces; default: $KSCHED_DATA.")
 ]
-Force = Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")]
+Force = Annotated[bool, typer.Option("--force", help="Replace the trace in the output folder. Other files stay.")]
 Verbose = Annotated[
     bool, typer.Option("--verbose", "-v", help="Print all warnings and main metrics, and the policies.")
 ]

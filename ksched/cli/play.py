@@ -25,23 +25,24 @@ def play(
     ] = None,
 ) -> None:
     """Run manifests in a small simulated cluster and plot pod placement over time."""
+    from ksched.common.ownership import OutputFile
     from ksched.common.terminal import Console
-    from ksched.objects.manifests import written_whole
+    from ksched.framework.configure.used_files import files_read
     from ksched.play.file import USUAL_NODES, NodeKeys, read_play
     from ksched.play.picture import draw
     from ksched.play.player import play as play_once
 
-    read = read_play(*file)
+    with files_read() as inputs:
+        read = read_play(*file)
+        records = [play_once(read, cell) for cell in read.cells]
+    output = OutputFile(picture, Path(f"{read.path.stem}.svg"), inputs)
     if read.assumes_nodes:
         assumed = f"{USUAL_NODES} nodes with {NodeKeys().cpu} cores and {NodeKeys().memory} each are assumed"
         typer.echo(f"the files have no nodes, so {assumed}; a first document such as `nodes: 5` sets them", err=True)
-    records = [play_once(read, cell) for cell in read.cells]
     for record in records:
         Console(highlight=False).print(_pods(record), *record.calls(), sep="\n")
-    target = picture or Path(f"{read.path.stem}.svg")
-    with written_whole(target) as svg:
-        svg.write(draw(records, resource))
-    typer.echo(f"picture: {target}")
+    output.write(draw(records, resource).encode())
+    typer.echo(f"picture: {output.path}")
 
 
 def _pods(record: Record) -> Table:

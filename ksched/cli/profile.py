@@ -60,17 +60,16 @@ def export(
     ] = None,
 ) -> None:
     """Print the smallest configuration that makes a real kube-scheduler act as a policy, or say why there is none."""
+    from ksched.common.ownership import OutputFile
     from ksched.experiments.inspection.chosen_policy import choose_policy
-    from ksched.objects.manifests import written_whole
+    from ksched.framework.configure.used_files import files_read
     from ksched.runs.policies.export import export_policy
 
     if scheduler_name == "":
         raise InputError("the name is empty", where="--scheduler-name")
-    if output is not None and output.resolve() == Path(policy).resolve():
-        raise InputError("this would overwrite the policy", where=str(output), hint="choose another file")
-    text = export_policy(choose_policy(policy, name), kubernetes, scheduler_name).text()
+    with files_read() as inputs:
+        text = export_policy(choose_policy(policy, name), kubernetes, scheduler_name).text()
     if output is None:
         typer.echo(text, nl=False)
         return
-    with written_whole(output) as file:
-        file.write(text)
+    OutputFile(output, inputs=inputs).write(text.encode())

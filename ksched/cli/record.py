@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from ksched.cli.snapshot import Context, KeepAnnotation, Kubeconfig
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 
 
@@ -55,5 +56,4 @@ def record(
     others = counts.total() - counts["Pod"] - counts["Node"]
     changes = nouns.count(counts["Pod"], "change", ",")
     typer.echo(f"{output}: added {changes} of pods, {counts['Node']:,} of nodes and {others:,} of other objects")
-    quoted = f'"{output}"' if " " in str(output) else output
-    typer.echo(f"next: ksched traces convert recording --data {quoted} -o history")
+    typer.echo(f"next: ksched traces convert recording --data {quoted(output)} -o history")

@@ -75,6 +75,7 @@ def report(
     from ksched.report.charts.figure import COLUMN_WIDTH, check_width
     from ksched.report.data.measurements import Measurements
     from ksched.report.export.published import compare_with
+    from ksched.report.own_report import PAGE
     from ksched.report.page.terminal import divergence_lines
 
     inches = COLUMN_WIDTH if figure_width is None else figure_width
@@ -120,7 +121,7 @@ def report(
     _raise_failed_metrics(comparison)
     has_defaults = baseline is None and published is None and figure_width is None and figures is not False
     is_plain = has_defaults and not (own or verbose or details)
-    if is_plain and not any_printed() and is_cacheable(comparison.results.experiment):
+    if is_plain and page.name == PAGE and not any_printed() and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed._replace(has_all_details=bool(detailed)))
 
 
@@ -139,6 +140,7 @@ def report_if_changed(
     from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.cache import is_cacheable, load_summary, store_summary
     from ksched.report.data.measurements import Measurements
+    from ksched.report.own_report import PAGE
 
     directory = sweep.directory
     has_figures = (directory / "report" / "figures").is_dir()
@@ -149,7 +151,7 @@ def report_if_changed(
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
             _print_table(compare_for_report(Measurements(results).results), verbose)
-        _print_page(directory / "report" / "index.html")
+        _print_page(directory / "report" / PAGE)
         return
     from ksched.experiments.inspection.divergence import divergences
     from ksched.report import write_report
@@ -177,7 +179,7 @@ def report_if_changed(
     _print_page(page)
     _raise_failed_metrics(comparison)
     # This summary leaves out the warnings that were printed before it, which a later command has to show.
-    if not verbose and not any_printed() and is_cacheable(comparison.results.experiment):
+    if not verbose and page.name == PAGE and not any_printed() and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed._replace(has_all_details=details))
 
 

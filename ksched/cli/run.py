@@ -212,8 +212,9 @@ def run(
     from ksched.experiments.expand import has_one_workload
     from ksched.experiments.study.loading import purpose_of
 
-    planner = _planner(experiment, None, data, yes, purpose_of(experiment))
-    plan = _first_plan(planner, output, only, dry_run)
+    with _keeping_inputs_from(events):
+        planner = _planner(experiment, None, data, yes, purpose_of(experiment))
+        plan = _first_plan(planner, output, only, dry_run)
     if dry_run:
         _show_plan(plan, output)
         return
@@ -225,6 +226,20 @@ def run(
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
+
+
+@contextmanager
+def _keeping_inputs_from(log: Path | None) -> Iterator[None]:
+    """Refuse a log that would overwrite a file that is read within the block."""
+    from ksched.common.ownership import OutputFile
+    from ksched.framework.configure.used_files import files_read
+
+    if log is None or not log.is_file():
+        yield
+        return
+    with files_read() as inputs:
+        yield
+    OutputFile(log, inputs=inputs)
 
 
 @with_table_flags

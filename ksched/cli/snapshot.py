@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, Any
+from typing import IO, Annotated, Any
 
 import typer
 
+from ksched.common.ownership import PRIVATE, OutputFile
 from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
 
 _ABSENT = re.compile(r"the server doesn't have a resource type \"([^\"]+)\"")
+_FILE = "cluster.json"
 Context = Annotated[str | None, typer.Option(metavar="NAME", help="The context of the kubeconfig.")]
 Kubeconfig = Annotated[Path | None, typer.Option(metavar="FILE", help="The kubeconfig file.")]
 
@@ -41,8 +44,9 @@ KeepAnnotation = Annotated[
 
 def snapshot(
     output: Annotated[
-        Path, typer.Option("-o", "--output", metavar="FILE", help="Output file; - is standard output.")
-    ] = Path("cluster.json"),
+        Path | None,
+        typer.Option("-o", "--output", metavar="FILE", help="Output file; - is standard output.", show_default=_FILE),
+    ] = None,
     context: Context = None,
     kubeconfig: Kubeconfig = None,
     full: Annotated[
@@ -56,7 +60,6 @@ def snapshot(
     """
     from ksched.live.kubectl import find_kubectl, other_kinds
     from ksched.objects.kinds import KINDS
-    from ksched.objects.manifests import written_whole
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
     from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 
@@ -66,8 +69,7 @@ def snapshot(
     hint = "install it, or run `kubectl get ... -A -o json` where it is: ksched explain -f reads that"
     command = find_kubectl(context, kubeconfig, where="ksched snapshot", hint=hint).get
     counts: Counter[str] = Counter()
-    destination = nullcontext(sys.stdout) if str(output) == "-" else written_whole(output)
-    with destination as file, keeping_annotations(keep_annotation or ()):
+    with _destination(output, kubeconfig) as file, keeping_annotations(keep_annotation or ()):
         file.write('{"apiVersion": "v1", "kind": "List", "items": [')
         for item in _all_items(command, full=full):
             file.write(",\n" if counts else "\n")
@@ -77,7 +79,20 @@ def snapshot(
     plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *other_kinds())}
     plurals |= {kind.kind: kind.plural for kind in CONFIGURATION}
     found = ", ".join(f"{count} {plurals[kind]}" for kind, count in counts.items())
-    typer.echo(f"{output}: {found or 'nothing'}", err=str(output) == "-")
+    typer.echo(f"{output or _FILE}: {found or 'nothing'}", err=str(output) == "-")
+
+
+@contextmanager
+def _destination(output: Path | None, kubeconfig: Path | None) -> Iterator[IO[str]]:
+    """Open the output. A file appears only if the block succeeds, and only its owner may read it."""
+    if str(output) == "-":
+        yield sys.stdout
+        return
+    listed = os.environ.get("KUBECONFIG", "").split(os.pathsep)
+    kubeconfigs = [kubeconfig or "", *listed, os.path.expanduser("~/.kube/config")]
+    dump = OutputFile(output, Path(_FILE), kubeconfigs)
+    with dump.replacing(PRIVATE) as temporary, temporary.open("w", encoding="utf-8") as file:
+        yield file
 
 
 def _all_items(command: list[str], *, full: bool) -> Iterator[dict[str, Any]]:

@@ -16,6 +16,7 @@ from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
 from ksched.cli.table_options import TableOptions, with_table_flags
 from ksched.common.readings import distinct, reading_lines
+from ksched.common.shell import quoted
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
@@ -52,7 +53,10 @@ def import_trace(
     from ksched.traces import from_jobs, write_trace
     from ksched.traces.known_files import dump_paths
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
+    from ksched.traces.trace import require_free
 
+    if output is not None:
+        require_free(output, force=force)
     if dump_paths(jobs):
         if reading:
             hint = "a job table is one file; to change a trace, use ksched traces edit"
@@ -74,7 +78,7 @@ def import_trace(
     manifest = write_trace(trace, folder, force=force)
     print_import_notes(manifest)
     Console(highlight=False).print(totals_line(trace), soft_wrap=True)
-    Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched traces check {folder}", highlight=False)
+    _print_next_step(folder, trace, "ksched traces check")
 
 
 def _import_dump(sources: Sequence[Path], output: Path | None, name: str | None, *, force: bool) -> None:
@@ -86,7 +90,11 @@ def _import_dump(sources: Sequence[Path], output: Path | None, name: str | None,
     if output is None and folder.resolve() in [source.resolve() for source in sources]:
         folder = Path(f"{trace.name}-trace")
     print_import_notes(write_trace(trace, folder, force=force))
-    Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched capacity {folder}", highlight=False)
+    _print_next_step(folder, trace, "ksched capacity")
+
+
+def _print_next_step(folder: Path, trace: Trace, command: str) -> None:
+    Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: {command} {quoted(folder)}", highlight=False)
 
 
 def contents(trace: Trace) -> str:
@@ -167,6 +175,7 @@ def convert(
         raise InputError("only prometheus takes a range, --select and credentials", where=source, hint=hint)
     if source != PROMETHEUS and no_usage:
         raise InputError("only prometheus takes --no-usage", where=source, hint="leave it out")
+    require_free(output, force=force)
     console = Console(stderr=True, highlight=False, soft_wrap=True)
     with console.status(f"reading {source}") as status, keeping_annotations(keep_annotation or None):
         if source == PROMETHEUS:
@@ -176,7 +185,6 @@ def convert(
             def show_step(text: str) -> None:
                 (status.update if console.is_terminal else console.print)(Text(text))
 
-            require_free(output, force=force)  # before minutes of queries
             trace = read_prometheus(
                 data or "",
                 initial=initial,

@@ -14,7 +14,8 @@ from rich.text import Text
 from ksched.cli.options import Force, RawData, TraceName
 from ksched.cli.table_options import TableOptions, flag_of, with_cluster_flags
 from ksched.cli.trace_import import Output, contents, convert, import_trace, print_written
-from ksched.common.files import replacing
+from ksched.common.ownership import OutputFile
+from ksched.common.shell import quoted
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 from ksched.units import RESOURCE_UNITS
@@ -90,6 +91,7 @@ def edit(
     from ksched.traces.edit.marks import JobMark, NodeMark
     from ksched.traces.sources import load_to_edit
     from ksched.traces.table_source import refuse_job_options
+    from ksched.traces.trace import require_free
 
     asked: dict[str, Any] = {
         "from": begin, "to": to, "where": where, "sample": sample, "by": by, "seed": seed, "load": load,
@@ -109,6 +111,7 @@ def edit(
     edits = validated(
         TraceEdits, Document({key: value for key, value in asked.items() if value is not None}, "options")
     )
+    require_free(output, force=force)
     source = load_to_edit(trace, data, gets_nodes=edits.replaces_nodes())
     made = edit_trace(source, edits, data=data)
     made.manifest = made.manifest.model_copy(update={"name": output.resolve().name})
@@ -138,7 +141,8 @@ def describe(
     from ksched.traces.analysis.measures import jobs, measures
 
     loaded = load_trace(trace, data=data)
-    path = output or Path(f"{loaded.name}.svg")
+    figure = OutputFile(output, Path(f"{loaded.name}.svg"))
+    path = figure.path
     if path.suffix not in (".svg", ".pdf"):
         raise InputError("a figure is written as .svg or .pdf", where=str(path))
     if loaded.manifest.time_quality == "none":
@@ -149,9 +153,8 @@ def describe(
     for name, value in measures(found).items():
         table.add_row(name, shown(value))
     Console(highlight=False).print(table)
-    with replacing(path, "cannot be written") as file:
-        svg = workload(loaded.name, found).svg()
-        file.write_bytes(pdf(svg) if path.suffix == ".pdf" else svg.encode())
+    svg = workload(loaded.name, found).svg()
+    figure.write(pdf(svg) if path.suffix == ".pdf" else svg.encode())
     Console(soft_wrap=True, highlight=False).print(f"figure: {path}")
 
 
@@ -168,11 +171,16 @@ def fit(
     """
     import yaml
 
+    from ksched.framework.configure.used_files import files_read
     from ksched.traces import load_trace
     from ksched.traces.analysis.fit import fit as fitted
 
     with Console(stderr=True).status(f"fitting {trace}"):
-        made = fitted(load_trace(trace, data=data), seed=seed)
+        with files_read() as inputs:
+            loaded = load_trace(trace, data=data)
+            loaded.tables()
+        settings = OutputFile(output, inputs=inputs)
+        made = fitted(loaded, seed=seed)
     table = Table("measure", "fitted part", "held out", "generated", "error", box=None)
     for column in table.columns[1:]:
         column.justify = "right"
@@ -184,12 +192,10 @@ def fit(
     for name, (distance, between) in made.distances.items():
         console.print(f"{name}, Kolmogorov-Smirnov distance: {distance:.3f}; between the two parts {between:.3f}")
     text = yaml.safe_dump(made.settings.model_dump(mode="json", exclude_defaults=True), sort_keys=False)
-    try:
+    with suppress(OSError):  # writing the file reports it
         output.parent.mkdir(parents=True, exist_ok=True)
-        output.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror}", where=str(output)) from None
-    console.print(f"settings: {output}; ksched traces generate --config {output} -o DIR")
+    settings.write(text.encode())
+    console.print(f"settings: {output}; ksched traces generate --config {quoted(output)} -o DIR")
 
 
 def shown(value: float) -> str:
@@ -365,7 +371,9 @@ def generate(
     from ksched.traces import write_trace
     from ksched.traces.generate import generate as make
     from ksched.traces.generator_config import read_settings
+    from ksched.traces.trace import require_free
 
+    require_free(output, force=force)
     given: dict[str, Any] = {"seed": seed, "pods": pods, "nodes": nodes, "name": name}
     given = {key: value for key, value in given.items() if value is not None}
     if load is not None:

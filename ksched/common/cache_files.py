@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import importlib.metadata
 import os
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
@@ -14,6 +15,7 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 
 _LIBRARIES = ("numpy", "pandas", "pyarrow", "scipy")
+_CHECKSUM_LINE = re.compile(b"[0-9a-f]{64}\n")
 
 
 def read_cached(path: Path, version: str) -> bytes | None:
@@ -35,11 +37,18 @@ def write_cached(path: Path, version: str, content: bytes) -> None:
 
 
 def remove_outdated(folder: Path, is_current: Callable[[str], bool]) -> None:
-    """Delete the files of a folder whose names are not current, if possible."""
+    """Delete the cache files of a folder whose names are not current, if possible."""
     with suppress(OSError):
         for path in folder.iterdir():
-            if not is_current(path.name):
+            if not is_current(path.name) and _is_cache_file(path):
                 path.unlink(missing_ok=True)
+
+
+def _is_cache_file(path: Path) -> bool:
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return _CHECKSUM_LINE.fullmatch(file.readline(100)) is not None
 
 
 def _checksum(version: str, content: bytes) -> bytes:

@@ -3,6 +3,7 @@
 import atexit
 import gzip
 import hashlib
+import json
 import os
 import shutil
 import tempfile
@@ -23,7 +24,7 @@ _POINTER = b"version https://git-lfs"
 @contextmanager
 def replacing(path: Path, problem: str) -> Iterator[Path]:
     """Yield a temporary path that replaces ``path`` if the block succeeds. Report an OSError as ``problem``."""
-    temporary = path.parent / f".{path.name}.{os.getpid()}"
+    temporary = _unused_name(path.parent)
     try:
         yield temporary
         temporary.replace(path)
@@ -32,6 +33,30 @@ def replacing(path: Path, problem: str) -> Iterator[Path]:
     finally:
         with suppress(OSError):
             temporary.unlink()
+
+
+@contextmanager
+def staging_folder(parent: Path) -> Iterator[Path]:
+    """Yield a new folder in ``parent``, from which finished files can be renamed. What is left in it is deleted."""
+    folder = _unused_name(parent)
+    folder.mkdir(parents=True)
+    try:
+        yield folder
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def _unused_name(folder: Path) -> Path:
+    return folder / f".ksched-{os.urandom(8).hex()}.tmp"
+
+
+def read_json(path: Path) -> dict[str, Any]:
+    """Read a JSON object from a file; {} when it is absent or torn."""
+    try:
+        value = json.loads(path.read_text(encoding="utf-8"))
+    except (OSError, ValueError):
+        return {}
+    return value if isinstance(value, dict) else {}
 
 
 @cache
@@ -81,7 +106,6 @@ def opened(path: Path) -> Iterator[IO[bytes]]:
 @cache
 def packaged_json(package: str, name: str) -> Any:
     """Return the content of a gzipped JSON file that is shipped in ``package``. It is shared: do not change it."""
-    import json
     from importlib.resources import files
 
     return json.loads(gzip.decompress(files(package).joinpath(name).read_bytes()))

@@ -26,6 +26,7 @@ from ksched.common.process_tree import kill_tree
 from ksched.common.worker_loop import (
     EXITED,
     EXPIRED,
+    LOCATED,
     PROGRESS,
     RAISED,
     READY,
@@ -43,6 +44,7 @@ _POLL_S = 0.2
 _GRACE_S = 1.0
 """Time for a worker to say where it was when it reached the time limit."""
 _INTERRUPTED_EXIT_S = 0.3
+_LOCATE_S = 1.0
 _starting = threading.Lock()
 
 
@@ -177,6 +179,16 @@ class Worker:
                 return Reply(None, None, value if kind == EXPIRED else _death(value), kind == EXPIRED, self._is_first)
             return Reply(None, value, is_first=self._is_first) if kind == RAISED else Reply(value)
         return None
+
+    def location(self) -> str:
+        """Wait briefly for a worker that was dismissed during a task to say where that is."""
+        deadline = time.monotonic() + _LOCATE_S
+        with suppress(EOFError, OSError, pickle.UnpicklingError):  # the interruption may have torn a message
+            while self._busy_pids and self.connection.poll(max(deadline - time.monotonic(), 0)):
+                kind, value, _ = self.connection.recv()
+                if kind == LOCATED:
+                    return str(value)
+        return ""
 
     def overdue(self) -> Reply | None:
         """Kill a worker whose task is past its limit and lets no other thread run."""

@@ -20,6 +20,7 @@ import traceback
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
+from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from ksched.common.garbage import raise_collection_threshold
@@ -29,7 +30,7 @@ from ksched.errors import NO_DEBUGGER
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
-READY, STARTED, PROGRESS, RETURNED, RAISED, EXPIRED, EXITED = range(7)
+READY, STARTED, PROGRESS, RETURNED, RAISED, EXPIRED, EXITED, LOCATED = range(8)
 """The kinds of message that a worker sends, each with a value and whether the worker ends after it."""
 EXIT_S = 5.0
 """Time for a worker to exit, after which it is killed."""
@@ -56,10 +57,17 @@ class Rules(NamedTuple):
 
 
 class Prepared(NamedTuple):
-    """What a worker's preparation returns: the ``context`` of its tasks, and whether it has run the user's code."""
+    """What a worker's preparation returns.
+
+    Attributes:
+        context: The first argument of its tasks.
+        has_run_user_code: Whether the preparation has run any.
+        locate: Given the innermost frame of a task that is interrupted, says where it is.
+    """
 
     context: Any = None
     has_run_user_code: bool = False
+    locate: Callable[[FrameType], str] = lambda frame: ""
 
 
 Report = Callable[..., None]
@@ -116,9 +124,9 @@ def serve(caller: Connection, rules: Rules, prepare: bytes) -> None:
         return
     caller.send((READY, None, False))
     if rules.tasks_per_process is not None and not prepared.has_run_user_code and _can_fork():
-        _fork_for_tasks(caller, rules, prepared.context)
+        _fork_for_tasks(caller, rules, prepared)
     else:
-        _TaskLoop(caller, rules, prepared.context).run()
+        _TaskLoop(caller, rules, prepared).run()
         flush_files()
 
 
@@ -133,7 +141,7 @@ def _can_fork() -> bool:
     return False
 
 
-def _fork_for_tasks(caller: Connection, rules: Rules, context: Any) -> NoReturn:
+def _fork_for_tasks(caller: Connection, rules: Rules, prepared: Prepared) -> NoReturn:
     """Keep one fork at a time, which uses the connection, and report it if it dies."""
     if sys.platform == "win32":
         raise NotImplementedError
@@ -145,7 +153,7 @@ def _fork_for_tasks(caller: Connection, rules: Rules, context: Any) -> NoReturn:
         ending[0] = _CRASHED
         if (pid := os.fork()) == 0:
             try:
-                _TaskLoop(caller, rules, context, ending).run()
+                _TaskLoop(caller, rules, prepared, ending).run()
                 os._exit(0)
             finally:
                 os._exit(1)
@@ -167,10 +175,11 @@ class _TaskLoop:
     A fork has an ``ending``, in which it tells its parent how it ended.
     """
 
-    def __init__(self, caller: Connection, rules: Rules, context: Any, ending: mmap.mmap | None = None) -> None:
+    def __init__(self, caller: Connection, rules: Rules, prepared: Prepared, ending: mmap.mmap | None = None) -> None:
         self._caller = caller
         self._rules = rules
-        self._context = context
+        self._prepared = prepared
+        self._is_busy = False
         self._ending = ending
         self._fork_exit = None if ending is None else ForkExit()
         self._parent = os.getppid()
@@ -186,12 +195,14 @@ class _TaskLoop:
         for served, (task, seconds) in enumerate(iter(self._receive, None), 1):
             self._send(STARTED, (os.getpid(), served))
             self._limit = None if seconds is None else Countdown(seconds)
+            self._is_busy = True
             kind, value = self._execute(task)
             is_last = kind == RAISED or served == self._rules.tasks_per_process
             if is_last:
                 self._finish_fork()  # before the reply, so that the time limit covers exit handlers
             with self._sending:
                 self._limit = None
+                self._is_busy = False
                 self._send(kind, value, is_last=is_last)
             if is_last:
                 self._set_ending(_RETIRED)
@@ -207,7 +218,7 @@ class _TaskLoop:
 
     def _execute(self, task: bytes) -> tuple[int, object]:
         try:
-            return RETURNED, pickle.loads(task)(self._context, self._report)
+            return RETURNED, pickle.loads(task)(self._prepared.context, self._report)
         except Exception as error:
             return RAISED, error
 
@@ -236,6 +247,9 @@ class _TaskLoop:
             with self._sending:
                 if self._limit is not None and self._limit.is_over():
                     self._expire(self._limit.seconds)
+                if self._is_busy and self._caller.poll():  # only an interrupted caller writes during a task
+                    self._is_busy = False
+                    self._send(LOCATED, self._prepared.locate(sys._current_frames()[self._main]))
         self._abort()
 
     def _expire(self, seconds: float) -> NoReturn:

@@ -118,9 +118,22 @@ class Processes(Executor):
         return outcomes
 
     def __exit__(self, *exception: object) -> None:
-        while self._busy:
-            self._busy.popitem()[0].kill()
-        self._pool.__exit__(*exception)
+        try:
+            if isinstance(error := exception[1], KeyboardInterrupt):
+                self._note_places(error)
+        finally:
+            while self._busy:
+                self._busy.popitem()[0].kill()
+            self._pool.__exit__(*exception)
+
+    def _note_places(self, interruption: KeyboardInterrupt) -> None:
+        """Add where the workers are in the user's code, which may hang."""
+        for worker in self._busy:
+            worker.dismiss()
+        for worker in self._busy:
+            if place := worker.location():
+                interruption.add_note(place)
+                return
 
 
 class WorkersIfWorthwhile(Executor):

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from ksched.common.result_directory.layout import planned_ids
+from ksched.common.result_directory.layout import is_run, planned_ids
 from ksched.errors import InputError
 from ksched.experiments.store import Claimed, ResultStore, update_dataset
 
@@ -43,8 +43,8 @@ def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[P
     Raises InputError if the plan does not cover the whole grid, since it is then unknown which runs are needed.
     """
     plan = store.plan()
-    if not plan:
-        raise InputError("this is not a result directory: it has no plan.json", where=str(store.root))
+    if "schema_version" not in plan:
+        raise InputError("this is not a result directory: it has no plan.json of ksched", where=str(store.root))
     planned = planned_ids(plan)
     if "stale" in kinds and plan.get("unresolved"):
         raise InputError(
@@ -54,13 +54,13 @@ def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[P
         )
     found = []
     for run_id in store.run_ids():
-        if store.run_folder(run_id).is_dir() and run_id not in planned and "stale" in kinds:
+        if is_run(store.run_folder(run_id)) and run_id not in planned and "stale" in kinds:
             found.append(_prunable("stale", store.run_folder(run_id), run_id))
-        if store.failed_folder(run_id).is_dir() and "failed" in kinds:
+        if is_run(store.failed_folder(run_id)) and "failed" in kinds:
             found.append(_prunable("failed", store.failed_folder(run_id), run_id))
-    if "partial" in kinds and store.partial.is_dir():
-        old = (path for path in store.partial.iterdir() if time.time() - path.stat().st_mtime > _OLD_S)
-        found += [_prunable("partial", path, "") for path in sorted(old)]
+    if "partial" in kinds:
+        old = (path for path in store.partial_paths() if time.time() - path.stat().st_mtime > _OLD_S)
+        found += [_prunable("partial", path, "") for path in old]
     return found
 
 
@@ -71,7 +71,7 @@ def prune(store: ResultStore, found: list[Prunable]) -> list[Prunable]:
         with suppress(Claimed), store.claim(item.run_id) if item.run_id else nullcontext():
             store.remove(item.path)
             if item.kind == "stale":
-                store.remove(store.timing_file(item.run_id))
+                store.timing_file(item.run_id).unlink(missing_ok=True)
             removed.append(item)
     update_dataset(store)
     return removed

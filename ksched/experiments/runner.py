@@ -14,6 +14,7 @@ from ksched.experiments.executors import Executor
 from ksched.experiments.reuse import current_state
 from ksched.experiments.store import Claimed, ResultStore
 from ksched.experiments.worker import Task, kept_outcome, record_failure
+from ksched.framework.configure.abrupt_ends import interrupted
 from ksched.runs.run_spec import RunOutcome, RunSpec, Simulate
 
 _POLL_S = 0.2
@@ -79,11 +80,10 @@ def run_all(
             for outcome in _outcomes(specs, store, simulate, executor, watcher):
                 result.add(outcome)
                 watcher.finished(outcome)
-    except KeyboardInterrupt:
+    except KeyboardInterrupt as interruption:
         finished = len(result.done) + len(result.kept)
-        raise Interrupted(
-            f"interrupted: {finished} of {len(specs)} runs are finished in {store.root}\n  repeat the command to resume"
-        ) from None
+        progress = f"{finished} of {len(specs)} runs are finished in {store.root}"
+        raise Interrupted(f"{interrupted(interruption)}: {progress}\n  repeat the command to resume") from None
     return result
 
 

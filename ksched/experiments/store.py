@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import socket
 import threading
@@ -18,16 +19,18 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.common.files import file_sha256, replacing
+from ksched.common.files import file_sha256, read_json, replacing, staging_folder
+from ksched.common.ownership import OwnFiles, remove_files
 from ksched.common.result_directory.axes import axis_columns, result_columns
 from ksched.common.result_directory.layout import (
     INPUTS,
     ORIGIN,
     POLICIES_FILE,
+    RUN_FILES,
     SCHEMA_VERSION,
     TABLES,
     ResultDirectory,
-    read_json,
+    is_run,
 )
 from ksched.common.result_directory.named_code import place_of
 from ksched.errors import InputError
@@ -43,6 +46,14 @@ except ImportError:  # Windows has no flock; the atomic rename alone keeps resul
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _DERIVED = ("divergence.json", "until.json", POLICIES_FILE)
 _PART = "part-0.parquet"
+_EXPERIMENT = "experiment.yaml"
+_FOLDERS = ("runs", "timing", "locks", "partial")
+_KEYS = {"plan.json": "schema_version", ORIGIN: "experiment", "until.json": "run_ids"}
+_KEYS |= {"divergence.json": "entries", POLICIES_FILE: "ideas"}
+"""The files that ksched reads back under a fixed name, each with a key that shows that ksched wrote it."""
+_PARTIAL_NAME = re.compile(r".+\.\d+\.\d+")
+_PARTITION = re.compile(rf"{RUN}=run-[0-9a-f]+")
+_OTHER_DIRECTORY = "choose an empty or a new directory with -o DIR"
 
 
 class Claimed(Exception):
@@ -60,15 +71,20 @@ class ResultStore(ResultDirectory):
         """
         store = cls(root)
         store._make_folders(experiment)
-        with writing(root):
-            store.write(store.root / "experiment.yaml", source.encode())
-            store.write(store.plan_file, pretty_json(plan))
+        own = OwnFiles(store.root, "experiment", lambda folder: [folder / _EXPERIMENT])
+        path = store.root / _EXPERIMENT
+        if own.belongs_to_user(_EXPERIMENT) and not (path.is_file() and path.read_bytes() == source.encode()):
+            hint = "move it out of the result directory, and run it from there"
+            raise InputError("has your edits, which this run would overwrite", where=str(path), hint=hint)
+        # The plan comes first, since it shows other processes whose directory this is.
+        store.write(store.plan_file, pretty_json(plan))
+        own.replace({_EXPERIMENT: source.encode()})
         return store
 
     def _make_folders(self, experiment: str) -> None:
-        self._check_owner(experiment)
+        self.check_owner(experiment)
         with writing(self.root):
-            for folder in ("runs", "timing", "locks", "partial"):
+            for folder in _FOLDERS:
                 (self.root / folder).mkdir(parents=True, exist_ok=True)
 
     @contextmanager
@@ -95,22 +111,22 @@ class ResultStore(ResultDirectory):
 
     def inputs_folder(self, experiment: str) -> Path:
         """Return the folder for inputs given as Python objects. Raise InputError as :meth:`create` does."""
-        self._check_owner(experiment)
+        self.check_owner(experiment)
         return self.root / INPUTS
 
-    def _check_owner(self, experiment: str) -> None:
+    def check_owner(self, experiment: str) -> None:
+        """Raise InputError unless the directory is new, or holds results of this experiment."""
         if self.root.exists() and not self.root.is_dir():
             raise InputError("this is not a directory", where=str(self.root), hint="choose another with -o DIR")
-        if not self.plan_file.exists():
-            others = self.root.is_dir() and any(path.name != INPUTS for path in self.root.iterdir())
-            if others and not (self.root / "runs").is_dir():
-                raise InputError(
-                    "this directory holds other files and no results",
-                    where=str(self.root),
-                    hint="choose an empty or a new directory with -o DIR",
-                )
-            return
+        others = [path for path in self.root.glob("*") if not (path.name in (INPUTS, *_FOLDERS) and path.is_dir())]
+        if others and not self.holds_results():
+            problem = "this directory holds other files and no results"
+            raise InputError(problem, where=str(self.root), hint=_OTHER_DIRECTORY)
+        for name in _KEYS:
+            _require_replaceable(self.root / name)
         plan = self.plan()
+        if not plan:
+            return
         if plan.get("experiment") != experiment:
             raise InputError(
                 f"this directory holds results of the experiment {plan.get('experiment')!r}, not of {experiment!r}",
@@ -131,7 +147,7 @@ class ResultStore(ResultDirectory):
             handle = os.open(self.lock_file(run_id), os.O_CREAT | os.O_RDWR, 0o666)
         try:
             if _lock(handle):
-                for leftover in self.partial.glob(f"{run_id}.*"):
+                for leftover in self.partial_paths(f"{run_id}.*"):
                     shutil.rmtree(leftover, ignore_errors=True)
             yield
         finally:
@@ -154,7 +170,7 @@ class ResultStore(ResultDirectory):
                 files[path.name] = {"bytes": path.stat().st_size, "sha256": file_sha256(path)}
             (folder / "run.json").write_bytes(pretty_json({**facts, "files": files}))
             self._publish(folder, self.run_folder(run_id))
-        shutil.rmtree(self.failed_folder(run_id), ignore_errors=True)
+            _remove_run(self.failed_folder(run_id))
 
     def commit_failure(self, run_id: str, facts: Mapping[str, Any], traceback: str) -> None:
         """Record that the run failed; it is tried again by the next invocation."""
@@ -166,22 +182,20 @@ class ResultStore(ResultDirectory):
 
     def discard(self, run_id: str) -> None:
         """Remove a claimed run if it exists, with what was derived from it and is known only by its ID."""
-        if not self.run_folder(run_id).is_dir():
+        if not is_run(self.run_folder(run_id)):
             return
-        for path in (*self.tables.glob(f"*/{RUN}={_name(run_id)}"), *(self.root / name for name in _DERIVED)):
-            self.remove(path)
-        self.remove(self.run_folder(run_id))
+        with writing(self.root):
+            remove_files(self.tables, [f"{table}/{RUN}={_name(run_id)}/{_PART}" for table in TABLES])
+            remove_files(self.root, _DERIVED)
+            _remove_run(self.run_folder(run_id))
 
     def remove(self, path: Path) -> None:
-        """Remove a file or folder of this directory."""
+        """Remove a run's files, given its folder, or one of the :meth:`partial_paths`."""
         with writing(self.root):
-            if path.is_dir():
-                # Rename first, so that an interruption leaves no partial run under its name.
-                doomed = self.partial_path(path.name)
-                path.rename(doomed)
-                shutil.rmtree(doomed)
+            if path.parent == self.partial:
+                _remove(path)
             else:
-                path.unlink(missing_ok=True)
+                _remove_run(path)
 
     def relabel(self, run_id: str, axes: Mapping[str, str]) -> None:
         """Update a finished run's axis values, which the experiment file may have renamed."""
@@ -198,14 +212,20 @@ class ResultStore(ResultDirectory):
 
     def write(self, path: Path, data: bytes) -> None:
         """Replace a file of this directory in one step, so that a reader sees the old content or the new."""
+        _require_replaceable(path)
         temporary = self.partial_path(path.name)
         with writing(self.root, temporary):
+            self.partial.mkdir(exist_ok=True)
             temporary.write_bytes(data)
             os.replace(temporary, path)
 
     def partial_path(self, name: str) -> Path:
         """Return a temporary path that is unique to this process."""
         return self.partial / f"{name}.{socket.gethostname()}.{os.getpid()}.{threading.get_ident()}"
+
+    def partial_paths(self, pattern: str = "*") -> list[Path]:
+        """List the temporary paths of all processes."""
+        return sorted(path for path in self.partial.glob(pattern) if _PARTIAL_NAME.fullmatch(path.name))
 
     def new_folder(self, run_id: str) -> Path:
         """Create an empty folder for a run in progress; :meth:`commit` renames it."""
@@ -216,9 +236,29 @@ class ResultStore(ResultDirectory):
         return folder
 
     def _publish(self, folder: Path, target: Path) -> None:
-        if target.exists():  # left by an earlier failure or an incomplete run
-            shutil.rmtree(target)
-        os.rename(folder, target)
+        _remove_run(target)  # left by an earlier failure or an incomplete run
+        if not target.exists():
+            os.rename(folder, target)
+            return
+        # The user keeps files there. run.json comes last, since it makes the run finished.
+        for file in sorted(folder.iterdir(), key=lambda file: file.name == "run.json"):
+            os.replace(file, target / file.name)
+        folder.rmdir()
+
+
+def _remove_run(folder: Path) -> None:
+    remove_files(folder.parent, [f"{folder.name}/{name}" for name in RUN_FILES if (folder / name).exists()])
+
+
+def _require_replaceable(path: Path) -> None:
+    """Refuse a file of the user's that has one of the fixed names. A file that a power cut has torn is ksched's."""
+    if path.name not in _KEYS or not path.is_file():
+        return
+    content = read_json(path)
+    is_torn = not content and path.read_bytes()[:1] in b"{\0"
+    if not is_torn and _KEYS[path.name] not in content:
+        hint = "rename the file, or choose another directory with -o DIR"
+        raise InputError("ksched did not write this file, and needs its name", where=str(path), hint=hint)
 
 
 def pretty_json(value: Mapping[str, Any]) -> bytes:
@@ -243,14 +283,14 @@ def writing(root: Path, temporary: Path | None = None) -> Iterator[None]:
 
 def link_run(source: Path, target: Path) -> None:
     """Copy a run atomically, by hard links if possible. A failure only means that the run is simulated again."""
-    if source.is_dir() and not target.exists():
-        staging = target.with_name(f".{target.name}.{os.getpid()}")
+    if is_run(source) and not target.exists():
         for copy in (os.link, shutil.copyfile):
-            with suppress(OSError):
-                shutil.copytree(source, staging, copy_function=copy)
+            with suppress(OSError), staging_folder(target.parent) as staging:
+                for name in RUN_FILES:
+                    if (source / name).is_file():
+                        copy(source / name, staging / name)
                 staging.rename(target)
                 return
-            shutil.rmtree(staging, ignore_errors=True)
 
 
 def cache_run(source: Path, target: Path) -> None:
@@ -258,7 +298,7 @@ def cache_run(source: Path, target: Path) -> None:
     facts = read_json(source / "run.json")
     if facts and target.is_dir() and facts.get(USED) != read_json(target / "run.json").get(USED):
         with suppress(OSError):
-            shutil.rmtree(target.rename(target.with_name(f".{target.name}.{os.getpid()}.outdated")))
+            _remove_run(target)
     link_run(source, target)
 
 
@@ -325,9 +365,8 @@ def _update_parts(store: ResultStore, table: str, finished: set[str]) -> None:
     if not wanted and not folder.exists():
         return
     folder.mkdir(parents=True, exist_ok=True)
-    present = set(os.listdir(folder))
-    for name in sorted(present.difference(wanted)):
-        shutil.rmtree(folder / name, ignore_errors=True)
+    present = set(filter(_PARTITION.fullmatch, os.listdir(folder)))
+    remove_files(folder, [f"{name}/{_PART}" for name in present.difference(wanted)])
     for name, file in sorted(wanted.items()):
         part = folder / name / _PART
         if not part.exists():

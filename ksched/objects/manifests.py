@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 from pydantic import ValidationError
 
@@ -29,7 +29,6 @@ from ksched.common.documents import (
     replaced_at,
     wrong_value,
 )
-from ksched.common.files import replacing
 from ksched.errors import InputError, nearest
 from ksched.objects.apis.autoscaling_v1 import to_v2
 from ksched.objects.gpu_annotations import with_annotated_gpus
@@ -518,15 +517,3 @@ _IN_BYTES: Final = ("memory", "ephemeral-storage", "storage")
 def _fraction_of_a_byte(path: KeyPath, amount: str) -> str:
     meant = f"; did you mean {amount[:-1]}Mi?" if amount.endswith("m") else ""
     return f'{dotted(path)}: fractional byte value "{amount}" is invalid, must be an integer{meant}'
-
-
-# --- writing --------------------------------------------------------------------------------------------------------
-
-
-@contextmanager
-def written_whole(path: Path) -> Iterator[IO[str]]:
-    """Open a text file that only its owner may read, for atomic writing: it appears only if the block succeeds."""
-    with replacing(path, "cannot write") as temporary:
-        temporary.unlink(missing_ok=True)
-        with open(temporary, "x", encoding="utf-8", opener=partial(os.open, mode=0o600)) as file:
-            yield file

@@ -1,6 +1,6 @@
 """Cache the report of a result directory.
 
-``report/made-from.json`` holds the terminal output and a hash of the inputs' contents, never their timestamps. A report
+``summary.cache`` holds the terminal output and a hash of the inputs' contents, never their timestamps. A report
 with user metrics is never cached, because their code may read anything.
 """
 
@@ -13,12 +13,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched.common.cache_files import cached_text, code_digest
+from ksched.common.cache_files import cached_text, code_digest, read_cached, write_cached
 from ksched.common.entry_points import installed
-from ksched.common.result_directory.layout import POLICIES_FILE, read_json
+from ksched.common.result_directory.layout import POLICIES_FILE
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
+from ksched.report.own_report import PAGE, own_report
 
-FILE = "made-from.json"
+FILE = "summary.cache"
 _OF_RESULTS = ("experiment.yaml", "plan.json", "until.json", "divergence.json", POLICIES_FILE)
 
 
@@ -33,18 +34,13 @@ class Printed(NamedTuple):
 
 def store_summary(directory: Path, printed: Printed) -> None:
     """Record the inputs of a report that was just written with default options."""
-    note = {"of": _digest(directory), "width": printed.width, "printed": printed.text}
-    note["has_all_details"] = printed.has_all_details
-    (directory / "report" / FILE).write_text(json.dumps(note, indent=1) + "\n", encoding="utf-8")
+    write_cached(directory / FILE, _digest(directory), json.dumps(printed).encode())
 
 
 def load_summary(directory: Path) -> Printed | None:
     """Return the cached report's terminal output, or None if the report is stale."""
-    note = read_json(directory / "report" / FILE)
-    page = directory / "report" / "index.html"
-    if not note or not page.is_file() or note.get("of") != _digest(directory):
-        return None
-    return Printed(str(note["printed"]), int(note["width"]), bool(note["has_all_details"]))
+    content = read_cached(directory / FILE, _digest(directory))
+    return None if content is None else Printed(*json.loads(content))
 
 
 def is_cacheable(experiment: Mapping[str, Any]) -> bool:
@@ -54,10 +50,11 @@ def is_cacheable(experiment: Mapping[str, Any]) -> bool:
 
 
 def _digest(directory: Path) -> str:
-    """Hash the results, ksched's code and the versions of its libraries."""
+    """Hash the results, the report, ksched's code and the versions of its libraries."""
     found = hashlib.sha256(code_digest().encode())
     runs = sorted((directory / "runs").glob("*/run.json"))
-    for path in (*(directory / name for name in _OF_RESULTS), *runs):
+    report = own_report(directory / "report")
+    for path in (*(directory / name for name in _OF_RESULTS), *runs, report.list_file, report.folder / PAGE):
         content = path.read_bytes() if path.is_file() else b""
         found.update(f"{path.parent.name}/{path.name} {len(content)}\n".encode() + content)
     found.update(importlib.metadata.version("vl-convert-python").encode())

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
-import shutil
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+import io
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -24,6 +22,7 @@ from ksched.report.export.latex import main_table
 from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
+from ksched.report.own_report import PAGE, own_report
 from ksched.report.page.sections import all_sections
 from ksched.report.page.tables import Section, file_name
 
@@ -39,8 +38,9 @@ def write_report(
     figures: bool = True,
     figure_width: float = COLUMN_WIDTH,
     details: Collection[str] | None = None,
+    output: Path | str | None = None,
 ) -> Path:
-    """Write the folder ``report`` of a result directory, atomically and reproducibly.
+    """Write the folder ``report`` of a result directory, reproducibly. Files that you added or edited there stay.
 
     It holds ``index.html``, ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``, and
     ``figures/*.svg`` and ``.pdf``. CSV text that a spreadsheet would evaluate is escaped with an apostrophe.
@@ -56,6 +56,7 @@ def write_report(
         figure_width: Their width in inches.
         details: The workloads that get their own sections and figures, by their names in ``Comparison.workloads``.
             By default all do, and so does the only one.
+        output: Another folder for the report.
 
     Returns:
         The path of ``index.html``.
@@ -74,16 +75,16 @@ def write_report(
     detailed = _detailed_workloads(comparison, details)
     divergences = first_divergences(comparison, divergence)
     parts = all_sections(comparison, detailed)
-    with _replacing(directory / "report") as folder:
-        tables = report_tables(comparison, divergences) | _section_tables(parts)
-        if published is not None:
-            tables["published"] = published.agreement
-        _write_tables(folder / "tables", tables)
-        (folder / "tables" / "main.tex").write_text(main_table(comparison), encoding="utf-8", newline="\n")
-        _write_files(folder, chain(*parts.values()))
-        shown = {workload: parts[workload] for workload in detailed}
-        _write_page(folder, comparison, divergences, shown, published, figure_width if figures else None)
-    return directory / "report" / "index.html"
+    tables = report_tables(comparison, divergences) | _section_tables(parts)
+    if published is not None:
+        tables["published"] = published.agreement
+    shown = {workload: parts[workload] for workload in detailed}
+    files = _page_files(comparison, divergences, shown, published, figure_width if figures else None)
+    files |= _table_files(tables)
+    files["tables/main.tex"] = main_table(comparison).encode()
+    for section in chain(*parts.values()):
+        files |= {name: text.encode() for name, text in section.files.items()}
+    return own_report(Path(output or directory / "report")).replace(files)[PAGE]
 
 
 def _detailed_workloads(comparison: Comparison, names: Collection[str] | None) -> Sequence[str]:
@@ -125,23 +126,25 @@ def _section_tables(parts: Mapping[str, Sequence[Section]]) -> dict[str, pd.Data
     return {name: pd.concat(frames, ignore_index=True) for name, frames in found.items()}
 
 
-def _write_tables(folder: Path, tables: Mapping[str, pd.DataFrame]) -> None:
-    folder.mkdir(parents=True)
+def _table_files(tables: Mapping[str, pd.DataFrame]) -> dict[str, bytes]:
+    files = {}
     for name, frame in tables.items():
         table = pa.Table.from_pandas(frame, preserve_index=False).replace_schema_metadata(None)
-        pq.write_table(table, folder / f"{name}.parquet", compression="zstd")
-        (folder / f"{name}.csv").write_text(to_csv(frame), encoding="utf-8", newline="\n")
+        parquet = io.BytesIO()
+        pq.write_table(table, parquet, compression="zstd")
+        files[f"tables/{name}.parquet"] = parquet.getvalue()
+        files[f"tables/{name}.csv"] = to_csv(frame).encode()
+    return files
 
 
-def _write_page(
-    folder: Path,
+def _page_files(
     comparison: Comparison,
     divergences: Sequence[Divergence],
     parts: Mapping[str, Sequence[Section]],
     published: Published | None,
     figure_width: float | None,
-) -> None:
-    """Write the pages and the figure files. ``parts`` has the sections of the workloads that are shown in detail."""
+) -> dict[str, bytes]:
+    """Render the pages and the figure files. ``parts`` has the sections of the workloads that are shown in detail."""
     from ksched.report import charts
     from ksched.report.page import html
 
@@ -149,12 +152,12 @@ def _write_page(
     if published is not None:
         for workload in parts:
             drawn[workload] += charts.published_curves(comparison, published, workload)
-    page = html.render(comparison, drawn, divergences, parts)
-    (folder / "index.html").write_text(page, encoding="utf-8", newline="\n")
-    (folder / "statistics.html").write_text(html.render_statistics(comparison), encoding="utf-8", newline="\n")
+    files = {
+        PAGE: html.render(comparison, drawn, divergences, parts).encode(),
+        "statistics.html": html.render_statistics(comparison).encode(),
+    }
     if figure_width is None:
-        return
-    (folder / "figures").mkdir()
+        return files
     multiple = len(comparison.workloads) > 1
     for position, workload in enumerate(("", *comparison.workloads)):
         # The position keeps two workloads apart whose names differ only in characters no file name can have.
@@ -162,43 +165,6 @@ def _write_page(
         of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
         for figure in (*drawn.get(workload, ()), *of_sections):
             svg = figure.svg(figure_width)
-            path = folder / "figures" / f"{prefix}{figure.name}.svg"
-            path.write_text(svg, encoding="utf-8", newline="\n")
-            path.with_suffix(".pdf").write_bytes(charts.pdf(svg))
-
-
-def _write_files(folder: Path, sections: Iterable[Section]) -> None:
-    for section in sections:
-        for name, text in section.files.items():
-            (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (folder / name).write_text(text, encoding="utf-8", newline="\n")
-
-
-@contextmanager
-def _replacing(target: Path) -> Iterator[Path]:
-    """Yield a new folder that replaces ``target`` on success and is deleted on failure."""
-    fresh = target.with_name(f".{target.name}.{os.getpid()}")
-    old = target.with_name(f".{target.name}.{os.getpid()}.old")
-    try:
-        _remove(fresh)
-        fresh.mkdir()
-        yield fresh
-        if target.exists():
-            os.rename(target, old)
-        os.rename(fresh, target)
-    except OSError as error:
-        raise InputError(
-            f"cannot write the report: {error.strerror or error}",
-            where=str(error.filename or target),
-            hint="the results are untouched; make the directory writable and run ksched report again",
-        ) from error
-    finally:
-        _remove(fresh)
-        _remove(old)
-
-
-def _remove(path: Path) -> None:
-    if path.is_dir():
-        shutil.rmtree(path, ignore_errors=True)
-    else:
-        path.unlink(missing_ok=True)
+            files[f"figures/{prefix}{figure.name}.svg"] = svg.encode()
+            files[f"figures/{prefix}{figure.name}.pdf"] = charts.pdf(svg)
+    return files

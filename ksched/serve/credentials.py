@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from ksched.common.ownership import PRIVATE, OutputFile
 from ksched.errors import InputError
-from ksched.objects.manifests import written_whole
 
 NAME = "ksched"
 """Name of the cluster, user and context in the kubeconfig."""
@@ -83,8 +83,7 @@ def write_kubeconfig(path: Path, url: str, certificate: Certificate | None, toke
         "users": [{"name": NAME, "user": {"token": token} if token else {}}],
         "contexts": [{"name": NAME, "context": {"cluster": NAME, "user": NAME}}],
     }
-    with written_whole(path) as file:
-        file.write(yaml.safe_dump(content, sort_keys=False))
+    OutputFile(path).write(yaml.safe_dump(content, sort_keys=False).encode(), PRIVATE)
 
 
 def _is_ours(path: Path) -> bool:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ksched.common.files import opened
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.objects.kinds import KINDS
 from ksched.traces.trace import MANIFEST
@@ -152,7 +153,7 @@ def refuse_known_file(path: Path, expected: str) -> None:
     """
     if path.is_dir():
         if expected in ("jobs", "nodes") and (path / MANIFEST).is_file():
-            hint = f"run: ksched compare {path}; for its nodes, ksched traces edit TRACE --nodes {path}"
+            hint = f"run: ksched compare {quoted(path)}; for its nodes, ksched traces edit TRACE --nodes {quoted(path)}"
             raise InputError("is a trace already, not a table", where=str(path), hint=hint)
         return
     if expected in ("jobs", "trace", "experiment", "kubectl") and _is_tar(path):

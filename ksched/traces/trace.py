@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import shutil
 from collections.abc import Callable, Mapping
 from functools import lru_cache, wraps
 from pathlib import Path
@@ -19,6 +18,8 @@ import pyarrow.parquet as pq
 from ksched.common import stored_notes
 from ksched.common.documents import described, read_document, validated
 from ksched.common.encoding import printable
+from ksched.common.files import read_json, staging_folder
+from ksched.common.ownership import remove_files
 from ksched.errors import InputError
 from ksched.traces.applied_edits import AppliedEdits
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
@@ -289,6 +290,19 @@ def require_free(directory: Path, *, force: bool) -> None:
         raise InputError("is not a directory", where=str(directory))
     if directory.is_dir() and any(directory.iterdir()) and not force:
         raise InputError("exists and is not empty", where=str(directory), hint="--force replaces the trace in it")
+    # Any file with the name of a table would be read as a part of the trace.
+    for name in sorted({MANIFEST, *(f"{table}.parquet" for table in TABLES)} - _own_files(directory)):
+        if os.path.lexists(directory / name):
+            hint = "move it, or choose another directory"
+            raise InputError("is no part of a trace, which needs its name", where=str(directory / name), hint=hint)
+
+
+def _own_files(directory: Path) -> set[str]:
+    """List the files that the manifest of a trace names."""
+    manifest = read_json(directory / MANIFEST)
+    if not str(manifest.get("schema_version")).startswith("ktrace/"):
+        return set()
+    return {MANIFEST, *(f"{table}.parquet" for table in TABLES if table in manifest.get("rows", ()))}
 
 
 def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> Manifest:
@@ -303,7 +317,7 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
         The manifest, with row counts and the content hash.
 
     Raises:
-        InputError: The directory is not empty or cannot be written.
+        InputError: The directory is not empty, another file has the name of a table, or it cannot be written.
 
     Examples:
         >>> ksched.traces.write_trace(ksched.load_trace("quickstart"), "copy").rows["pods"]
@@ -314,20 +328,15 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
     tables = trace.tables()
     rows = {name: table.num_rows for name, table in tables.items()}
     manifest = trace.manifest.model_copy(update={"rows": rows, "content_hash": trace.content_hash})
-    staging = directory.parent / f".{directory.name}.partial"
+    text = json.dumps(manifest.model_dump(mode="json"), indent=2, ensure_ascii=False)
     try:
-        directory.parent.mkdir(parents=True, exist_ok=True)
-        shutil.rmtree(staging, ignore_errors=True)
-        staging.mkdir()
-        for name, table in tables.items():
-            _write_table(table, TABLES[name], staging / f"{name}.parquet")
-        text = json.dumps(manifest.model_dump(mode="json"), indent=2, ensure_ascii=False)
-        (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
-        _publish(staging, directory, tables)
+        with staging_folder(directory if directory.exists() else directory.parent) as staging:
+            for name, table in tables.items():
+                _write_table(table, TABLES[name], staging / f"{name}.parquet")
+            (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
+            _publish(staging, directory, tables)
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror or error}", where=str(directory)) from None
-    finally:
-        shutil.rmtree(staging, ignore_errors=True)
     return manifest
 
 
@@ -335,9 +344,7 @@ def _publish(staging: Path, directory: Path, tables: Mapping[str, pa.Table]) -> 
     if not directory.exists():
         os.replace(staging, directory)
         return
-    for name in TABLES:
-        if name not in tables:
-            (directory / f"{name}.parquet").unlink(missing_ok=True)
+    remove_files(directory, _own_files(directory).difference(os.listdir(staging)))
     for name in tables:
         os.replace(staging / f"{name}.parquet", directory / f"{name}.parquet")
     os.replace(staging / MANIFEST, directory / MANIFEST)

@@ -7,6 +7,8 @@
     DIR/runs/<run_id>.failed/{run.json, traceback.txt}
     DIR/timing/<run_id>.json                        wall clock; no part of identity or of byte comparisons
     DIR/measurements.cache                          what the last report measured of each run; may be deleted
+    DIR/summary.cache                               what the last report printed; may be deleted
+    DIR/.ksched-*                                   lists of the files that ksched wrote (ksched.common.ownership)
     DIR/locks/<run_id>                              claims; the kernel drops the lock of a process that dies
     DIR/partial/                                    what is being written; what a dead process left means nothing
     DIR/tables/                                     all runs as one partitioned Parquet data set (links into runs/)
@@ -14,13 +16,14 @@
 
 from __future__ import annotations
 
-import json
 import os
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from ksched.common import features
+from ksched.common.files import read_json
 
 SCHEMA_VERSION = 1
 """Version of the result tables and of run.json. A change of a column's name, type or meaning raises it."""
@@ -83,6 +86,11 @@ TABLE = "table"
 SEPARATE_PERIOD = "separate period"
 """The ``kind`` of a run's ``replicate`` under ``separate_periods``. The whole trace has the ``index`` 0."""
 FAILED = ".failed"
+RUN_ID = re.compile("[0-9a-f]{16}")
+SCHEDULER_LOG = "scheduler.log"
+"""The output of an external scheduler, in its run's folder."""
+RUN_FILES = ("run.json", "traceback.txt", SCHEDULER_LOG, *(f"{table}.parquet" for table in TABLES))
+"""What ksched may have written to a run's folder. Without the first, it is no run."""
 State = Literal["done", "failed", "missing"]
 
 
@@ -120,7 +128,7 @@ class ResultDirectory:
 
     @property
     def plan_file(self) -> Path:
-        """The file that lists the cells and their runs. A folder that has it is a result directory."""
+        """The file that lists the cells and their runs."""
         return self.root / "plan.json"
 
     def run_folder(self, run_id: str) -> Path:
@@ -150,7 +158,7 @@ class ResultDirectory:
         # A power cut may leave a renamed folder with empty files; such a run is simply computed again.
         if files and all(_size(folder / name) == entry["bytes"] for name, entry in files.items()):
             return "done"
-        return "failed" if self.failed_folder(run_id).is_dir() else "missing"
+        return "failed" if is_run(self.failed_folder(run_id)) else "missing"
 
     def facts(self, run_id: str) -> dict[str, Any]:
         """run.json of a finished or failed run; {} when there is none."""
@@ -162,8 +170,21 @@ class ResultDirectory:
 
     def run_ids(self) -> Iterator[str]:
         """Every run that has a folder here, finished or failed, in the order of ids."""
-        if self.runs.is_dir():
-            yield from sorted({path.name.removesuffix(FAILED) for path in self.runs.iterdir()})
+        names = {folder.name.removesuffix(FAILED) for folder in self.runs.glob("*") if is_run(folder)}
+        yield from sorted(names)
+
+    def holds_results(self) -> bool:
+        """Return whether the content shows that ksched, of any release, has stored results here."""
+        if {"schema_version", "experiment"} <= self.plan().keys():
+            return True
+        return any("schema_version" in self.facts(run_id) for run_id in self.run_ids())
+
+
+def is_run(folder: Path) -> bool:
+    """Return whether a folder below ``runs`` holds a finished or failed run, and not only the user's files."""
+    if not RUN_ID.fullmatch(folder.name.removesuffix(FAILED)):
+        return False
+    return any((folder / name).exists() for name in RUN_FILES)
 
 
 def kubernetes_of(facts: Mapping[str, Any]) -> str | None:
@@ -171,15 +192,6 @@ def kubernetes_of(facts: Mapping[str, Any]) -> str | None:
     config = facts.get("config")
     # ksched 0.1.0 knew one version and did not write it down.
     return None if config is None else str((config.get("cluster") or {}).get("kubernetes", "1.30"))
-
-
-def read_json(path: Path) -> dict[str, Any]:
-    """A JSON object from a file; {} when it is absent or torn."""
-    try:
-        value = json.loads(path.read_text(encoding="utf-8"))
-    except (OSError, ValueError):
-        return {}
-    return value if isinstance(value, dict) else {}
 
 
 def possible_places(file: Path, root: Path) -> list[Path]:

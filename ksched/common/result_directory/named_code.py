@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import read_documents
-from ksched.common.result_directory.layout import INPUTS, ORIGIN, ResultDirectory, possible_places, read_json
+from ksched.common.files import read_json
+from ksched.common.result_directory.layout import INPUTS, ORIGIN, ResultDirectory, possible_places
 from ksched.common.warning_record import print_warning
 from ksched.errors import InputError
 

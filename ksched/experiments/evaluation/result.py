@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import shutil
 import warnings
 from collections.abc import Iterable, Sequence
 from functools import cached_property
@@ -14,7 +13,6 @@ import ksched
 from ksched import report
 from ksched.common.encoding import printable
 from ksched.errors import LessWorkWarning
-from ksched.experiments.store import writing
 from ksched.question import IN_USE, PROVISIONED
 
 if TYPE_CHECKING:
@@ -204,7 +202,7 @@ class Evaluation:
         """Write the HTML report, its tables and its figures.
 
         Args:
-            directory: Where to write them.
+            directory: Where to write them. Your own files there stay.
             **options: As for :func:`ksched.report.write_report`.
 
         Returns:
@@ -212,11 +210,7 @@ class Evaluation:
         """
         if not {"baseline", "metrics"} & options.keys():
             options["comparison"] = self._reported
-        page, target = report.write_report(self.directory, **{"metrics": self._metrics, **options}), Path(directory)
-        if target.resolve() != page.parent.resolve():
-            with writing(target):
-                shutil.copytree(page.parent, target, dirs_exist_ok=True)
-        return target / page.name
+        return report.write_report(self.directory, **{"metrics": self._metrics, **options}, output=directory)
 
     def explain(self, pod: str, **selection: Any) -> Explanation:
         """Explain a pod's placement in one run.

@@ -9,8 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import Document, read_documents, validated
-from ksched.common.result_directory.layout import ORIGIN, read_json
+from ksched.common.files import read_json
+from ksched.common.result_directory.layout import ORIGIN
 from ksched.common.result_directory.named_code import with_moved_files
+from ksched.common.shell import quoted
 from ksched.errors import InputError, PluginWarning
 from ksched.experiments.expand import expand
 from ksched.experiments.file import FILE, read_experiment
@@ -68,7 +70,7 @@ def policy_of_experiment(document: Document, path: Path, name: str | None) -> Po
     first = cells[0]
     if differing := [cell for cell in cells if cell.policy.data != first.policy.data]:
         changes = ([f"{a}={v}" for a, v in cell.axes.items() if v != first.axes[a]] for cell in differing)
-        hint = f"select a value, such as --policy {','.join([str(name), *min(changes, key=len)])}"
+        hint = f"select a value, such as --policy {quoted(','.join([str(name), *min(changes, key=len)]))}"
         raise InputError(f"the policy {chosen} depends on another axis", where=where, hint=hint)
     versions: list[Any] = [cell.cluster.data.get("kubernetes") for cell in cells]
     version = versions[0] if all(other == versions[0] for other in versions) else None

@@ -47,9 +47,10 @@ from typing import Any
 
 import pyarrow.compute as pc
 
+from ksched.common.files import read_json
 from ksched.common.plugin_warnings import silenced
 from ksched.common.pool import Pool
-from ksched.common.result_directory.layout import ResultDirectory, read_json
+from ksched.common.result_directory.layout import ResultDirectory
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
@@ -131,9 +132,7 @@ def divergences(
     if kept.get("key") != key:
         entries = _entries(pairs[:MOST], jobs, kept.get("entries", ()) if kept.get("version") == VERSION else ())
         kept = {"version": VERSION, "key": key, "left_out": max(0, len(pairs) - MOST), "entries": entries}
-        store = ResultStore(directory.root)
-        store.partial.mkdir(exist_ok=True)
-        store.write(directory.root / FILE, pretty_json(kept))
+        ResultStore(directory.root).write(directory.root / FILE, pretty_json(kept))
     return list(kept["entries"])
 
 

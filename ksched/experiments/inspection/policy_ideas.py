@@ -14,7 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from ksched.common.result_directory.layout import POLICIES_FILE, ResultDirectory, kubernetes_of, read_json
+from ksched.common.files import read_json
+from ksched.common.result_directory.layout import POLICIES_FILE, ResultDirectory, kubernetes_of
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
@@ -50,7 +51,6 @@ def write_policy_ideas(results: Path | ResultDirectory, specs: Iterable[RunSpec]
     known = {run_id: directory.facts(run_id) for run_id in run_ids}
     ideas = describe(known, _classes(specs))
     store = ResultStore(directory.root)
-    store.partial.mkdir(exist_ok=True)
     store.write(directory.root / POLICIES_FILE, pretty_json({"version": VERSION, "key": key, "ideas": ideas}))
 
 

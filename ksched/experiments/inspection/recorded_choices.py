@@ -22,9 +22,9 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.files import read_json
 from ksched.common.garbage import rare_collections
 from ksched.common.nouns import did_you_mean
-from ksched.common.result_directory.layout import read_json
 from ksched.errors import InputError
 from ksched.experiments.inspection.reopen import RecordedRun, open_table, read_table
 from ksched.experiments.inspection.specs import spec_of

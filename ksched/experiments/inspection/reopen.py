@@ -18,6 +18,7 @@ import pyarrow.parquet as pq
 from ksched.common.nouns import did_you_mean, first_of
 from ksched.common.result_directory.axes import axis_values, check_axis, check_value
 from ksched.common.result_directory.layout import ResultDirectory, planned_ids
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import describe_run
@@ -145,7 +146,7 @@ def _check_unique(directory: ResultDirectory, finished: list[RecordedRun]) -> No
             raise InputError(
                 f"ambiguous {axis}: choose from {', '.join(values[:20])}",
                 where=str(directory.root),
-                hint=f"name it, for example --only {axis}={values[0]}, or give a run's id",
+                hint=f"name it, for example --only {quoted(f'{axis}={values[0]}')}, or give a run's id",
             )
 
 

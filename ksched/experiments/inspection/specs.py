@@ -18,8 +18,9 @@ from typing import Any, cast
 
 from ksched._version import __version__
 from ksched.common.documents import Document, merge
+from ksched.common.files import read_json
 from ksched.common.power.options import EnergyOptions
-from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places, read_json
+from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places
 from ksched.common.result_directory.named_code import moved_file, with_moved_files
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand

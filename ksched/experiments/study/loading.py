@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ksched.common.result_directory.layout import ResultDirectory
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES
 from ksched.experiments.file import FILE, Experiment, experiment_document, read_experiment, read_experiment_file
@@ -69,7 +70,7 @@ def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | N
 
 def _refuse_table(file: Path) -> None:
     if is_job_table(file):
-        hint = f"run: ksched traces import {file} -o TRACE, and give the folder TRACE instead"
+        hint = f"run: ksched traces import {quoted(file)} -o TRACE, and give the folder TRACE instead"
         raise InputError("is a table, which has to be imported as a trace first", where=str(file), hint=hint)
 
 

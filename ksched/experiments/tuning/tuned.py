@@ -12,7 +12,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.common.encoding import printable
 from ksched.common.limits import parse_time_limit
+from ksched.common.ownership import OwnFiles, starts_with
 from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, WARMED_UP
+from ksched.common.shell import quoted
 from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
@@ -20,7 +22,7 @@ from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.plan import Plan, PlannedRun, make_plan
 from ksched.experiments.runner import run_all
-from ksched.experiments.store import update_dataset
+from ksched.experiments.store import ResultStore, update_dataset
 from ksched.experiments.study.facts import Message, Purpose
 from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.metrics import experiment_metrics, goal_of, require_values
@@ -188,6 +190,7 @@ class _Tuning:
         self.output = Path(output) if output is not None else default_output(experiment.name)
         whole = self.output.resolve()
         self.directory = whole.with_name(f"{whole.name}-search")
+        ResultStore(self.output).check_owner(experiment.name)  # it is first written after the search
         self.data = None if data is None else Path(data)
         self.jobs = jobs or default_jobs()
         self.executor = executor
@@ -266,7 +269,7 @@ class _Tuning:
             raise InputError(
                 f"no trial can be chosen: {less_work}",
                 where=str(self.directory),
-                hint=f"search values that run every job; ksched report {self.directory} shows what was left undone",
+                hint=f"search values that run every job; ksched report {quoted(self.directory)} shows what is undone",
             )
         if rejected:
             self.remarks += (f"{less_work} and were rejected",)
@@ -275,7 +278,7 @@ class _Tuning:
             raise InputError(
                 f"none of the {self.number} trials had a result for {', '.join(self.keys.goal)}",
                 where=str(self.directory),
-                hint=f"ksched results {self.directory} shows the status of the runs",
+                hint=f"ksched results {quoted(self.directory)} shows the status of the runs",
             )
         names = [self.policy] if len(best) == 1 else [f"{self.policy}-{trial.number}" for trial in best]
         chosen = {name: trial.values for name, trial in zip(names, best, strict=True)}
@@ -369,7 +372,7 @@ class _Tuning:
         )
         if self.limits:
             table["broken_limit"] = [trial.breach for trial in trials]
-        store.write(store.root / TRIALS, table.to_csv(index=False).encode())
+        OwnFiles(store.root, "trials", _unlisted_trials).replace({TRIALS: table.to_csv(index=False).encode()})
         return table
 
 
@@ -470,3 +473,7 @@ def _name(number: int) -> str:
 
 def _format_values(values: Mapping[str, Any]) -> str:
     return ", ".join(f"{name}={value}" for name, value in values.items())
+
+
+def _unlisted_trials(folder: Path) -> list[Path]:
+    return [folder / TRIALS] if starts_with(folder / TRIALS, b"trial,") else []

@@ -47,12 +47,20 @@ def origin_of(frame: FrameType | None) -> Origin:
             return Origin.IMPORT
         if file.startswith(OWN_FOLDERS):
             return Origin.KSCHED
-        is_library = file.startswith("<frozen ") or is_installed(file)
-        if not is_library or _package_of(frame) in _plugin_packages:
+        if is_user_frame(frame):
             return Origin.USER
         frame = frame.f_back
     # A thread that was given a library's function, as in `pool.map(np.load, paths)`.
     return Origin.USER
+
+
+def is_user_frame(frame: FrameType) -> bool:
+    """Return whether a frame executes the user's code, and not ksched's or a library's."""
+    file = frame.f_code.co_filename
+    if file.startswith(OWN_FOLDERS):
+        return False
+    is_library = file.startswith("<frozen ") or is_installed(file)
+    return not is_library or _package_of(frame) in _plugin_packages
 
 
 def watch_arrow(on_path: Callable[[FrameType, str], None]) -> None:

@@ -10,7 +10,8 @@ import os
 import re
 import sys
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache, lru_cache
 from pathlib import Path
@@ -18,6 +19,7 @@ from types import FrameType
 from typing import Any
 
 from ksched.common.files import file_sha256
+from ksched.framework.configure.abrupt_ends import guard_exit
 from ksched.framework.configure.file_access import OWN_FOLDERS, Origin, is_arrow_reader, origin_of, watch_arrow
 from ksched.framework.configure.user_code import is_installed
 
@@ -97,6 +99,14 @@ class UsedFiles:
                 entry["import"] = relative
             entries.append(entry)
         return entries
+
+
+@contextmanager
+def files_read() -> Iterator[Collection[str]]:
+    """Collect the paths of all files that are read within the block, by ksched or by the user's code."""
+    watch_interpreter()
+    with UsedFiles(counts_ksched=True) as used:
+        yield used.digests
 
 
 def current_recorder() -> UsedFiles | None:
@@ -196,8 +206,9 @@ def files_in(folder: str) -> list[str]:
 
 @cache
 def watch_interpreter() -> None:
-    """Start to see which files are executed and opened. This cannot be undone, so call it only for the user's code."""
+    """Start to see opened files and abrupt exits. This cannot be undone, so call it only for the user's code."""
     sys.addaudithook(_on_audit_event)
+    guard_exit()
     watch_arrow(_note_arrow_path)
 
 

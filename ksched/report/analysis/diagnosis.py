@@ -16,7 +16,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import features
-from ksched.common.result_directory.layout import read_json
+from ksched.common.files import read_json
 from ksched.report.data.counting import arrivals_us
 from ksched.report.data.given_cluster import is_bought, largest_cluster, node_sizes
 from ksched.report.data.job_classes import seconds

@@ -16,6 +16,7 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.common.ownership import OutputFile
 from ksched.errors import InputError
 
 COLUMN_WIDTH = 3.33
@@ -184,10 +185,7 @@ class Figure:
         formats: dict[str, Callable[[str], bytes]] = {".pdf": pdf, ".svg": str.encode, ".png": _png}
         if path.suffix.lower() not in formats:
             raise InputError("unknown figure format", where=str(path), hint=f"use one of {', '.join(formats)}")
-        try:
-            path.write_bytes(formats[path.suffix.lower()](self.svg(width)))
-        except OSError as error:
-            raise InputError(f"cannot write the figure: {error.strerror or error}", where=str(path)) from error
+        OutputFile(path).write(formats[path.suffix.lower()](self.svg(width)))
         return path
 
     def _repr_svg_(self) -> str:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import read_document
-from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, planned_ids
+from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, is_run, planned_ids
 from ksched.errors import InputError
 from ksched.report.data.counting import measured_alike
 from ksched.report.data.missed_faults import with_missed_faults
@@ -43,7 +43,7 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     experiment = _read_experiment(directory / "experiment.yaml")
     _check_same_experiment(directory, plan, experiment)
     runs_directory = directory / "runs"
-    folders = sorted(p for p in runs_directory.iterdir() if _is_run(p)) if runs_directory.is_dir() else []
+    folders = sorted(p for p in runs_directory.iterdir() if is_run(p)) if runs_directory.is_dir() else []
     if not folders:
         raise InputError("this directory holds no results", where=str(directory), hint=_GIVE)
     stored = [p.name for p in folders if not p.name.endswith(".failed")]
@@ -136,11 +136,6 @@ def _nothing_finished(
         )
     hint = f"first failure: {failed[0].error}" if failed else "run the experiment: ksched run EXPERIMENT -o DIR"
     return InputError(f"no run of this experiment has finished ({len(failed)} failed)", where=str(directory), hint=hint)
-
-
-def _is_run(path: Path) -> bool:
-    # Names with a leading dot are runs being written.
-    return path.is_dir() and not path.name.startswith(".")
 
 
 def _read_json(path: Path) -> dict[str, Any]:

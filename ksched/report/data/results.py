@@ -30,10 +30,11 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from ksched.common.accounting import derive_accounts, held_node
+from ksched.common.files import read_json
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.common.result_directory.frames import to_pandas
-from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP, read_json
+from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP
 from ksched.errors import InputError
 from ksched.report.data import counting
 from ksched.report.data.column_arrays import ColumnArrays, columns_of

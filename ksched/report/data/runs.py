@@ -18,6 +18,7 @@ from typing import Any, Literal, get_args
 
 import pandas as pd
 
+from ksched.common.files import read_json
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, axis_filter, check_axis
 from ksched.common.result_directory.layout import (
@@ -27,7 +28,6 @@ from ksched.common.result_directory.layout import (
     ResultDirectory,
     kubernetes_of,
     planned_ids,
-    read_json,
 )
 from ksched.errors import InputError
 from ksched.report.data.opening import open_results

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 
-from ksched.common.files import replacing
+from ksched.common.ownership import OwnFiles, starts_with
 from ksched.errors import InputError
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.opening import open_results
@@ -73,12 +73,14 @@ def write_exports(directory: Path | str) -> list[Path]:
 
     Each file is written atomically and replaces an older one. InputError when the runs lack the required data.
     """
-    results, written = open_results(directory), []
-    for file, content in export(results).items() if results.experiment.get("exports") else ():
-        written.append(Path(directory) / file)
-        with replacing(written[-1], "cannot write this file") as fresh:
-            fresh.write_bytes(content)
-    return written
+    results = open_results(directory)
+    if not results.experiment.get("exports"):
+        return []
+    return list(OwnFiles(Path(directory), "exports", _unlisted_exports).replace(export(results)).values())
+
+
+def _unlisted_exports(folder: Path) -> list[Path]:
+    return [folder / name for name in FILES if starts_with(folder / name, ",".join(KEYS).encode())]
 
 
 def export(results: Results) -> dict[str, bytes]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
@@ -15,6 +14,7 @@ from markupsafe import Markup, escape
 
 from ksched.common.readings import distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
+from ksched.common.shell import quoted
 from ksched.report import charts
 from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
@@ -161,7 +161,7 @@ def _details_options(comparison: Comparison, detailed: Sequence[str]) -> str:
     for (_, workload), cell in comparison.cells.items():
         if workload not in detailed:
             axes = [axis for axis in varied_axes(comparison.results) if changes_workload(comparison, axis)]
-            return " ".join(f"--details {shlex.quote(f'{axis}={cell[axis]}')}" for axis in axes)
+            return " ".join(f"--details {quoted(f'{axis}={cell[axis]}')}" for axis in axes)
     return ""
 
 

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from statistics import fmean
 
 from ksched.common import nouns
-from ksched.common.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_PERIOD, TABLE, read_json
+from ksched.common.files import read_json
+from ksched.common.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_PERIOD, TABLE
 from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation

@@ -20,6 +20,7 @@ import uvicorn
 import yaml
 
 from ksched.common.programs import Program
+from ksched.common.result_directory.layout import SCHEDULER_LOG
 from ksched.common.sockets import LOOPBACK, listen
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
@@ -36,7 +37,6 @@ from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, Response
 from ksched.sim.kernel import SECOND
 
-LOG = "scheduler.log"
 _POLL_S = 0.05
 _REACTION_S = 0.5
 """The time that the scheduler gets to react to a change that lets no pending pod fit, for example by preempting."""
@@ -74,7 +74,7 @@ def simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:
     with tempfile.TemporaryDirectory(prefix="ksched-") as folder:
         output = asyncio.run(_serve(simulation, spec.external, Path(folder), spec.experiment_folder))
         if spec.folder is not None:
-            shutil.copyfile(Path(folder, LOG), spec.folder / LOG)
+            shutil.copyfile(Path(folder, SCHEDULER_LOG), spec.folder / SCHEDULER_LOG)
     return output
 
 
@@ -106,7 +106,7 @@ def _start(external: ExternalScheduler, kubeconfig: Path, cwd: Path | None) -> P
     command = [
         word.replace("{kubeconfig}", str(kubeconfig)).replace("{config}", str(config)) for word in external.command
     ]
-    return Program(command, kubeconfig.with_name(LOG), cwd=cwd, environment={"KUBECONFIG": str(kubeconfig)})
+    return Program(command, kubeconfig.with_name(SCHEDULER_LOG), cwd=cwd, environment={"KUBECONFIG": str(kubeconfig)})
 
 
 class _Server(uvicorn.Server):

@@ -14,13 +14,13 @@ import pandas as pd
 
 from ksched import traces
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.common.ownership import OutputFile
 from ksched.errors import InputError
 from ksched.experiments.file import FILE
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.loading import load_experiment
 from ksched.experiments.sweep import run_plans
-from ksched.objects.manifests import written_whole
 
 REAL = "real"
 PRESETS = ("realistic", "ideal")
@@ -84,9 +84,8 @@ def record(folder: Path, runs: int) -> Iterator[Path]:
         file = folder / REAL / f"{policy}-{max(_real_runs(folder, policy), default=0) + 1}.csv"
         conditions = pd.DataFrame([{"run": file.stem, **run.conditions}])
         earlier = log.read_text("utf-8") if log.exists() else ""
-        with written_whole(file) as pods, written_whole(log) as rows:
-            run.pods.to_csv(pods, index=False)
-            rows.write(earlier + conditions.to_csv(index=False, header=not earlier))
+        OutputFile(file).write(run.pods.to_csv(index=False).encode())
+        OutputFile(log).write((earlier + conditions.to_csv(index=False, header=not earlier)).encode())
         yield file
 
 

@@ -11,6 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved
@@ -271,6 +272,6 @@ def _below(first: pa.Table, second: pa.Table) -> pa.Table:
     for name in set(first.column_names) & set(second.column_names):
         if name.startswith(EXTENSION_PREFIX) and first[name].type != second[name].type:
             header = name.removeprefix(EXTENSION_PREFIX)
-            hint = f"import one of the tables with --drop-column {header}"
+            hint = f"import one of the tables with --drop-column {quoted(header)}"
             raise InputError(f"the column {header} has numbers in one trace and text in the other", hint=hint)
     return pa.concat_tables([first, second], promote_options="default").unify_dictionaries()

@@ -13,6 +13,7 @@ import pandas as pd
 import pyarrow as pa
 
 from ksched.common.files import opened
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.node_list import proposed_nodes
@@ -123,7 +124,7 @@ def first_cell(path: Path) -> str:
 def refuse_header(path: Path) -> None:
     """Raise InputError if somebody added a header to a published table, since the columns may have changed too."""
     if _is_header(_first_lines(path)[0]):
-        hint = f"remove that line, or read the columns by name: ksched traces import {path}"
+        hint = f"remove that line, or read the columns by name: ksched traces import {quoted(path)}"
         raise InputError("has a header, unlike the published file", where=f"{path}:1", hint=hint)
 
 

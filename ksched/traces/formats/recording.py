@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
@@ -70,7 +71,7 @@ def _read(path: Path, variant: str) -> Trace:
             elif line["type"] not in ("HEADER", "MARK"):
                 _take(history, time, line, caught_up)
     if history is None or not history.record.pods:
-        raise InputError("holds no Pods", where=str(path), hint=f"record for longer: ksched record -o {path}")
+        raise InputError("holds no Pods", where=str(path), hint=f"record for longer: ksched record -o {quoted(path)}")
     if gaps:
         history.record.warn("recording-gaps", gap_warning("the recording has", gaps.items()), count=len(gaps))
     return history.trace(variant, {"source": RECORDING_SOURCE, **provenance(__name__, path)})

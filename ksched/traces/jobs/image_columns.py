@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import replace
 
 import numpy as np
@@ -10,6 +9,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.row_kinds import ignored_columns
@@ -38,7 +38,7 @@ def with_job_images(workloads: pa.Table, jobs: JobRows, table: InputTable) -> pa
             raise InputError("there are sizes, but no images", where=rows.where, hint="give --column image=COLUMN")
         return workloads
     if size is not None and "image_size" not in {*table.columns, *table.units}:  # pulls would change the results
-        option = shlex.quote(f"image_size={size.column}")
+        option = quoted(f"image_size={size.column}")
         rows.note(size.column, f"not read, so no image is pulled; --column {option} reads it")
         size = None
     if table.containers is not None:  # a joined row has the image of only one of its containers

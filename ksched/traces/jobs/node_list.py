@@ -19,6 +19,7 @@ import pyarrow.compute as pc
 from ksched.common import limits, nouns
 from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.common.readings import Reading
+from ksched.common.shell import quoted
 from ksched.common.signals import PRICE, Signal
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
@@ -94,7 +95,7 @@ def _totals(table: InputTable, taken: Mapping[str, Taken]) -> dict[str, Taken]:
     for name in named:
         one, over = taken[name], taken["count"].column
         if name in found:
-            text = f"read as totals and divided by {over}; --column {one.option}={one.column} reads it per node"
+            text = f"read as totals and divided by {over}; --column {one.option}={quoted(one.column)} reads it per node"
             rows.note(one.column, text)
         else:
             rows.warn(one.column, "totals", f"read as the size of each node; if it is a total, divide it by {over}")

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import numpy as np
 
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.job_rows import JobRows
@@ -30,13 +31,15 @@ def settle_queue(jobs: JobRows, ignored: Iterable[str]) -> None:
         return
     rivals = rival_columns(jobs.rows, taken.meaning, ignored)
     if _equals_wait(jobs, values):
-        jobs.rows.note(taken.column, f"equals the wait, so it names no queue; --column queue={taken.column} reads it")
+        jobs.rows.note(
+            taken.column, f"equals the wait, so it names no queue; --column queue={quoted(taken.column)} reads it"
+        )
         del jobs.taken["queue"]
         if rivals:
             jobs.rows.check_unique(rivals[0])
             jobs.taken["queue"] = Taken(taken.meaning, rivals[0])
     elif rivals:
-        text = f"its numbers are read as names of queues; if they are waits, give --column queue={rivals[0]}"
+        text = f"its numbers are read as names of queues; if they are waits, give --column queue={quoted(rivals[0])}"
         jobs.rows.warn(taken.column, "doubtful-column", text)
 
 

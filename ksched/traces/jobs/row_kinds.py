@@ -14,6 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
+from ksched.common.shell import quoted
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import offer_submission
@@ -191,7 +192,7 @@ def _ignore_containers(table: InputTable, taken: dict[str, Taken], pod: str) -> 
     if container and not pod and "job" in taken and "task" not in taken and "pod" not in table.columns:
         job = taken["job"].column
         if varies(rows, container.column, identity(rows, [job])):
-            text = f"each row is read as a pod; if they are the containers of one, give --column pod={job}"
+            text = f"each row is read as a pod; if they are the containers of one, give --column pod={quoted(job)}"
             rows.warn(container.column, "containers-as-pods", text)
 
 

@@ -15,6 +15,7 @@ import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
+from ksched.common.shell import quoted
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
@@ -127,7 +128,7 @@ def usage_columns(table: InputTable, names: Mapping[str, pa.Array]) -> dict[str,
         raise InputError("no column names the pod or job of a sample", where=rows.where, hint=hint)
     if taken.keys().isdisjoint(USED):
         value = table.first(*_VALUE_HEADERS) or "COLUMN"
-        hint = f"give --column usage.cpu_used={value} or --column usage.memory_used={value}; {found}"
+        hint = f"give --column usage.cpu_used={quoted(value)} or --column usage.memory_used={quoted(value)}; {found}"
         raise InputError("no column is read as usage", where=rows.where, hint=hint)
     if "offset" in taken and "sampled" in taken:
         del taken["sampled" if "offset" in table.columns else "offset"]

@@ -6,11 +6,11 @@ Exporters that nothing connects in these ways belong to different clusters.
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 
 from ksched.common import nouns
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.prometheus.queries import Queries, Span, own_label
 
@@ -98,5 +98,5 @@ def _several_clusters(queries: Queries, name: str, values: Sequence[Collection[s
     texts = sorted("|".join(sorted(own)) or '""' for own in values)
     operator = "=~" if "|" in texts[0] else "="
     message = f"has {len(texts):,} clusters: {nouns.first_of(texts, 10)}"
-    hint = f"choose one, such as --select {shlex.quote(name + operator + texts[0])}{advice}"
+    hint = f"choose one, such as --select {quoted(name + operator + texts[0])}{advice}"
     return InputError(message, where=queries.address, hint=hint)

@@ -33,6 +33,7 @@ from ksched.traces.prometheus.spelling import Spelling
 
 PIECE_S = 6 * 3600
 _SHORTEST_PIECE_S = 60
+_DIGEST = re.compile("[0-9a-f]{32}")
 _KEPT_S = 24 * 3600
 """How long the answers of an interrupted conversion remain."""
 _MATCHER = re.compile(r"""\s*([A-Za-z_]\w*)\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^,"']*))\s*(?:,|$)""")
@@ -266,7 +267,7 @@ def _cleaned_cache() -> Path:
     parent = cache_directory() / "prometheus"
     with suppress(OSError):
         for folder in list(parent.iterdir()):
-            if folder.stat().st_mtime < time.time() - _KEPT_S:
+            if _DIGEST.fullmatch(folder.name) and folder.stat().st_mtime < time.time() - _KEPT_S:
                 shutil.rmtree(folder)
     return parent
 

@@ -13,6 +13,7 @@ from itertools import product
 
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import did_you_mean
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.rows import Rows, matches
 from ksched.traces.table_reader.header_words import Match, match_phrases, words_of
@@ -123,9 +124,7 @@ def match_words(header: str, meaning: Meaning) -> Match | None:
 
 def column_option(option: str, column: str) -> str:
     """Write the option that reads a column, quoted for a shell if that is needed."""
-    if re.search(r"[^\w.]", column):
-        return f'--column "{option}={column}"'
-    return f"--column {option}={column}"
+    return "--column " + quoted(f"{option}={column}")
 
 
 def bare_name(column: str, meaning: Meaning) -> str:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 import numpy as np
 from pydantic import Field, NonNegativeFloat
 
+from ksched.common.shell import quoted
 from ksched.common.signals import CARBON, PRICE, daily_series
 from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView
@@ -101,7 +102,7 @@ class CarbonDelay:
         if signal == CARBON and CARBON not in signals:
             remedy = "give --signals FILE or --energy carbon=[24 values]"
             if signals:
-                remedy = f"to use the input's signal, give --arg signal={min(signals)}"
+                remedy = f"to use the input's signal, give --arg signal={quoted(min(signals))}"
             plan.warn(f"the input has no carbon intensity, so it plans by an invented solar day; {remedy}")
             return None
         return signal

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from ksched.common.result_directory.layout import read_json
+from ksched.common.files import read_json
 from ksched.errors import InputError
 from ksched.experiments import executors, load_experiment
 from ksched.experiments.executors import Processes, make_executor, worthwhile_jobs

@@ -30,13 +30,14 @@ def test_a_run_is_missing_then_done(tmp_path):
 
 
 def test_a_success_replaces_the_failure_before_it(tmp_path):
+    run_id = "a" * 16
     store = open_store(tmp_path / "r")
-    store.commit_failure("aa", {"error": "x"}, "Traceback ...")
-    assert store.state("aa") == "failed"
-    assert (store.root / "runs/aa.failed/traceback.txt").read_text() == "Traceback ..."
-    store.commit("aa", {"run_id": "aa"}, TABLE)
-    assert store.state("aa") == "done"
-    assert not (store.root / "runs/aa.failed").exists()
+    store.commit_failure(run_id, {"error": "x"}, "Traceback ...")
+    assert store.state(run_id) == "failed"
+    assert (store.root / f"runs/{run_id}.failed/traceback.txt").read_text() == "Traceback ..."
+    store.commit(run_id, {"run_id": run_id}, TABLE)
+    assert store.state(run_id) == "done"
+    assert not (store.root / f"runs/{run_id}.failed").exists()
 
 
 def test_a_run_with_a_truncated_file_is_computed_again(tmp_path):
@@ -60,11 +61,11 @@ def test_a_claim_keeps_others_out_and_ends_with_its_holder(tmp_path):
 @pytest.mark.skipif(sys.platform == "win32", reason="runs are not locked on Windows")
 def test_a_claim_clears_what_a_dead_process_left(tmp_path):
     store = open_store(tmp_path / "r")
-    (store.partial / "aa.host.123").mkdir()
-    (store.partial / "bb.host.123").mkdir()
+    (store.partial / "aa.host.123.4").mkdir()
+    (store.partial / "bb.host.123.4").mkdir()
     with store.claim("aa"):
         pass
-    assert [p.name for p in store.partial.iterdir()] == ["bb.host.123"]
+    assert [p.name for p in store.partial.iterdir()] == ["bb.host.123.4"]
 
 
 def test_kept_runs_follow_a_renamed_axis_value(tmp_path):

@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ksched.common.documents import dump
+from ksched.common.ownership import PRIVATE, OutputFile
 from ksched.errors import InputError
 from ksched.objects import ManifestWarning, UnknownFieldWarning, parse, read_manifests
-from ksched.objects.manifests import written_whole
 from tests.unit.messages import Mentions, pattern
 
 POD = """\
@@ -95,8 +95,7 @@ def as_yaml(objects):
 
 
 def write(path, text):
-    with written_whole(path) as file:
-        file.write(text)
+    OutputFile(path).write(text.encode(), PRIVATE)
 
 
 @pytest.mark.slow
@@ -460,10 +459,10 @@ def test_a_byte_order_mark_is_no_matter(tmp_path):
 
 
 def test_an_unwritable_path_is_an_input_error_and_leaves_nothing(tmp_path):
-    with pytest.raises(InputError, match="cannot write"):
+    with pytest.raises(InputError, match="cannot be written"):
         write(tmp_path / "missing" / "out.yaml", POD)
     (tmp_path / "taken").mkdir()
-    with pytest.raises(InputError, match="cannot write"):
+    with pytest.raises(InputError, match="is not a regular file"):
         write(tmp_path / "taken", POD)
     assert [p.name for p in tmp_path.iterdir()] == ["taken"]
 

@@ -7,7 +7,8 @@ from ksched.errors import InputError
 from ksched.traces import from_jobs
 
 _OPTION = re.compile(
-    r"""--(?P<flag>column|unit) (?:"(?P<quoted>[^"]+)"|(?P<pair>[\w.]+=[\w.%]*))(?P<others>(?: or [\w%]+\b(?![=.]))*)"""
+    r"""--(?P<flag>column|unit) (?:"(?P<quoted>[^"]+)"|(?P<pair>[\w.]+=[\w.%/-]*))"""
+    r"""(?P<others>(?: or [\w%]+\b(?![=.]))*)"""
     r"|--(?P<valued>total|decimal|time-format) (?P<value>cpu|memory|disk|gpu|none|point|comma|%[\w%]+)"
     r"|--(?P<switch>drop-faulty|gangs)|(?P<zone>--timezone)"
 )

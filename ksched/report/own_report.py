@@ -1,0 +1,31 @@
+"""Tell the files of a report from those that the user keeps in its folder."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from ksched.common.ownership import OwnFiles
+
+PAGE = "index.html"
+_TITLE = b"ksched report</title>"
+
+
+def own_report(folder: Path) -> OwnFiles:
+    """Return the files of the report in a folder."""
+    return OwnFiles(folder, "report", _unlisted_files)
+
+
+def _unlisted_files(folder: Path) -> Iterator[Path]:
+    """Find the report of a release that listed no files. It wrote each table and figure in two formats."""
+    page = folder / PAGE
+    if not page.is_file() or _TITLE not in page.read_bytes():
+        return
+    yield from (folder / name for name in (PAGE, "statistics.html", "made-from.json", "tables/main.tex"))
+    for pattern, other_suffix in (("tables/*.parquet", ".csv"), ("figures/*.svg", ".pdf")):
+        for file in folder.glob(pattern):
+            if file.with_suffix(other_suffix).is_file():
+                yield file
+                yield file.with_suffix(other_suffix)
+    yield from folder.glob("requests/*/requests.csv")
+    yield from folder.glob("requests/**/[0-9][0-9][0-9]-*.yaml")
