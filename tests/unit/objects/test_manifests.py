@@ -532,6 +532,6 @@ def test_any_text_is_read_or_refused_with_an_input_error(text):
 
 def test_the_working_directory_is_refused_as_a_file(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with pytest.raises(InputError, match="cannot write"):
+    with pytest.raises(InputError, match="is not a regular file"):
         write(Path(), POD)
     assert not list(tmp_path.iterdir())
