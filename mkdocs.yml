@@ -121,6 +121,7 @@ nav:
           - reference/rules/price-tables.md
           - reference/rules/history-conversion.md
           - reference/rules/trace-readers.md
+          - reference/trace-fields.md
           - reference/rules/workload-definitions.md
           - reference/trace-edits.md
           - reference/rules/replicates.md

@@ -35,7 +35,9 @@ from ksched.runs.replay_options import ReplayOptions
 from ksched.sim import delays
 from ksched.traces import schema
 from ksched.traces.edit import TraceEdits
+from ksched.traces.formats.fields import declared_fields
 from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.jobs.batch_systems import left_out_fields
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.table_reader.header_words import SPELLINGS
 from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NODE_COLUMNS, USAGE_COLUMNS, Meaning
@@ -187,6 +189,34 @@ def trace_format() -> str:
 def _arrow_type(column: schema.Column) -> str:
     name = "dictionary<string>" if column.type == schema.DICTIONARY else column.type
     return f"`{name}`" if column.nullable else f"`{name}`, not null"
+
+
+def trace_fields() -> str:
+    declared = tomllib.loads((FOLDER.parents[1] / "pyproject.toml").read_text(encoding="utf-8"))
+    readers = []
+    for reader in declared["project"]["entry-points"]["ksched.traces"]:
+        omissions = {
+            fields.file: [name for name in fields.meanings if name not in fields.used]
+            for fields in declared_fields(reader)
+        }
+        cells = [f"{file}: `{'`, `'.join(names)}`" for file, names in omissions.items() if names]
+        if omissions:
+            readers.append((f"`{reader}`", "; ".join(cells) or "nothing"))
+    systems = [(system, f"`{'`, `'.join(names)}`") for system, names in left_out_fields().items() if names]
+    return f"""# Fields that are left out
+
+A [reader](rules/trace-readers.md) uses every published field that is not listed here. `ksched traces convert` prints
+these, and any column that a file has beyond the published ones. Of Kubernetes objects, a trace keeps
+[what the scheduler reads](rules/history-conversion.md).
+
+{markdown_table(["reader", "left out"], readers)}
+
+## Batch systems
+
+`ksched traces import` names these among its ignored columns, with all others that it
+[does not read](rules/batch-logs.md). `--column` can select one.
+
+{markdown_table(["system", "left out"], systems)}"""
 
 
 def job_tables() -> str:
@@ -441,6 +471,7 @@ PAGES: dict[str, Callable[[], str]] = {
     "delays": delay_kinds,
     "scheduler-configuration": scheduler_configuration,
     "trace-format": trace_format,
+    "trace-fields": trace_fields,
     "job-tables": job_tables,
     "trace-generator": trace_generator,
     "result-tables": result_tables,

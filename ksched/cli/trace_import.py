@@ -15,7 +15,7 @@ from ksched.cli.options import Force
 from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
 from ksched.cli.table_options import TableOptions, with_table_flags
-from ksched.common.readings import distinct, reading_lines
+from ksched.common.readings import Reading, distinct, reading_lines
 from ksched.common.shell import quoted
 from ksched.common.terminal import Console
 from ksched.errors import InputError
@@ -106,16 +106,19 @@ def contents(trace: Trace) -> str:
     return ", ".join(f"{count:,} {name.removesuffix('s') if count == 1 else name}" for name, count in counts.items())
 
 
-def print_import_notes(manifest: Manifest) -> None:
-    """Print how each column was read, and how many rows were changed or dropped for each reason."""
+def print_import_notes(manifest: Manifest, converted: Sequence[Reading] = ()) -> None:
+    """Print which columns were read and how, and how many rows were changed or dropped for each reason."""
     console = Console(highlight=False)
-    if manifest.readings:
-        console.print("\n".join(reading_lines(distinct(manifest.readings))), markup=False, soft_wrap=True)
+    if readings := distinct([*manifest.readings, *converted]):
+        console.print("\n".join(reading_lines(readings)), markup=False, soft_wrap=True)
     elif manifest.columns:
         table = Table("read as", "column", box=None)
         for meaning, column in manifest.columns.items():
             table.add_row(meaning, column)
         console.print(table)
+    for file, fields in manifest.source_fields.items():
+        if names := [name for name, meaning in fields.items() if not meaning]:
+            console.print(f"left out of {file}: {', '.join(names)}", markup=False, soft_wrap=True)
     for note in manifest.import_notes(first_ignored=True):
         console.print(note, soft_wrap=True)
 
@@ -160,6 +163,7 @@ def convert(
 ) -> None:
     """Convert a public trace, or a cluster's Prometheus data, snapshot, recording or audit log, into a trace."""
     from ksched.traces import write_trace
+    from ksched.traces.jobs.first_rows import converted_readings
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
     from ksched.traces.kubernetes.recorded import is_cluster
     from ksched.traces.sources import PROMETHEUS, read_format
@@ -203,7 +207,7 @@ def convert(
         if keep_annotation and not is_cluster(trace):
             raise InputError("this format has no annotations", where=source, hint="leave out --keep-annotation")
         manifest = write_trace(trace, output, force=force)
-    print_import_notes(manifest)
+    print_import_notes(manifest, converted_readings(trace))
     print_written(output, trace, manifest)
 
 

@@ -16,7 +16,7 @@ import re
 import unicodedata
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -346,7 +346,7 @@ def read_plain(
 
     Without a ``header`` the file has exactly these columns in this order; with one it may have more, in any. Empty
     cells are null. ``keep`` filters each batch while streaming, so only the selected rows use memory.
-    Raises InputError for a truncated file, a wrong column count, a missing column or a non-numeric cell.
+    Raises InputError for a truncated file, a missing column, or a line with too many, too few or non-numeric cells.
     """
     from pyarrow import csv as arrow_csv
 
@@ -373,54 +373,70 @@ def read_plain(
         if any(part in text for part in CUT):
             raise InputError("damaged or truncated gzip file", where=str(path), hint="fetch it again") from None
         layout = "a header with" if header else "no header and the columns"
-        raise InputError(f"not as expected: {text}", where=str(path), hint=f"{layout} {', '.join(columns)}") from None
+        hint = f"expected {layout} {', '.join(columns)}"
+        numeric = [name for name in wanted or columns if columns[name] == NUMBER]
+        reader = csv.reader(text_lines(path))
+        with suppress(csv.Error):
+            names = next(reader, []) if header else list(columns)
+            for cells in filter(None, reader):
+                if problem := _wrong_cells(cells, names, numeric, NULLS):
+                    raise InputError(problem, where=f"{path}:{reader.line_num}", hint=hint) from None
+        raise InputError(f"not as expected: {text}", where=str(path), hint=hint) from None
     if not table.num_rows:
         raise InputError("has no rows" if keep is None else "has no such rows", where=str(path))
     return table
 
 
-def read_numbers(
-    path: Path, names: Sequence[str], *, comment: str, separator: str
-) -> tuple[pd.DataFrame, Array, list[str]]:
-    """Read a headerless numeric table as (float64 columns, the line of each row, comment lines).
+def text_lines(path: Path) -> Iterator[str]:
+    """Yield the lines of a log, plain or gzipped. Its names and comments may be in any encoding."""
+    with opened(path) as file:
+        encoding = json.detect_encoding(file.read(4))
+        file.seek(0)
+        with io.TextIOWrapper(file, encoding, errors="replace") as lines:
+            yield from lines
 
-    Extra cells are ignored. Raises InputError for a short or non-numeric row.
+
+def read_numbers(path: Path, names: Sequence[str], *, comment: str, hint: str) -> tuple[pd.DataFrame, Array, list[str]]:
+    """Read numbers with spaces between them as (float64 columns, the line of each row, comment lines).
+
+    Raises InputError, with the ``hint``, for a row with too many, too few or non-numeric cells.
     """
     import pandas as pd  # slow to import, and runs do not need it
 
-    comments, lines = [], []
-    with opened(path) as file:
-        for number, line in enumerate(file, 1):
-            if line.startswith(comment.encode()):
-                comments.append(line.decode("utf-8", "replace").rstrip())
-            elif line.strip():
-                lines.append(number)
+    values = array("d")
+    lines = array("i")
+    comments = []
+    for number, line in enumerate(text_lines(path), 1):
+        cells = line.partition(comment)[0].split()
+        if not cells:
+            comments.append(line.strip())
+            continue
+        try:
+            row = list(map(float, cells))
+        except ValueError:
+            row = []
+        is_doubtful = len(row) != len(names) or not math.isfinite(sum(row))
+        if is_doubtful and (problem := _wrong_cells(cells, names, names, ())):
+            raise InputError(problem, where=f"{path}:{number}", hint=hint)
+        values.extend(row)
+        lines.append(number)
     if not lines:
         raise InputError("has no rows", where=str(path))
-    layout: Any = {"sep": separator, "comment": comment, "header": None, "usecols": range(len(names)), "names": names}
-    with opened(path) as file:
-        try:
-            frame = pd.read_csv(file, dtype=np.float64, **layout)
-        except ValueError:
-            raise _no_number(path, names, comment, separator) from None
-    last = frame[names[-1]].isna()
-    if last.any() or len(frame) < len(lines):
-        raise _no_number(path, names, comment, separator)
-    return frame, np.array(lines, dtype=np.int32), comments
+    return pd.DataFrame(np.reshape(values, (-1, len(names))), columns=list(names)), np.array(lines), comments
 
 
-def _no_number(path: Path, names: Sequence[str], comment: str, separator: str) -> InputError:
-    """Build the error for the first short or non-numeric row."""
-    with opened(path) as file:
-        for number, line in enumerate(file, 1):
-            cells = line.decode("utf-8", "replace").partition(comment)[0].split(None if separator == r"\s+" else ",")
-            if not cells:
-                continue
-            if len(cells) < len(names):
-                return InputError(f"{len(cells)} fields, expected {len(names)}", where=f"{path}:{number}")
-            for name, cell in zip(names, cells, strict=False):
-                try:
-                    float(cell)
-                except ValueError:
-                    return InputError(f"{name}: {cell!r} is not a number", where=f"{path}:{number}")
-    return InputError("is not a numeric table", where=str(path))
+def _wrong_cells(cells: Sequence[str], names: Sequence[str], numeric: Collection[str], nulls: Collection[str]) -> str:
+    """Say why a row does not fit its columns; empty if it does."""
+    if len(cells) != len(names):
+        return f"{len(cells)} fields, expected {len(names)}"
+    for name, cell in zip(names, cells, strict=True):
+        if name in numeric and cell not in nulls and not _is_number(cell):
+            return f"{name}: {cell!r:.40} is not a number"
+    return ""
+
+
+def _is_number(cell: str) -> bool:
+    try:
+        return math.isfinite(float(cell))
+    except ValueError:
+        return False

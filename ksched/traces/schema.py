@@ -579,6 +579,9 @@ class Manifest(Options):
     columns: dict[str, str] = Field(
         default_factory=dict, description="The source column and unit of each imported field."
     )
+    source_fields: dict[str, dict[str, str]] = Field(
+        default_factory=dict, description="By published file, what each field was read as; empty if it was left out."
+    )
     readings: tuple[Reading, ...] = Field(
         default=(), description="The first rows of each of the user's tables, as they were read."
     )

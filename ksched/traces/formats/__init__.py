@@ -4,6 +4,7 @@ Where to change what:
 
 - To read another public trace: a ``TraceFormat`` in this package, named in ``pyproject.toml`` under
   ``ksched.traces``.
+- To use or leave out a field: its file's ``Fields`` (``fields.py``), at the top of the reader.
 """
 
 from __future__ import annotations

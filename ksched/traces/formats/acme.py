@@ -12,17 +12,22 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ksched.common.csv_files import NUMBER, TEXT, ZONED_TIME, read_plain
+from ksched.common.csv_files import ZONED_TIME
 from ksched.traces.formats import found_files
-from ksched.traces.formats.raw_files import file_format, provenance
+from ksched.traces.formats.fields import Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import file_format
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
-COLUMNS = {
-    "job_id": TEXT, "user": TEXT, "node_num": NUMBER, "gpu_num": NUMBER, "cpu_num": NUMBER, "type": TEXT, "state": TEXT,
-    "submit_time": ZONED_TIME, "start_time": ZONED_TIME, "end_time": ZONED_TIME,
-}  # fmt: skip
 MEMORY = "mem_per_pod_GB"
+SEREN = Fields("trace_seren.csv", {
+    "job_id": "job", "user": "user", "node_num": "pods", "gpu_num": "gpu", "cpu_num": "cpu", "type": "app",
+    "state": "state", "submit_time": "submit", "start_time": "start", "end_time": "end",
+    **left_out("duration", "queue", "gpu_time"),
+}, dict.fromkeys(("submit_time", "start_time", "end_time"), ZONED_TIME))  # fmt: skip
+KALOS = Fields("trace_kalos.csv", {
+    **SEREN.meanings, MEMORY: "memory", **left_out("shared_mem_per_pod", "fail_time", "stop_time"),
+}, SEREN.types)  # fmt: skip
 NODES = {"seren": (286, 1024), "kalos": (302, 2048)}
 """Each cluster's node count and GiB per node."""
 
@@ -40,9 +45,10 @@ def variants(data: Path) -> dict[str, Path]:
 def read(path: Path, variant: str) -> Trace:
     """Read ``seren`` or ``kalos``."""
     count, memory = NODES[variant]
-    given = COLUMNS | {MEMORY: NUMBER} if variant == "kalos" else COLUMNS
+    files = RawFiles(__name__)
+    jobs = files.table(path, KALOS if variant == "kalos" else SEREN)
     return from_jobs(
-        read_plain(path, given, header=True),
+        jobs,
         {"name": ["node"], "count": [count], "cpu": [128], "memory_gib": [memory], "gpu": [8], "gpu_model": ["A100"]},
         name=f"acme-{variant}",
         columns={"app": "type"} | ({"memory": MEMORY} if variant == "kalos" else {}),
@@ -55,7 +61,7 @@ def read(path: Path, variant: str) -> Trace:
             "citation": "Hu et al., Characterization of Large Language Model Development in the Datacenter, NSDI 2024",
             "changes": {f"nodes: 128 cores, {memory:,} GiB and 8 A100 each, from the paper": count},
             "tz": "Asia/Shanghai",
-            **provenance(__name__, path),
+            **files.facts(),
         },
     )
 

@@ -20,29 +20,33 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.common.csv_files import NUMBER
 from ksched.traces.formats import found_files
 from ksched.traces.formats.alibaba_2018 import is_time, started, without_waiting
-from ksched.traces.formats.raw_files import beside, file_format, first_cell, provenance, refuse_header
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, unread_files
+from ksched.traces.formats.raw_files import beside, file_format, first_cell, refuse_header
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
-TASKS = {
-    "start_time": NUMBER, "end_time": NUMBER, "job_id": TEXT, "task_id": TEXT, "instance_num": NUMBER, "status": TEXT,
-    "plan_cpu": NUMBER, "plan_mem": NUMBER,
-}  # fmt: skip
-INSTANCES = {
-    "start_time": NUMBER, "end_time": NUMBER, "job_id": TEXT, "task_id": TEXT, "machine_id": TEXT, "status": TEXT,
-    "seq_no": NUMBER, "total_seq_no": NUMBER, "cpu_max": NUMBER, "cpu_avg": NUMBER, "mem_max": NUMBER,
-    "mem_avg": NUMBER,
-}  # fmt: skip
-EVENTS = {
-    "time": NUMBER, "machine_id": TEXT, "event": TEXT, "detail": TEXT, "cpu": NUMBER, "memory": NUMBER, "disk": NUMBER,
-}  # fmt: skip
-LIST = {
-    "submit_time": NUMBER, "duration": NUMBER, "cpu": NUMBER, "memory": NUMBER, "job_id": TEXT, "task_id": TEXT,
-    "instances_num": NUMBER,
-}  # fmt: skip
+TASKS = Fields("batch_task.csv", {
+    "start_time": "submit", "end_time": "end", "job_id": "job", "task_id": "task", "instance_num": "pods",
+    "status": "state", "plan_cpu": "cpu", "plan_mem": "memory",
+}, has_header=False)  # fmt: skip
+REQUESTS = TASKS.only("batch_task.csv, for instances", "start_time", "job_id", "task_id", "plan_cpu", "plan_mem")
+INSTANCES = Fields("batch_instance.csv", {
+    "start_time": "start", "end_time": "end", "job_id": "job", "task_id": KEY, "machine_id": "node", "status": "state",
+    "seq_no": KEY, "total_seq_no": KEY, "cpu_max": LEFT_OUT, "cpu_avg": "cpu_used", "mem_max": LEFT_OUT,
+    "mem_avg": "memory_used",
+}, {"seq_no": NUMBER, "total_seq_no": NUMBER}, has_header=False)  # fmt: skip
+EVENTS = Fields("server_event.csv", {
+    "time": LEFT_OUT, "machine_id": "nodes.name", "event": KEY, "detail": LEFT_OUT, "cpu": "nodes.cpu",
+    "memory": "nodes.memory", "disk": LEFT_OUT,
+}, has_header=False)  # fmt: skip
+LIST = Fields("cloudsimpy_jobs.csv", {
+    "submit_time": "submit", "duration": "run", "cpu": "cpu", "memory": "memory", "job_id": "job", "task_id": "task",
+    "instances_num": "pods", "disk": LEFT_OUT,
+})  # fmt: skip
+UNREAD = unread_files("server_usage.csv", "container_event.csv", "container_usage.csv")
 UNITS = {"tasks": {"cpu": "percent"}, "instances": {"cpu": "percent", "cpu_used": "cores", "memory_used": "gib"}}
 """Requests are in hundredths of a core, usage in cores."""
 FILES = {"jobs": "cloudsimpy_jobs.csv", "tasks": "batch_task.csv", "instances": "batch_instance.csv"}
@@ -60,24 +64,24 @@ def variants(data: Path) -> dict[str, Path]:
 def read(path: Path, variant: str) -> Trace:
     """Read a variant. ``tasks@6-8`` selects what started from hour 6 to hour 8."""
     name, _, hours = variant.partition("@")
-    files, drops = [path], {}
+    files = RawFiles(__name__, UNREAD)
+    drops: dict[str, int] = {}
     if name != "jobs":
         refuse_header(path)
     if name == "jobs":
-        rows = read_plain(path, LIST, header=True)
+        rows = files.table(path, LIST)
         columns = {
             "job": rows["job_id"], "task": rows["task_id"], "submit": rows["submit_time"], "run": rows["duration"],
             "pods": rows["instances_num"], "cpu": rows["cpu"], "memory": rows["memory"],
         }  # fmt: skip
     elif name == "tasks":
-        columns = _tasks(read_plain(path, TASKS, header=False, keep=started(hours)))
+        columns = _tasks(files.table(path, TASKS, keep=started(hours)))
     else:
-        files.append(beside(path, "batch_task.csv"))
-        rows = read_plain(path, INSTANCES, header=False, keep=started(hours))
+        rows = files.table(path, INSTANCES, keep=started(hours))
         last = rows.filter(pc.equal(rows["seq_no"], rows["total_seq_no"]))
         drops["earlier tries: of which instance is unknown"] = len(rows) - len(last)
-        columns = _instances(last, _tasks(read_plain(files[-1], TASKS, header=False)))
-    machines, sources, changes = _machines(path)
+        columns = _instances(last, files.table(beside(path, TASKS.file), REQUESTS))
+    machines, changes = _machines(path, files, drops)
     jobs = pa.table(columns | {key: pc.multiply(columns[key], MACHINE) for key in columns if key.startswith("memory")})
     return from_jobs(
         without_waiting(jobs, "state", drops),
@@ -93,7 +97,7 @@ def read(path: Path, variant: str) -> Trace:
             "mem_scale": float(MACHINE << 30),
             "drops": drops,
             "changes": changes,
-            **provenance(__name__, *files, *sources),
+            **files.facts(),
         },
     )
 
@@ -114,40 +118,36 @@ def _tasks(rows: pa.Table) -> dict[str, Any]:
     }
 
 
-def _instances(rows: pa.Table, tasks: dict[str, Any]) -> dict[str, Any]:
+def _instances(rows: pa.Table, tasks: pa.Table) -> dict[str, Any]:
     """Join instances with the submission and requests of their tasks."""
-    keys = pc.binary_join_element_wise(tasks["job"], tasks["task"], "-")
+    keys = pc.binary_join_element_wise(tasks["job_id"], tasks["task_id"], "-")
     task = pc.index_in(pc.binary_join_element_wise(rows["job_id"], rows["task_id"], "-"), value_set=keys)
     start, end = (pc.if_else(pc.greater(rows[name], 0), rows[name], None) for name in ("start_time", "end_time"))
     return {
         "job": rows["job_id"],
         "task": np.arange(len(rows)),
-        "submit": tasks["submit"].take(task),
+        "submit": pc.max_element_wise(tasks["start_time"], 0).take(task),
         "before": pc.and_(pc.is_null(start), pc.is_valid(end)),
         "start": start,
         "end": end,
         "state": rows["status"],
         "node": rows["machine_id"],
-        "cpu": tasks["cpu"].take(task),
-        "memory": tasks["memory"].take(task),
+        "cpu": tasks["plan_cpu"].take(task),
+        "memory": tasks["plan_mem"].take(task),
         "cpu_used": rows["cpu_avg"],
         "memory_used": rows["mem_avg"],
     }
 
 
-def _machines(path: Path) -> tuple[pa.Table, list[Path], dict[str, int]]:
+def _machines(path: Path, files: RawFiles, drops: dict[str, int]) -> tuple[pa.Table, dict[str, int]]:
     """Read the added machines, or without their events use the published number."""
-    if not any(path.parent.glob("server_event.csv*")):
-        text = f"nodes: {MACHINE_COUNT:,} of 64 cores, as published; there is no server_event.csv"
-        return (
-            pa.table({"name": ["machine"], "count": [MACHINE_COUNT], "cpu": [64], "memory": [MACHINE]}),
-            [],
-            {text: 1},
-        )
-    file = beside(path, "server_event.csv")
-    rows = read_plain(file, EVENTS, header=False)
-    rows = rows.filter(pc.equal(rows["event"], "add")).select(["machine_id", "cpu", "memory"])
-    return rows.set_column(2, "memory", pc.multiply(rows["memory"], MACHINE)), [file], {}
+    if not any(path.parent.glob(f"{EVENTS.file}*")):
+        text = f"nodes: {MACHINE_COUNT:,} of 64 cores, as published; there is no {EVENTS.file}"
+        return pa.table({"name": ["machine"], "count": [MACHINE_COUNT], "cpu": [64], "memory": [MACHINE]}), {text: 1}
+    events = files.table(beside(path, EVENTS.file), EVENTS)
+    rows = events.filter(pc.equal(events["event"], "add")).drop_columns("event")
+    drops["errors of machines"] = len(events) - len(rows)
+    return rows.set_column(2, "memory", pc.multiply(rows["memory"], MACHINE)), {}
 
 
 FORMAT = file_format(

@@ -3,7 +3,7 @@
 - Tables have no header. ``plan_cpu`` is in percent of a core; ``plan_mem`` and ``mem_size`` in percent of a machine.
 - Each task is a workload. Its name encodes its dependencies: M5_3_4 runs after tasks 3 and 4; task_... has none.
 - There is no submission time, so a job is submitted when its first task started.
-- 0 is a missing time, and some tasks end before they start.
+- 0 is a missing time, and some tasks end before they start. -1 and 101 mark an invalid share of a machine.
 - Tasks and instances that are Waiting or Ready never ran, and are left out.
 - A task spans all its instances, so ``tasks`` overstates run times. ``instances`` has a row for each attempt.
 - An instance has only its mean usage. The samples in ``container_usage`` belong to online services, which are not read.
@@ -19,44 +19,51 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.common.csv_files import NUMBER
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
-from ksched.traces.formats.raw_files import beside, file_format, first_cell, provenance, refuse_header
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, unread_files
+from ksched.traces.formats.raw_files import beside, file_format, first_cell, refuse_header
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.job_rows import NEVER_STARTED
 from ksched.traces.trace import Trace
 
-TASKS = {
-    "task_name": TEXT, "instance_num": NUMBER, "job_name": TEXT, "task_type": TEXT, "status": TEXT,
-    "start_time": NUMBER, "end_time": NUMBER, "plan_cpu": NUMBER, "plan_mem": NUMBER,
-}  # fmt: skip
-INSTANCES = {
-    "instance_name": TEXT, "task_name": TEXT, "job_name": TEXT, "task_type": TEXT, "status": TEXT,
-    "start_time": NUMBER, "end_time": NUMBER, "machine_id": TEXT, "seq_no": NUMBER, "total_seq_no": NUMBER,
-    "cpu_avg": NUMBER, "cpu_max": NUMBER, "mem_avg": NUMBER, "mem_max": NUMBER,
-}  # fmt: skip
-SAMPLE_TASKS = {
-    "submit": NUMBER, "job_name": TEXT, "task_name": TEXT, "run": NUMBER, "plan_cpu": NUMBER, "plan_mem": NUMBER,
-    "instance_num": NUMBER,
-}  # fmt: skip
-SAMPLE_INSTANCES = {
-    "submit": NUMBER, "job_name": TEXT, "task_name": TEXT, "instance_name": TEXT, "run": NUMBER, "cpu_avg": NUMBER,
-    "mem_avg": NUMBER,
-}  # fmt: skip
-MACHINES = {
-    "machine_id": TEXT, "time_stamp": NUMBER, "failure_domain_1": TEXT, "failure_domain_2": TEXT, "cpu_num": NUMBER,
-    "mem_size": NUMBER, "status": TEXT,
-}  # fmt: skip
+TASKS = Fields("batch_task.csv", {
+    "task_name": "job, after", "instance_num": "pods", "job_name": "job", "task_type": LEFT_OUT, "status": "state",
+    "start_time": "start", "end_time": "end", "plan_cpu": "cpu", "plan_mem": "memory",
+}, has_header=False)  # fmt: skip
+REQUESTS = TASKS.only("batch_task.csv, for instances", "task_name", "job_name", "plan_cpu", "plan_mem")
+INSTANCES = Fields("batch_instance.csv", {
+    "instance_name": "task", "task_name": "job", "job_name": "job", "task_type": LEFT_OUT, "status": "state",
+    "start_time": "start", "end_time": "end", "machine_id": "node", "seq_no": "attempt", "total_seq_no": LEFT_OUT,
+    "cpu_avg": "cpu_used", "cpu_max": LEFT_OUT, "mem_avg": "memory_used", "mem_max": LEFT_OUT,
+}, has_header=False)  # fmt: skip
+SAMPLE_TASKS = Fields("sample_tasks.csv", {
+    "submit": LEFT_OUT, "job_name": KEY, "task_name": "key, after", "run": LEFT_OUT, "plan_cpu": "cpu",
+    "plan_mem": "memory", "instance_num": LEFT_OUT,
+}, has_header=False)  # fmt: skip
+SAMPLE_INSTANCES = Fields("sample_instances.csv", {
+    "submit": "submit", "job_name": "job", "task_name": "job", "instance_name": LEFT_OUT, "run": "run",
+    "cpu_avg": "cpu_used", "mem_avg": "memory_used",
+}, has_header=False)  # fmt: skip
+MACHINES = Fields("machine_meta.csv", {
+    "machine_id": "nodes.name", "time_stamp": LEFT_OUT, "failure_domain_1": "nodes.rack",
+    "failure_domain_2": "nodes.zone", "cpu_num": "nodes.cpu", "mem_size": "nodes.memory", "status": LEFT_OUT,
+}, has_header=False)  # fmt: skip
+UNREAD = unread_files("machine_usage.csv", "container_meta.csv", "container_usage.csv")
+INVALID = {"plan_cpu": [-1], "cpu_avg": [-1], "plan_mem": [-1, 101], "mem_avg": [-1, 101], "mem_size": [-1, 101]}
+"""The codes for an invalid value. CPU is not normalised, so there 101 is an amount."""
 FILES = {"sample": "sample_instances.csv", "tasks": "batch_task.csv", "instances": "batch_instance.csv"}
 HOURS = "select some hours: tasks@24-26 reads what started from hour 24 to hour 26"
 MOST, LARGE = 30_000_000, 1 << 30
 """The limits on pods, and on the bytes of the instance table."""
 TASK = re.compile(r"[A-Za-z]+(\d+)((?:_\d+)*)")
 MACHINE_COUNT = 4034
+MEMORY = 100
 USED = {"cpu_used": "cpu_avg", "memory_used": "mem_avg"}
 USED_UNITS = {"cpu_used": "percent", "memory_used": "gib"}
 """The same units as requests."""
@@ -72,10 +79,13 @@ def read(path: Path, variant: str) -> Trace:
     """Read a variant. ``tasks@24-26`` selects what started from hour 24 to hour 26."""
     name, _, hours = variant.partition("@")
     refuse_header(path)
-    machines, files, changes = _machines(path)
+    files = RawFiles(__name__, UNREAD)
     drops: dict[str, int] = {}
+    changes: dict[str, int] = {}
+    jobs = without_waiting(_jobs(name, path, hours, files, changes), "status", drops)
+    machines = _machines(path, files, changes)
     return from_jobs(
-        without_waiting(_jobs(name, path, hours, files, changes), "status", drops),
+        jobs,
         machines,
         name=f"alibaba-2018-{variant.replace('@', '-')}",
         columns={"cpu": "plan_cpu", "memory": "plan_mem"} | ({} if name == "tasks" else USED),
@@ -91,33 +101,39 @@ def read(path: Path, variant: str) -> Trace:
             "mem_scale": float(1 << 30),
             "drops": drops,
             "changes": changes,
-            **provenance(__name__, path, *files),
+            **files.facts(),
         },
     )
 
 
-def _jobs(name: str, path: Path, hours: str, files: list[Path], changes: dict[str, int]) -> pa.Table:
-    """Read the rows of a variant, and add the other files that it reads to ``files``."""
+def _jobs(name: str, path: Path, hours: str, files: RawFiles, changes: dict[str, int]) -> pa.Table:
     if name == "sample":
-        files.append(beside(path, "sample_tasks.csv"))
-        wanted = ("submit", "job_name", "task_name", "run", *USED.values())
-        rows = read_plain(path, SAMPLE_INSTANCES, header=False, wanted=wanted)
-        tasks = read_plain(files[-1], SAMPLE_TASKS, header=False)
+        rows = files.table(path, SAMPLE_INSTANCES)
+        tasks = files.table(beside(path, SAMPLE_TASKS.file), SAMPLE_TASKS)
     elif name == "tasks":
-        rows = tasks = _timed(read_plain(path, TASKS, header=False, keep=started(hours)))
-        pods = pc.sum(tasks["instance_num"]).as_py()
+        rows = tasks = _timed(files.table(path, TASKS, keep=started(hours)))
+        pods = pc.sum(tasks["instance_num"]).as_py() or 0
         if pods > MOST:
             raise InputError(f"{pods:,.0f} instances are too many to read at once", where=str(path), hint=HOURS)
     else:
         if not hours and path.stat().st_size > LARGE:
             raise InputError("has too many instances to read at once", where=str(path), hint=HOURS)
-        rows = _timed(read_plain(path, INSTANCES, header=False, keep=started(hours)))
-        files.append(beside(path, "batch_task.csv"))
+        rows = _timed(files.table(path, INSTANCES, keep=started(hours)))
         jobs = rows["job_name"].unique()
-        tasks = read_plain(files[-1], TASKS, header=False, keep=lambda batch: pc.is_in(batch["job_name"], jobs))
+        tasks = files.table(beside(path, TASKS.file), REQUESTS, keep=lambda batch: pc.is_in(batch["job_name"], jobs))
     if name != "sample":
         changes["submitted when the job's first task started: no submission time"] = len(rows)
-    return _pods(rows, tasks)
+    return _without_invalid(_pods(rows, tasks), changes)
+
+
+def _without_invalid(rows: pa.Table, changes: dict[str, int]) -> pa.Table:
+    """Empty the cells that have a code for an invalid value, and count them."""
+    for position, name in enumerate(rows.column_names):
+        if name in INVALID:
+            is_invalid = pc.is_in(rows[name], value_set=pa.array(INVALID[name], NUMBER))
+            changes[f"{name} is marked as invalid: read as unknown"] = pc.sum(is_invalid).as_py() or 0
+            rows = rows.set_column(position, name, pc.if_else(is_invalid, None, rows[name]))
+    return rows
 
 
 def without_waiting(rows: pa.Table, state: str, drops: dict[str, int]) -> pa.Table:
@@ -191,17 +207,16 @@ def _dependencies(tasks: pa.Table) -> pa.Array:
     return pa.array(named, pa.utf8())
 
 
-def _machines(path: Path) -> tuple[pa.Table, list[Path], dict[str, int]]:
-    """Read the machines, or without their table use the published number."""
-    if not any(path.parent.glob("machine_meta.csv*")):
-        text = f"nodes: {MACHINE_COUNT:,} of 96 cores, as published; there is no machine_meta.csv"
-        return pa.table({"name": ["machine"], "count": [MACHINE_COUNT], "cpu": [96], "memory": [100]}), [], {text: 1}
-    file = beside(path, "machine_meta.csv")
-    rows = read_plain(file, MACHINES, header=False)
-    _, first = np.unique(rows["machine_id"].combine_chunks().dictionary_encode().indices, return_index=True)
-    names = {"machine_id": "name", "failure_domain_1": "rack", "failure_domain_2": "zone", "cpu_num": "cpu",
-             "mem_size": "memory"}  # fmt: skip
-    return rows.take(np.sort(first)).select([*names]).rename_columns([*names.values()]), [file], {}
+def _machines(path: Path, files: RawFiles, changes: dict[str, int]) -> pd.DataFrame:
+    """Read the first valid values of each machine, or without their table use the published number."""
+    if not any(path.parent.glob(f"{MACHINES.file}*")):
+        changes[f"nodes: {MACHINE_COUNT:,} of 96 cores, as published; there is no {MACHINES.file}"] = 1
+        return pd.DataFrame({"name": ["machine"], "count": MACHINE_COUNT, "cpu": 96, "memory": MEMORY})
+    rows = _without_invalid(files.table(beside(path, MACHINES.file), MACHINES), changes)
+    names = [MACHINES.meanings[name].removeprefix("nodes.") for name in rows.column_names]
+    machines: pd.DataFrame = rows.rename_columns(names).to_pandas().groupby("name", sort=False, as_index=False).first()
+    changes[f"machines without a valid mem_size: {MEMORY}, as published"] = int(machines["memory"].isna().sum())
+    return machines.fillna({"memory": MEMORY})
 
 
 FORMAT = file_format(

@@ -18,31 +18,33 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.traces.analysis.load import concurrency
-from ksched.traces.formats.raw_files import file_format, fixed_files, provenance
+from ksched.traces.formats.fields import Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import file_format, fixed_files
 from ksched.traces.jobs import from_jobs
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS
 from ksched.traces.trace import Trace
 
-COLUMNS = {
-    "instance_sn": TEXT, "role": TEXT, "app_name": TEXT, "cpu_request": NUMBER, "gpu_request": NUMBER,
-    "rdma_request": NUMBER, "memory_request": NUMBER, "disk_request": NUMBER, "max_instance_per_node": NUMBER,
-    "creation_time": NUMBER, "scheduled_time": NUMBER, "deletion_time": NUMBER,
-}  # fmt: skip
+RDMA = "ksched.dev/rdma-percent"
+FIELDS = Fields("the trace", {
+    "instance_sn": "task", "role": "role", "app_name": "app", "cpu_request": "cpu", "gpu_request": "gpu",
+    "rdma_request": RDMA, "memory_request": "memory", "disk_request": "disk",
+    "max_instance_per_node": "max_per_node", "creation_time": "submit", "scheduled_time": "start",
+    "deletion_time": "end", **left_out("cpu_limit", "gpu_limit", "rdma_limit", "memory_limit", "disk_limit"),
+})  # fmt: skip
 SHAPES = {
     "CN": {"cpu": 192, "memory_gib": 1024, "disk_gib": 2048, "gpu": 0, "rdma": 200},
     "HN": {"cpu": 128, "memory_gib": 1024, "disk_gib": 8192, "gpu": 8, "rdma": 200},
 }
 """The node of each kind, with two network cards."""
-RDMA = "ksched.dev/rdma-percent"
 FULL = 0.9
 VARIANTS = fixed_files(instances="disaggregated_DLRM_trace.csv*")
 
 
 def read(path: Path, variant: str) -> Trace:
     """Read all instances, with one workload per service and kind."""
-    rows = read_plain(path, COLUMNS, header=True)
+    files = RawFiles(__name__)
+    rows = files.table(path, FIELDS)
     limit = pc.if_else(pc.greater(rows["max_instance_per_node"], 0), rows["max_instance_per_node"], None)
     limited = pc.fill_null(pc.cast(pc.cast(limit, pa.int64()), pa.utf8()), "any")
     nodes = [_nodes(rows.filter(pc.equal(rows["role"], role)), role) for role in SHAPES]
@@ -74,7 +76,7 @@ def read(path: Path, variant: str) -> Trace:
             "NSDI 2025",
             "time_quality": "phase_unknown",
             "changes": {f"nodes: none published, {node['name']} assumed": node["count"] for node in nodes},
-            **provenance(__name__, path),
+            **files.facts(),
         },
     )
 

@@ -18,34 +18,43 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.traces.formats.alibaba_2018 import without_waiting
-from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out, unread_files
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
-TASKS = {
-    "job_name": TEXT, "task_name": TEXT, "inst_num": NUMBER, "status": TEXT, "start_time": NUMBER, "end_time": NUMBER,
-    "plan_cpu": NUMBER, "plan_mem": NUMBER, "plan_gpu": NUMBER, "gpu_type": TEXT,
-}  # fmt: skip
-JOBS = {"job_name": TEXT, "inst_id": TEXT, "user": TEXT, "status": TEXT, "start_time": NUMBER, "end_time": NUMBER}
-GROUPS = {"inst_id": TEXT, "user": TEXT, "gpu_type_spec": TEXT, "group": TEXT, "workload": TEXT}
-MACHINES = {"machine": TEXT, "gpu_type": TEXT, "cap_cpu": NUMBER, "cap_mem": NUMBER, "cap_gpu": NUMBER}
-SENSORS = {
-    **dict.fromkeys(("job_name", "task_name", "worker_name", "inst_id", "machine", "gpu_name"), TEXT),
-    **dict.fromkeys(("cpu_usage", "gpu_wrk_util", "avg_mem", "max_mem", "avg_gpu_wrk_mem", "max_gpu_wrk_mem"), NUMBER),
-    **dict.fromkeys(("read", "write", "read_count", "write_count"), NUMBER),
-}
+TASKS = Fields("pai_task_table.csv", {
+    "job_name": "job", "task_name": "role", "inst_num": "pods", "status": "state", "start_time": "start",
+    "end_time": "end", "plan_cpu": "cpu", "plan_mem": "memory", "plan_gpu": "gpu", "gpu_type": LEFT_OUT,
+}, has_header=False)  # fmt: skip
+JOBS = Fields("pai_job_table.csv", {
+    "job_name": KEY, "inst_id": KEY, "user": "user", "status": LEFT_OUT, "start_time": "submit", "end_time": LEFT_OUT,
+}, has_header=False)  # fmt: skip
+GROUPS = Fields("pai_group_tag_table.csv", {
+    "inst_id": KEY, "user": LEFT_OUT, "gpu_type_spec": "gpu_model", "group": "app", "workload": "model",
+}, has_header=False)  # fmt: skip
+MACHINES = Fields("pai_machine_spec.csv", {
+    "machine": "nodes.name", "gpu_type": "nodes.gpu_model", "cap_cpu": "nodes.cpu", "cap_mem": "nodes.memory",
+    "cap_gpu": "nodes.gpu",
+}, has_header=False)  # fmt: skip
+SENSORS = Fields("pai_sensor_table.csv", {
+    "job_name": KEY, "task_name": KEY, "worker_name": KEY, **left_out("inst_id", "machine", "gpu_name"),
+    "cpu_usage": "cpu_used", "gpu_wrk_util": LEFT_OUT, "avg_mem": "memory_used",
+    **left_out("max_mem", "avg_gpu_wrk_mem", "max_gpu_wrk_mem", "read", "write", "read_count", "write_count"),
+}, has_header=False)  # fmt: skip
+UNREAD = unread_files("pai_instance_table.csv", "pai_machine_metric.csv")
 VARIANTS = fixed_files(tasks="pai_task_table.csv*")
 
 
 def read(path: Path, variant: str) -> Trace:
     """Read one pod for each instance of each task."""
-    files = {"jobs": beside(path, "pai_job_table.csv"), "machines": beside(path, "pai_machine_spec.csv")}
-    tasks = read_plain(path, TASKS, header=False).drop_columns(["gpu_type"])
+    files = RawFiles(__name__, UNREAD)
+    tasks = files.table(path, TASKS)
+    jobs = files.table(beside(path, JOBS.file), JOBS)
+    machines = files.table(beside(path, MACHINES.file), MACHINES)
     drops = {"tasks without a start": tasks["start_time"].null_count}
     tasks = without_waiting(tasks.filter(pc.is_valid(tasks["start_time"])), "status", drops)
-    jobs = read_plain(files["jobs"], JOBS, header=False)
     row = pc.index_in(tasks["job_name"], jobs["job_name"])
     tasks = tasks.append_column("submitted", jobs["start_time"].take(row)).append_column("user", jobs["user"].take(row))
     columns = {
@@ -54,8 +63,7 @@ def read(path: Path, variant: str) -> Trace:
     }  # fmt: skip
     changes = {}
     if any(path.parent.glob("pai_group_tag_table.csv*")):
-        files["groups"] = beside(path, "pai_group_tag_table.csv")
-        groups = read_plain(files["groups"], GROUPS, header=False)
+        groups = files.table(beside(path, GROUPS.file), GROUPS)
         group = pc.index_in(jobs["inst_id"].take(row), groups["inst_id"])
         for name in ("gpu_type_spec", "group", "workload"):
             tasks = tasks.append_column(name, groups[name].take(group))
@@ -69,13 +77,11 @@ def read(path: Path, variant: str) -> Trace:
     tasks = tasks.set_column(tasks.column_names.index("plan_gpu"), "plan_gpu", pa.array(gpus, from_pandas=True))
     usage = None
     if any(path.parent.glob("pai_sensor_table.csv*")):
-        files["sensors"] = beside(path, "pai_sensor_table.csv")
-        wanted = ["job_name", "task_name", "worker_name", "cpu_usage", "avg_mem"]
-        usage = read_plain(files["sensors"], SENSORS, header=False, wanted=wanted)
+        usage = files.table(beside(path, SENSORS.file), SENSORS)
         usage = usage.rename_columns(["job", "task", "pod", "cpu_used (% of core)", "memory_used (GiB)"])
     return from_jobs(
         tasks,
-        read_plain(files["machines"], MACHINES, header=False),
+        machines,
         name="alibaba-pai-2020",
         columns=columns,
         units={"cpu": "percent", "memory": "gib", "gpu": "percent"},
@@ -92,7 +98,7 @@ def read(path: Path, variant: str) -> Trace:
             "time_quality": "shifted",
             "drops": drops,
             "changes": changes,
-            **provenance(__name__, path, *files.values()),
+            **files.facts(),
         },
     )
 

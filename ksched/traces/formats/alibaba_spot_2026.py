@@ -13,25 +13,30 @@ from pathlib import Path
 
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
+from ksched.traces.formats.fields import Fields, RawFiles
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
-JOBS = {
-    "job_name": TEXT, "organization": TEXT, "gpu_model": TEXT, "cpu_request": NUMBER, "gpu_request": NUMBER,
-    "worker_num": NUMBER, "submit_time": NUMBER, "duration": NUMBER, "job_type": TEXT,
-}  # fmt: skip
+JOBS = Fields("job_info_df.csv", {
+    "job_name": "job", "organization": "tenant", "gpu_model": "gpu_model", "cpu_request": "cpu", "gpu_request": "gpu",
+    "worker_num": "pods", "submit_time": "submit", "duration": "run", "job_type": "preemptible",
+})  # fmt: skip
+NODES = Fields("node_info_df.csv", {
+    "node_name": "nodes.name", "gpu_model": "nodes.gpu_model", "gpu_capacity_num": "nodes.gpu", "cpu_num": "nodes.cpu",
+})  # fmt: skip
 VARIANTS = fixed_files(jobs="job_info_df.csv*")
 
 
 def read(path: Path, variant: str) -> Trace:
     """Read all jobs and nodes."""
-    jobs = read_plain(path, JOBS, header=True)
+    files = RawFiles(__name__)
+    jobs = files.table(path, JOBS)
+    nodes = files.table(beside(path, NODES.file), NODES)
     before = pc.and_(pc.equal(jobs["submit_time"], 0), pc.equal(jobs["job_type"], "HP"))
     return from_jobs(
         jobs.append_column("before", before),
-        beside(path, "node_info_df.csv"),
+        nodes,
         name="alibaba-spot-2026",
         columns={"preemptible": "job_type"},
         gangs=True,
@@ -42,7 +47,7 @@ def read(path: Path, variant: str) -> Trace:
             "citation": "Duan et al., GFS: A Preemptive Scheduling Framework for GPU Clusters with Predictive Spot "
             "Management, ASPLOS 2026",
             "time_quality": "phase_unknown",
-            **provenance(__name__, path),
+            **files.facts(),
         },
     )
 

@@ -19,7 +19,8 @@ from typing import Any
 from ksched.errors import InputError
 from ksched.objects.kinds import KINDS as MODELS
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import file_format, provenance, stem
+from ksched.traces.formats.fields import KEY, Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import file_format, stem
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
 from ksched.traces.kubernetes.history import History
 from ksched.traces.kubernetes.initial_state import can_change, read_snapshot
@@ -41,6 +42,11 @@ from ksched.traces.trace import Trace
 
 CHANGES = ("create", "update", "patch", "delete", "deletecollection")
 LEVEL = "audit pods, pods/binding, pods/status, pods/eviction, nodes and nodes/status at level RequestResponse"
+FIELDS = Fields("an event", {
+    **dict.fromkeys(("auditID", "stage", "verb", "requestURI", "objectRef", "responseStatus"), KEY),
+    **dict.fromkeys(("requestObject", "responseObject"), "job, cpu, memory"), "requestReceivedTimestamp": "submit",
+    **left_out("level", "user", "impersonatedUser", "sourceIPs", "userAgent", "stageTimestamp", "annotations"),
+})  # fmt: skip
 _BUILT_IN = {
     model.PLURAL: GroupKind(model.API_VERSION.rpartition("/")[0], model.KIND)
     for model in MODELS.values()
@@ -93,7 +99,7 @@ def _read(found: Path, variant: str, initial: Path | None = None) -> Trace:
             "the log starts on a running cluster, so pods that never changed in it are missing and waits are too "
             "short; convert it with --initial and a file from `ksched snapshot`",
         )
-    sources = provenance(__name__, *files, *filter(None, [initial]))
+    sources = RawFiles(__name__, FIELDS).facts(*files, *filter(None, [initial]))
     return history.trace(variant, {"source": AUDIT_LOG_SOURCE, **sources})
 
 

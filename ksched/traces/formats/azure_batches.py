@@ -21,7 +21,8 @@ from ksched.common import randomness
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.formats.raw_files import beside, file_format, fixed_files, identical_hosts, provenance
+from ksched.traces.formats.fields import Fields, RawFiles
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files, identical_hosts
 from ksched.traces.jobs import from_jobs
 from ksched.traces.replaying.pod_metadata import BATCH_LABEL, POD_LABELS
 from ksched.traces.rows import Rows
@@ -32,6 +33,7 @@ LIFETIMES_FILE = "v1.test.c2591400.txt"
 FLAVORS_FILE = "flav_map.txt"
 BINS_FILE = "v1.interval_map.txt"
 BATCH_SIZE_LABEL = "batch-size"
+FIELDS = Fields("the slots", {"time": "submit", "size": "cpu, memory", "lifetime": "run", "batch": "labels"})
 HOSTS = 1_600
 CORES = 64
 MEMORY_GIB = 256
@@ -64,7 +66,7 @@ def _read(path: Path, variant: str) -> Trace:
             "lifetime spread within its bin, by a keyed draw for each batch": int(machines["run"].count()),
         },
         "t_end_us": int(end - machines["submit"].min()) * US_PER_S,
-        **provenance(__name__, *files),
+        **RawFiles(__name__, FIELDS).facts(*files),
     }
     units = {"memory": "GiB"}
     trace = from_jobs(jobs, nodes, name="azure-batches", units=units, node_units=units, manifest=manifest)

@@ -18,19 +18,28 @@ import pandas as pd
 
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out
 from ksched.traces.formats.raw_files import file_format, marked, stem
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import Rows, read_csv
-from ksched.traces.schema import Quality, SourceFile
+from ksched.traces.schema import Quality
 from ksched.traces.trace import Array, Trace
 
 SEED = 2019
 MOST = 1_000_000
 MINUTES = [str(minute) for minute in range(1, 1441)]
 PERCENTILES = (0, 1, 25, 50, 75, 99, 100)
-DURATIONS = "durations"
-MEMORY = "memory"
-FACTS = {"licence": "CC BY 4.0", "importer": __name__}
+CALLS = Fields("the calls of 2021", {"app": "tenant", "func": "app", "end_timestamp": "submit", "duration": "run"})
+COUNTS = Fields("invocations", {
+    "HashOwner": "user", "HashApp": "tenant", "HashFunction": "app", "Trigger": LEFT_OUT, "1 to 1440": "submit",
+})  # fmt: skip
+DURATIONS = Fields("durations", {
+    "HashApp": KEY, "HashFunction": KEY, **left_out("HashOwner", "Average", "Count", "Minimum", "Maximum"),
+    **{f"percentile_Average_{part}": "run" for part in PERCENTILES},
+})  # fmt: skip
+MEMORY = Fields("memory", {
+    "HashApp": KEY, "AverageAllocatedMb": "memory", **left_out("HashOwner", "SampleCount", "AverageAllocatedMb_pct*"),
+})  # fmt: skip
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -43,35 +52,50 @@ def _variants(data: Path) -> dict[str, Path]:
 
 def _read(path: Path, variant: str) -> Trace:
     rows = read_csv(path, (), usual={"hashapp", "hashfunction", "app", "func", "end_timestamp", "duration"})
-    return _single_calls(rows, variant) if "end_timestamp" in rows else _counted_calls(rows, path, variant)
+    files = RawFiles(__name__)
+    if "end_timestamp" in rows:
+        files.add(path, CALLS, rows.names.values())
+        return _single_calls(files, rows, variant)
+    files.add(path, COUNTS, ["1 to 1440" if name in MINUTES else name for name in rows.names.values()])
+    return _counted_calls(files, rows, path, variant)
 
 
-def _single_calls(rows: Rows, variant: str) -> Trace:
+def _functions(apps: pd.Series[Any], names: pd.Series[Any]) -> pd.Series[Any]:
+    """Tell functions apart, whose names are unique only within an application."""
+    is_shared = apps.groupby(names).transform("nunique") > 1
+    return names.mask(is_shared, apps[is_shared] + "-" + names[is_shared])
+
+
+def _single_calls(files: RawFiles, rows: Rows, variant: str) -> Trace:
+    if "duration" not in rows:
+        raise InputError("column duration is missing", where=rows.where, hint=f"expected {','.join(CALLS.used)}")
     end, seconds = rows.numbers("end_timestamp"), rows.numbers("duration")
     jobs = pd.DataFrame(
         {
             "submit": end - seconds,
             "run": seconds,
-            "app": rows.text("func").to_pandas(),
+            "app": _functions(rows.text("app").to_pandas(), rows.text("func").to_pandas()),
             "tenant": rows.text("app").to_pandas(),
         }
     )
     manifest = {
         "source": "Azure Functions trace 2021",
-        "source_files": (rows.source,),
         "citation": "Zhang et al., Faster and Cheaper Serverless Computing on Harvested Resources, SOSP 2021",
         "changes": {"submitted when started: the end less the duration": len(jobs)},
-        **FACTS,
+        "licence": "CC BY 4.0",
+        **files.facts(),
     }
     return from_jobs(jobs, name=variant, drop_faulty=True, manifest=manifest)
 
 
-def _counted_calls(rows: Rows, path: Path, variant: str) -> Trace:
+def _counted_calls(files: RawFiles, rows: Rows, path: Path, variant: str) -> Trace:
+    if not any(minute in rows for minute in MINUTES):
+        hint = "expected the columns 1 to 1440, or end_timestamp and duration"
+        raise InputError("has no calls of functions", where=str(path), hint=hint)
     rng = np.random.default_rng(SEED)
     functions = pd.DataFrame({name: rows.text(name).to_pandas() for name in ("HashOwner", "HashApp", "HashFunction")})
     calls = np.column_stack([np.nan_to_num(rows.numbers(minute)) for minute in MINUTES if minute in rows]).astype(int)
-    durations, files = _durations(path)
-    functions = functions.merge(durations, on=["HashApp", "HashFunction"], how="left")
+    functions = functions.merge(_durations(files, path), on=["HashApp", "HashFunction"], how="left")
     unknown = functions["p50"].isna().to_numpy()
     drops = {"calls of functions without a duration": int(calls[unknown].sum())}
     calls[unknown] = 0
@@ -86,24 +110,26 @@ def _counted_calls(rows: Rows, path: Path, variant: str) -> Trace:
         {
             "submit": (minute + rng.random(len(minute))) * 60,
             "run": _drawn(functions[[f"p{part}" for part in PERCENTILES]].to_numpy()[function], rng) / 1000,
-            "app": functions["HashFunction"].to_numpy()[function],
+            "app": _functions(functions["HashApp"], functions["HashFunction"]).to_numpy()[function],
             "user": functions["HashOwner"].to_numpy()[function],
             "tenant": functions["HashApp"].to_numpy()[function],
         }
     )
-    memory, more = _memory(path)
-    if memory is not None:
+    for file in _beside(path, MEMORY.file):
+        sizes = files.rows(file, MEMORY)
+        memory = pd.Series(sizes.numbers("AverageAllocatedMb")).groupby(sizes.text("HashApp").to_pandas()).mean()
         jobs["memory"] = jobs["tenant"].map(memory)
     manifest = {
         "source": "Azure Functions trace 2019",
-        "source_files": tuple(SourceFile.of(file) for file in (path, *files, *more)),
         "citation": "Shahrad et al., Serverless in the Wild, USENIX ATC 2020",
         "drops": drops,
         "changes": {f"synthesised: moments and durations drawn with seed {SEED}": len(jobs)},
-        **FACTS,
+        "licence": "CC BY 4.0",
+        **files.facts(),
     }
     jobs = jobs.sort_values("submit", kind="stable")
-    return marked(from_jobs(jobs, name=variant, units={"memory": "MiB"}, manifest=manifest), Quality.SYNTHESISED)
+    trace = from_jobs(jobs, name=variant, units={"memory": "MiB"}, drop_faulty=True, manifest=manifest)
+    return marked(trace, Quality.SYNTHESISED)
 
 
 def _beside(path: Path, kind: str) -> list[Path]:
@@ -112,27 +138,16 @@ def _beside(path: Path, kind: str) -> list[Path]:
     return [other for other in sorted(path.parent.glob(f"*{kind}*")) if other.name.partition(".")[2] == day][:1]
 
 
-def _durations(path: Path) -> tuple[pd.DataFrame, list[Path]]:
+def _durations(files: RawFiles, path: Path) -> pd.DataFrame:
     """Read the percentiles of each function's durations, in milliseconds."""
-    files = _beside(path, DURATIONS)
-    if not files:
+    found = _beside(path, DURATIONS.file)
+    if not found:
         raise InputError("the day's function_durations_percentiles file is not in the same folder", where=str(path))
     names = [f"percentile_Average_{part}" for part in PERCENTILES]
-    rows = read_csv(files[0], ("HashApp", "HashFunction", *names))
+    rows = files.rows(found[0], DURATIONS)
     table = {name: rows.text(name).to_pandas() for name in ("HashApp", "HashFunction")}
     table |= {f"p{part}": rows.numbers(name) for part, name in zip(PERCENTILES, names, strict=True)}
-    return pd.DataFrame(table).drop_duplicates(["HashApp", "HashFunction"]), files
-
-
-def _memory(path: Path) -> tuple[pd.Series[Any] | None, list[Path]]:
-    """Read each application's mean memory, in MiB."""
-    files = _beside(path, MEMORY)
-    if not files:
-        return None, []
-    rows = read_csv(files[0], ("HashApp", "AverageAllocatedMb"))
-    return pd.Series(rows.numbers("AverageAllocatedMb"), rows.text("HashApp").to_pandas()).groupby(
-        level=0
-    ).mean(), files
+    return pd.DataFrame(table).drop_duplicates(["HashApp", "HashFunction"])
 
 
 def _drawn(percentiles: Array, rng: np.random.Generator) -> Array:

@@ -1,7 +1,7 @@
 """Read the Azure packing trace of 2020: the VM requests of one zone, in SQLite.
 
 - A request is a share of each machine type that the VM may run on. Shares of different types are not comparable, so
-  ``FILE-TYPE`` selects one type and its VMs. Network and hard disk shares are not read.
+  ``FILE-TYPE`` selects one type and its VMs.
 - The number of machines is unknown. The proposed ones suffice 90% of the time in which VMs arrive.
 - Times are in days, negative before the trace. Ends after 90 days are unknown.
 - Low-priority VMs may have been evicted, so their run time is what they received.
@@ -19,7 +19,8 @@ import pandas as pd
 
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
-from ksched.traces.formats.raw_files import file_format, provenance
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles
+from ksched.traces.formats.raw_files import file_format
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.node_list import nodes_needed
 from ksched.traces.replaying.nodes import VM_SLOTS
@@ -31,6 +32,14 @@ LONGEST = 90.0
 CORES, MEMORY, DISK = 64, 512 << 30, 4 << 40
 """The assumed size of a machine, since only shares are published."""
 SHAPE = f"sizes are shares of a machine, taken to have {CORES} cores, {MEMORY >> 30} GiB and {DISK >> 40} TiB of disk"
+REQUESTS = Fields("vm", {
+    "vmId": KEY, "tenantId": "tenant", "vmTypeId": KEY, "priority": "priority, preemptible", "starttime": "submit",
+    "endtime": "run",
+})  # fmt: skip
+TYPES = Fields("vmType", {
+    "id": LEFT_OUT, "vmTypeId": KEY, "machineId": KEY, "core": "cpu", "memory": "memory", "hdd": LEFT_OUT,
+    "ssd": "disk", "nic": LEFT_OUT,
+})  # fmt: skip
 VMS = """
 SELECT tenantId AS tenant, priority, starttime, endtime, core, memory, ssd
 FROM vm JOIN vmType ON vm.vmTypeId = vmType.vmTypeId WHERE CAST(machineId AS TEXT) = ? ORDER BY starttime, vmId
@@ -48,7 +57,10 @@ def _variants(data: Path) -> dict[str, Path]:
 
 def _read(path: Path, variant: str) -> Trace:
     machine = variant.rpartition("-")[2]
+    files = RawFiles(__name__)
     with _database(path) as database:
+        for fields in (REQUESTS, TYPES):
+            files.add(path, fields, pd.read_sql_query(f"SELECT * FROM {fields.file} LIMIT 0", database).columns)
         vms = pd.read_sql_query(VMS, database, params=[machine])
         (total,) = database.execute("SELECT count(*) FROM vm").fetchone()
     if vms.empty:
@@ -73,7 +85,7 @@ def _read(path: Path, variant: str) -> Trace:
         }
     )
     run = np.maximum(jobs["run"].to_numpy(), 0)
-    shares = [vms[name].to_numpy(dtype=float) for name in ("core", "memory", "ssd")]
+    shares = [np.nan_to_num(vms[name].to_numpy(dtype=float)) for name in ("core", "memory", "ssd")]
     count = nodes_needed(jobs["submit"].to_numpy(), run, shares)
     nodes = pd.DataFrame(
         {"name": [f"machine{machine}"], "count": [count], "cpu": CORES, "memory": MEMORY, "disk": DISK}
@@ -89,7 +101,7 @@ def _read(path: Path, variant: str) -> Trace:
         "cpu_scale": CORES * 1000.0,
         "mem_unit": "normalised",
         "mem_scale": float(MEMORY),
-        **provenance(__name__, path),
+        **files.facts(),
     }
     units = {"memory": "bytes", "disk": "bytes"}
     return from_jobs(jobs, nodes, name=variant, units=units, node_units=units, drop_faulty=True, manifest=manifest)

@@ -2,6 +2,7 @@
 
 A job is a gang of ``res`` pods on one-CPU nodes, and is killed at its ``walltime``. Its run time comes from delay
 profiles, sequences of them, or ``expected_execution_time``. Other jobs depend on a platform and are dropped.
+A profile whose ``ret`` is not 0 fails, which ends its sequence.
 """
 
 from __future__ import annotations
@@ -16,10 +17,20 @@ import pandas as pd
 
 from ksched.common.files import opened
 from ksched.errors import InputError
-from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import file_format, named_files
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
+WORKLOAD = Fields("the workload", {"nb_res": "nodes.count", "jobs": KEY, "profiles": KEY})
+JOBS = Fields("jobs", {
+    "id": "job", "subtime": "submit", "res": "pods", "profile": "run, state", "walltime": "time_limit",
+    "extra_data": LEFT_OUT,
+})  # fmt: skip
+PROFILES = Fields("profiles", {
+    **dict.fromkeys(("type", "delay", "seq", "repeat", "nb", "expected_execution_time", "ret"), KEY),
+    **left_out("cpu", "com", "extra_data"),
+})  # fmt: skip
 DELAYS = ("delay", "DelayProfile")
 SEQUENCES = ("composed", "SequentialCompositionProfile")
 """The old and new names of the profile type."""
@@ -35,7 +46,7 @@ def _read(path: Path, variant: str) -> Trace:
     for number, job in enumerate(workload["jobs"]):
         try:
             profile = workload["profiles"].get(job["profile"])
-            seconds = _seconds(profile, workload["profiles"])
+            outcome = _outcome(profile, workload["profiles"])
             limit = float(job.get("walltime", -1))
             row = {"job": str(job["id"]), "submit": float(job["subtime"]), "pods": int(job["res"])}
         except KeyError as error:
@@ -43,21 +54,26 @@ def _read(path: Path, variant: str) -> Trace:
         except (TypeError, ValueError, AttributeError) as error:
             hint = "a job has id, subtime, res and profile"
             raise InputError(f"job {number + 1} is not a Batsim job: {error}", where=str(path), hint=hint) from None
-        if seconds is None:
+        if outcome is None:
             drops[f"profile of type {(profile or {}).get('type', 'unknown')}: its time depends on a platform"] += 1
             continue
-        killed = 0 < limit < seconds
-        row |= {"run": limit if killed else seconds, "state": "timeout" if killed else "finished"}
+        seconds, state = outcome
+        row |= {"run": limit, "state": "timeout"} if 0 < limit < seconds else {"run": seconds, "state": state}
         rows.append(row | {"time_limit": limit if limit > 0 else None, "cpu": 1})
     if not rows:
         raise InputError("no job has a profile with a run time", where=str(path))
     jobs = pd.DataFrame(rows)
     hosts = int(workload.get("nb_res") or jobs["pods"].max())
     nodes = pd.DataFrame({"name": ["host"], "count": [hosts], "cpu": [1]})
+    files = RawFiles(__name__)
+    files.add(path, JOBS, dict.fromkeys(key for job in workload["jobs"] for key in job))
+    profiles = [profile for profile in workload["profiles"].values() if isinstance(profile, dict)]
+    files.add(path, PROFILES, dict.fromkeys(key for profile in profiles for key in profile))
+    files.add(path, WORKLOAD, workload)
     manifest = {
         "source": "Batsim workload",
         "drops": dict(drops),
-        **provenance(__name__, path),
+        **files.facts(),
     }
     return from_jobs(jobs, nodes, name=variant, gangs=True, manifest=manifest)
 
@@ -73,18 +89,25 @@ def _workload(path: Path) -> dict[str, Any]:
     return workload
 
 
-def _seconds(profile: Any, profiles: Mapping[str, Any], depth: int = 0) -> float | None:
-    """Return a profile's duration; None if it depends on a platform."""
+def _outcome(profile: Any, profiles: Mapping[str, Any], depth: int = 0) -> tuple[float, str] | None:
+    """Return a profile's duration and final state; None if it depends on a platform."""
     if profile is None or depth > DEEPEST:
         return None
+    state = "failed" if profile.get("ret") else "finished"
     if profile["type"] in DELAYS:
-        return float(profile["delay"])
+        return float(profile["delay"]), state
+    parts: list[tuple[float, str] | None] = [None]
     if profile["type"] in SEQUENCES:
-        parts = [_seconds(profiles.get(name), profiles, depth + 1) for name in profile["seq"]]
-        if None not in parts:
-            return sum(filter(None, parts)) * int(profile.get("repeat", 1))
-    expected = profile.get("expected_execution_time")
-    return None if expected is None else float(expected)
+        parts = [_outcome(profiles.get(name), profiles, depth + 1) for name in profile["seq"]]
+    if None in parts:
+        expected = profile.get("expected_execution_time")
+        return None if expected is None else (float(expected), state)
+    total = 0.0
+    for seconds, part_state in filter(None, parts):
+        total += seconds
+        if part_state == "failed":
+            return total, part_state
+    return total * int(profile.get("repeat", profile.get("nb", 1))), state
 
 
 FORMAT = file_format("batsim", "Batsim's workloads", VARIANTS, _read, files="batsim*/*.json")

@@ -22,13 +22,20 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.formats import found_files
 from ksched.traces.formats.archives import SUFFIXES, archive_patterns, member_paths, read_members
+from ksched.traces.formats.fields import Fields, RawFiles, left_out
 from ksched.traces.formats.raw_files import file_format
 from ksched.traces.formats.sampled_services import STEP_S, Service, services_trace
 from ksched.traces.rows import read_csv
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Array, Trace
 
-COLUMNS = ["Timestamp [ms]", "CPU cores", "CPU usage [%]", "Memory capacity provisioned [KB]", "Memory usage [KB]"]
+FIELDS = Fields("a machine's file", {
+    "Timestamp [ms]": "submit, end", "CPU cores": "cpu",
+    **left_out("CPU capacity provisioned [MHZ]", "CPU usage [MHZ]"),
+    "CPU usage [%]": "cpu_used", "Memory capacity provisioned [KB]": "memory", "Memory usage [KB]": "memory_used",
+    **left_out("Disk read throughput [KB/s]", "Disk write throughput [KB/s]"),
+    **left_out("Network received throughput [KB/s]", "Network transmitted throughput [KB/s]"),
+})  # fmt: skip
+COLUMNS = FIELDS.used
 _MONTH = re.compile(r"\d{4}-\d\d?")
 _MACHINE = re.compile(r"\d+\.csv")
 _FAST_STORAGE = "fastStorage"
@@ -114,14 +121,13 @@ def _read(source: Path, variant: str) -> Trace:
     manifest = {
         "name": f"bitbrains-{variant}",
         "source": f"Bitbrains' virtual machines (GWA-T-12), {variant}",
-        "source_files": (SourceFile.of(source),) if source.is_file() else (),
         "licence": "none stated; acknowledge Bitbrains IT Services Inc. and the Grid Workloads Archive in publications",
         "citation": "Shen, van Beek and Iosup, Statistical Characterization of Business-Critical Workloads Hosted in "
         "Cloud Datacenters, CCGrid 2015",
         "epoch_unix_us": round(earliest.times_s.min() * US_PER_S),
         "changes": {"sample missing, or machine off: no usage": missing},
         "drops": {"of machines that were never on": never_on} if never_on else {},
-        "importer": __name__,
+        **RawFiles(__name__, FIELDS).facts(source),
     }
     return services_trace(services, manifest, str(source))
 

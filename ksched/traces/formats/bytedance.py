@@ -18,11 +18,20 @@ import pyarrow as pa
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S, table_of
 from ksched.traces.formats import found_files
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles
 from ksched.traces.formats.raw_files import file_format
 from ksched.traces.replaying.service_identity import CALLS, IDENTITY, ServiceId
-from ksched.traces.schema import NODES, PODS, WORKLOADS, Manifest, SourceFile, WorkloadKind
+from ksched.traces.schema import NODES, PODS, WORKLOADS, Manifest, WorkloadKind
 from ksched.traces.trace import Trace
 
+SERVICES = Fields("ServiceList", {
+    "Service": "job", "RequestCPU": "cpu", "RequestMem": "memory", "ContainerList": "pods",
+    "CompatibleMachines": LEFT_OUT,
+})  # fmt: skip
+MACHINES = Fields("MachineList", {
+    "MachineIP": LEFT_OUT, "TotalCPU": "nodes.cpu", "TotalMem": "nodes.memory", "InitialDeployingContainers": KEY,
+})  # fmt: skip
+TRAFFIC = Fields("TrafficList", {"Service1": KEY, "Service2": KEY, "Traffic": "calls"})
 _LARGEST = (128_000, 1 << 40)
 _TOTAL_RATE = 100_000
 _WEEK_US = 7 * 86_400 * US_PER_S
@@ -36,21 +45,24 @@ def _variants(data: Path) -> dict[str, Path]:
 
 
 def _read(path: Path, variant: str) -> Trace:
+    files = RawFiles(__name__)
     try:
-        tables = _tables(json.loads(path.read_bytes()))
+        cluster = json.loads(path.read_bytes())
+        tables = _tables(cluster)
+        for fields in (SERVICES, MACHINES, TRAFFIC):
+            files.add(path, fields, dict.fromkeys(key for entry in cluster[fields.file] for key in entry))
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         problem = f"expected JSON with a ServiceList, a MachineList and a TrafficList that agree ({error!s:.80})"
         raise InputError(problem, where=str(path), hint=f"use the published {_FILE}") from None
     manifest = Manifest(
         name="bytedance-m3",
         source="ByteDance's cluster M3",
-        source_files=(SourceFile.of(path),),
         licence="Apache-2.0",
         citation="Resource Allocation with Service Affinity in Large-Scale Cloud Environments, ICDE 2024",
         changes={"normalised sizes: scaled to machines of up to 128 cores and 1 TiB": tables["nodes"].num_rows},
-        importer=__name__,
         t_start_us=0,
         t_end_us=_WEEK_US,
+        **files.facts(),
     )
     return Trace.from_tables(manifest, tables, str(path))
 

@@ -11,27 +11,33 @@ from __future__ import annotations
 
 import ast
 import json
-from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.csv_files import TEXT, text_lines
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.build import table_of
-from ksched.traces.formats.gpu_job_lists import gpu_trace
+from ksched.traces.formats.fields import Fields, RawFiles, left_out
+from ksched.traces.formats.gpu_job_lists import IMPORTER, gpu_trace
 from ksched.traces.formats.raw_files import file_format, named_files
+from ksched.traces.rows import Rows
 from ksched.traces.schema import PROFILES
 from ksched.traces.trace import Trace
 
-FIELDS = {
-    7: ("type", "command", "steps_option", "needs_data", "steps", "submit", "gpus"),
-    10: ("type", "command", "folder", "steps_option", "needs_data", "steps", "gpus", "weight", "slo", "submit"),
-}
-"""Field names, by the number of fields."""
+OLDER = Fields("a trace of 7 fields", {
+    "type": "model", **left_out("command", "steps_option", "needs_data"), "steps": "run", "submit": "submit",
+    "gpus": "pods, gpu",
+})  # fmt: skip
+FIELDS = Fields("a trace of 10 fields", {
+    "type": "model", **left_out("command", "folder", "steps_option", "needs_data"), "steps": "run", "gpus": "pods, gpu",
+    **left_out("weight", "slo"), "submit": "submit",
+})  # fmt: skip
 THROUGHPUTS = "simulation_throughputs.json"
 KIND = "v100"
 MIXED = "mixed"
@@ -43,7 +49,8 @@ def _read(path: Path, variant: str) -> Trace:
     kind = variant.partition("@")[2]
     is_mixed = kind == MIXED
     kind = KIND if is_mixed else kind or KIND
-    jobs = tab_separated(path, FIELDS)
+    files = RawFiles(IMPORTER)
+    jobs = tab_separated(files, path, OLDER, FIELDS)
     profiles = _profiles(path)
     rates = profiles[profiles["gpu_model"] == kind].set_index(["model", "gpus"])["throughput"]
     if rates.empty:
@@ -72,6 +79,7 @@ def _read(path: Path, variant: str) -> Trace:
             "citation": "Narayanan et al., Heterogeneity-Aware Cluster Scheduling Policies, OSDI 2020",
             "drops": {f"no throughput on {kind}": int((~works).sum())},
             "changes": {f"run times: steps over the throughput on {kind}": int(works.sum())},
+            **files.facts(),
         },
     )
     table = table_of(PROFILES, {str(column): pa.array(profiles[column]) for column in profiles})
@@ -105,26 +113,27 @@ def _job_type(text: str) -> tuple[str, int]:
     return str(name), int(gpus)
 
 
-def tab_separated(path: Path, fields: Mapping[int, Sequence[str]]) -> pd.DataFrame:
-    """Read tab-separated lines, naming the fields by their number. Steps, GPUs and times are numeric."""
-    with opened(path) as file:
-        lines = [line.split("\t") for line in file.read().decode("utf-8", "replace").splitlines()]
-    lines = [line for line in lines if line != [""]]
-    names = fields.get(len(lines[0])) if lines else None
-    if names is None:
-        wanted = " or ".join(map(str, fields))
-        raise InputError(f"expected lines of {wanted} tab-separated fields", where=f"{path}:1")
-    for number, line in enumerate(lines, 1):
-        if len(line) != len(names):
-            raise InputError(f"{len(line)} fields, expected {len(names)}", where=f"{path}:{number}")
-    jobs = pd.DataFrame(lines, columns=list(names))
-    for name in {"steps", "gpus", "submit", "duration", "weight", "slo"} & set(names):
-        numbers = pd.to_numeric(jobs[name], errors="coerce")
-        if numbers.isna().any():
-            row = int(numbers.isna().to_numpy().argmax())
-            raise InputError(f"{name}: {jobs[name][row]!r} is not a number", where=f"{path}:{row + 1}")
-        jobs[name] = numbers
-    return jobs
+def tab_separated(files: RawFiles, path: Path, *layouts: Fields) -> pd.DataFrame:
+    """Read the used fields of tab-separated lines, in the layout that has as many fields as the first."""
+    numbered = enumerate(text_lines(path), 1)
+    lines = {number: line.rstrip().split("\t") for number, line in numbered if line.strip()}
+    if not lines:
+        raise InputError("has no rows", where=str(path))
+    by_width = {len(fields.meanings): fields for fields in layouts}
+    for number, cells in lines.items():
+        if len(cells) not in by_width:
+            problem = f"{len(cells)} fields, expected {' or '.join(map(str, by_width))}"
+            raise InputError(problem, where=f"{path}:{number}", hint="fields are separated by tabs")
+        by_width = {len(cells): by_width[len(cells)]}
+    (fields,) = by_width.values()
+    files.add(path, fields)
+    columns = dict(zip(fields.meanings, map(pa.array, zip(*lines.values(), strict=True)), strict=True))
+    rows = Rows(str(path), columns, {name: name for name in columns}, np.array(list(lines)), has_options=False)
+    jobs = {}
+    for name in fields.used:
+        rows.refuse(np.asarray(rows.text(name).is_null()), name, "is not a value")
+        jobs[name] = rows.text(name).to_pandas() if fields.type_of(name) == TEXT else rows.numbers(name)
+    return pd.DataFrame(jobs)
 
 
 def _profiles(path: Path) -> pd.DataFrame:

@@ -13,37 +13,42 @@ first few files give the first hours.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pandas as pd
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.common.files import opened
+from ksched.common.csv_files import NUMBER, TEXT, text_lines
 from ksched.traces.formats import found_files
-from ksched.traces.formats.event_log import AFTER, END, SCHEDULE, SUBMIT, UPDATE, cell_trace
-from ksched.traces.formats.raw_files import file_format, provenance
+from ksched.traces.formats.event_log import END, SCHEDULE, SUBMIT, UPDATE, cell_trace
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out, unread_files
+from ksched.traces.formats.raw_files import file_format, numbered_files
 from ksched.traces.schema import EndState
 from ksched.traces.trace import Trace
 
-TASK_EVENTS = {
-    "time": NUMBER, "missing_info": NUMBER, "job": NUMBER, "index": NUMBER, "machine": NUMBER, "event": NUMBER,
-    "user": TEXT, "scheduling_class": NUMBER, "priority": NUMBER, "cpu": NUMBER, "memory": NUMBER, "disk": NUMBER,
-    "different_machines": TEXT,
-}  # fmt: skip
-JOB_EVENTS = {
-    "time": NUMBER, "missing_info": NUMBER, "job": NUMBER, "event": NUMBER, "user": TEXT, "scheduling_class": NUMBER,
-    "name": TEXT, "app": TEXT,
-}  # fmt: skip
-MACHINE_EVENTS = {
-    "time": NUMBER, "machine": NUMBER, "kind": NUMBER, "platform": TEXT, "cpu": NUMBER, "memory": NUMBER,
-}  # fmt: skip
-TASK_USAGE = (
-    "sampled", "end", "job", "task", "machine", "cpu_used", "memory_used", "assigned_memory", "unmapped_cache", "cache",
-    "memory_peak", "disk_time", "disk", "max_cpu", "max_disk_time", "cpi", "mai", "portion", "aggregation",
-    "random_cpu",
-)  # fmt: skip
+_IDS = dict.fromkeys(("time", "job", "index", "task", "machine", "event", "sampled", "end"), NUMBER)
+TASK_EVENTS = Fields("task_events", {
+    "time": "submit, start, end", "missing_info": LEFT_OUT, "job": "job", "index": "task", "machine": "node",
+    "event": "state", "user": "user", "scheduling_class": LEFT_OUT, "priority": "priority", "cpu": "cpu",
+    "memory": "memory", "disk": LEFT_OUT, "different_machines": "max_per_node",
+}, _IDS | {"different_machines": TEXT}, has_header=False)  # fmt: skip
+JOB_EVENTS = Fields("job_events", {
+    "time": KEY, "missing_info": LEFT_OUT, "job": KEY, **left_out("event", "user", "scheduling_class", "job_name"),
+    "logical_job_name": "app",
+}, _IDS, has_header=False)  # fmt: skip
+MACHINE_EVENTS = Fields("machine_events", {
+    "time": "nodes.join, nodes.leave", "machine": "nodes.name", "event": KEY, "platform": "nodes.platform",
+    "cpu": "nodes.cpu", "memory": "nodes.memory",
+}, _IDS, has_header=False)  # fmt: skip
+TASK_USAGE = Fields("task_usage", {
+    "sampled": KEY, "end": KEY, "job": KEY, "task": KEY, "machine": LEFT_OUT, "cpu_used": "cpu_used",
+    "memory_used": "memory_used", **left_out("assigned_memory", "unmapped_cache", "cache"),
+    "memory_peak": "memory_peak",
+    **left_out("disk_time", "disk", "max_cpu", "max_disk_time", "cpi", "mai", "portion", "aggregation", "random_cpu"),
+}, _IDS, has_header=False)  # fmt: skip
+UNREAD = unread_files("machine_attributes", "task_constraints")
+_PARTS = "part-*.csv*"
+MACHINE_KINDS = {0: SUBMIT, 1: END, 2: UPDATE}
 KINDS = {
     0: SUBMIT,
     1: SCHEDULE,
@@ -64,54 +69,51 @@ def _variants(data: Path) -> dict[str, Path]:
 
 
 def _read(found: Path, variant: str) -> Trace:
-    shards = [found] if found.is_file() else sorted(found.glob("part-*.csv*"))
+    shards = [found] if found.is_file() else numbered_files(found, _PARTS)
     folder = found.parent.parent if found.is_file() else found.parent
-    apps = [part.dropna() for part in _parts(folder / "job_events", JOB_EVENTS, "job", "app")]
-    machines = _parts(folder / "machine_events", MACHINE_EVENTS)
+    files = RawFiles(__name__, TASK_EVENTS, UNREAD)
+    apps = [part.rename(columns={"logical_job_name": "app"}) for part in _parts(files, folder, JOB_EVENTS)]
+    machines = [
+        part.assign(kind=part.pop("event").map(MACHINE_KINDS)) for part in _parts(files, folder, MACHINE_EVENTS)
+    ]
     manifest = {
         "source": "Google cluster-usage traces 2011 (clusterdata-2011-2)",
         "licence": "CC BY 4.0",
         "citation": "Reiss, Wilkes, Hellerstein, Google cluster-usage traces: format + schema, 2011",
         "tz": "US/Eastern",
-        **provenance(__name__, *shards),
     }
     name = f"google-2011-{variant}"
     return cell_trace(
         name,
+        files,
         shards,
         _events,
         apps,
         machines,
-        usage_shards=folder.glob("task_usage/part-*.csv*"),
+        usage_shards=numbered_files(folder / TASK_USAGE.file, _PARTS),
         read_usage=_usage,
         task="task",
-        where=found,
         manifest=manifest,
     )
 
 
-def _events(path: Path, drops: Counter[str]) -> pd.DataFrame:
-    wanted = ["time", "job", "index", "machine", "event", "user", "priority", "cpu", "memory", "different_machines"]
-    events: pd.DataFrame = read_plain(path, TASK_EVENTS, header=False, wanted=wanted).to_pandas()
-    after = (events["time"] > AFTER) | ~events["event"].isin(KINDS)
-    drops["events after the trace, or of no known kind"] += int(after.sum())
-    events = events[~after]
+def _events(files: RawFiles, path: Path, drops: Counter[str]) -> pd.DataFrame:
+    events: pd.DataFrame = files.table(path, TASK_EVENTS).to_pandas()
     apart = events.pop("different_machines").isin(("1", "true", "TRUE", "True"))
     return events.assign(kind=events.pop("event").map(KINDS), max_per_node=apart.astype(float).where(apart))
 
 
-def _usage(path: Path) -> pd.DataFrame:
-    with opened(path) as file:
-        width = max(file.readline(1 << 16).count(b",") + 1, len(TASK_USAGE) - 1)
-    wanted = ["sampled", "end", "job", "task", "cpu_used", "memory_used", "memory_peak"]
-    columns = dict.fromkeys(TASK_USAGE[:width], NUMBER)
-    samples: pd.DataFrame = read_plain(path, columns, header=False, wanted=wanted).to_pandas()
+def _usage(files: RawFiles, path: Path) -> pd.DataFrame:
+    fields = TASK_USAGE
+    *older, _ = fields.meanings.items()
+    if next(text_lines(path), "").count(",") + 1 == len(older):
+        fields = replace(fields, meanings=dict(older))
+    samples: pd.DataFrame = files.table(path, fields).to_pandas()
     return samples
 
 
-def _parts(folder: Path, columns: Mapping[str, Any], *wanted: str) -> list[pd.DataFrame]:
-    paths = sorted(folder.glob("part-*.csv*"))
-    return [read_plain(path, columns, header=False, wanted=wanted).to_pandas() for path in paths]
+def _parts(files: RawFiles, folder: Path, fields: Fields) -> list[pd.DataFrame]:
+    return [files.table(path, fields).to_pandas() for path in numbered_files(folder / fields.file, _PARTS)]
 
 
 FORMAT = file_format(

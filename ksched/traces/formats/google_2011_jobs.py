@@ -17,11 +17,12 @@ import numpy as np
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
 from ksched.traces.formats.archives import SUFFIXES, archive_patterns, read_members
+from ksched.traces.formats.fields import Fields, RawFiles
 from ksched.traces.formats.raw_files import file_format
 from ksched.traces.formats.sampled_services import STEP_S, Service, services_trace
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Array, Trace
 
+FIELDS = Fields("vm_JOB_DAY", {"name": "job, submit, end", "CPU": "cpu_used", "memory": "memory_used"})
 CPU_MILLI = 4000
 MEMORY_B = 16 << 30
 _STEPS_A_DAY = 86_400 // STEP_S
@@ -61,14 +62,13 @@ def _read(source: Path, variant: str) -> Trace:
     manifest = {
         "name": "google-2011-jobs",
         "source": "the usage of some jobs of Google's cluster trace of 2011",
-        "source_files": (SourceFile.of(source),) if source.is_file() else (),
         "licence": "CC BY 4.0 (Google's trace); none stated for this extract",
         "citation": "Google's cluster trace (https://github.com/google/cluster-data); Virtual Machine Consolidation "
         "with Multiple Usage Prediction for Energy-Efficient Cloud Data Centers, IEEE Transactions on Services "
         "Computing",
         "time_quality": "phase_unknown",
         "changes": {"requests and limits: none are given, taken to be 4 cores and 16 GiB": len(services)},
-        "importer": __name__,
+        **RawFiles(__name__, FIELDS).facts(source),
     }
     return services_trace(services, manifest, str(source))
 

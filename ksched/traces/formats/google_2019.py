@@ -1,10 +1,11 @@
 """Read Google's cluster traces of 2019 (clusterdata-2019): cells a to h, a month each.
 
 Each cell's folder holds BigQuery exports of ``instance_events``, ``collection_events`` and ``machine_events``, as JSON
-lines (integers may be strings) or Parquet. Attempts and times are as in 2011.
+lines (integers may be strings) or Parquet. Attempts and times are as in 2011, but rows and files are in no order.
 
 - CPU and memory are relative to the largest machine of all cells.
 - Collections inside an alloc set are dropped, so that its resources count once.
+- Instances on dedicated machines are dropped, since the trace lacks those machines.
 - The optional ``instance_usage`` has a sample for each instance and five minutes.
 - The sample ``borg_traces_data.csv`` has one event per instance, with a usage window of at most five minutes. Its event
   names are right, but its event numbers differ from the schema's.
@@ -26,12 +27,7 @@ from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
 from ksched.traces.formats.event_log import (
-    ADD,
-    AFTER,
-    CHANGE,
-    ENABLE,
     END,
-    REMOVE,
     SCALE,
     SCALED,
     SCHEDULE,
@@ -40,16 +36,54 @@ from ksched.traces.formats.event_log import (
     cell_trace,
     scaled,
 )
-from ksched.traces.formats.raw_files import file_format, provenance
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out, unread_files
+from ksched.traces.formats.raw_files import file_format, numbered_files, typed_numbers
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import read_csv
+from ksched.traces.rows import cell_text
 from ksched.traces.schema import EndState
 from ksched.traces.trace import Trace
 
+INSTANCE_EVENTS = Fields("instance_events", {
+    "time": "submit, start, end", "type": "state", "collection_id": "job", "priority": "priority",
+    "alloc_collection_id": KEY, "instance_index": "task", "machine_id": "node", "resource_request.cpus": "cpu",
+    "resource_request.memory": "memory",
+    **left_out("scheduling_class", "missing_type", "collection_type", "alloc_instance_index", "constraint"),
+})  # fmt: skip
+COLLECTION_EVENTS = Fields("collection_events", {
+    "time": KEY, "collection_id": KEY, "user": "user", "collection_logical_name": "app",
+    "start_after_collection_ids": "after", "max_per_machine": "max_per_node",
+    **left_out("type", "scheduling_class", "missing_type", "collection_type", "priority", "alloc_collection_id"),
+    **left_out("collection_name", "parent_collection_id", "max_per_switch", "vertical_scaling", "scheduler"),
+})  # fmt: skip
+MACHINE_EVENTS = Fields("machine_events", {
+    "time": "nodes.join, nodes.leave", "machine_id": "nodes.name", "type": KEY, "switch_id": "nodes.rack",
+    "capacity.cpus": "nodes.cpu", "capacity.memory": "nodes.memory", "platform_id": "nodes.platform",
+    "missing_data_reason": LEFT_OUT,
+})  # fmt: skip
+_OTHER_MEASURES = (
+    "random_sample_usage", "assigned_memory", "page_cache_memory", "cycles_per_instruction",
+    "memory_accesses_per_instruction", "sample_rate", "cpu_usage_distribution", "tail_cpu_usage_distribution",
+)  # fmt: skip
+INSTANCE_USAGE = Fields("instance_usage", {
+    "start_time": KEY, "end_time": KEY, "collection_id": KEY, "instance_index": KEY, "average_usage.cpus": "cpu_used",
+    "average_usage.memory": "memory_used", "maximum_usage.memory": "memory_peak",
+    **left_out("machine_id", "alloc_collection_id", "alloc_instance_index", "collection_type", "maximum_usage.cpus"),
+    **left_out(*_OTHER_MEASURES),
+})  # fmt: skip
+SAMPLE = Fields("borg_traces_data.csv", {
+    "collection_id": "job", "instance_index": "task", "start_time": "start", "end_time": "end", "priority": "priority",
+    "resource_request": "cpu, memory", "average_usage": "cpu_used, memory_used", "user": "user",
+    "collection_logical_name": "app", "event": "state",
+    **left_out("scheduling_class", "collection_type", "alloc_collection_id", "constraint", "collection_name"),
+    **left_out("vertical_scaling", "scheduler", *_OTHER_MEASURES),
+    **left_out("time", "instance_events_type", "collections_events_type", "machine_id", "cluster", "failed"),
+    **left_out("maximum_usage", "start_after_collection_ids"),
+})  # fmt: skip
+UNREAD = unread_files("machine_attributes")
 KINDS = {
     "SUBMIT": SUBMIT,
     "QUEUE": UPDATE,
-    "ENABLE": ENABLE,
+    "ENABLE": UPDATE,
     "SCHEDULE": SCHEDULE,
     "EVICT": END + EndState.EVICT,
     "FAIL": END + EndState.FAIL,
@@ -60,7 +94,7 @@ KINDS = {
     "UPDATE_RUNNING": UPDATE,
 }
 """Event names, in the order of their numbers."""
-MACHINE_KINDS = {"ADD": ADD, "REMOVE": REMOVE, "UPDATE": CHANGE}
+MACHINE_KINDS = {"ADD": SUBMIT, "REMOVE": END, "UPDATE": UPDATE}
 ZONES = dict(zip("abcdefgh", (
     "America/New_York", "America/Chicago", "America/New_York", "America/New_York", "Europe/Helsinki",
     "America/Chicago", "Asia/Singapore", "Europe/Brussels",
@@ -83,117 +117,111 @@ def _variants(data: Path) -> dict[str, Path]:
 def _read(found: Path, variant: str) -> Trace:
     if found.is_file():
         return _sample(found, variant) if ".csv" in found.name else _cell([found], found.parent, variant)
-    return _cell(_tables(found, "instance_events"), found, variant)
+    return _cell(_tables(found, INSTANCE_EVENTS), found, variant)
 
 
-def _tables(folder: Path, name: str) -> list[Path]:
-    return sorted(path for path in folder.glob(f"{name}*") if path.is_file())
+def _tables(folder: Path, fields: Fields) -> list[Path]:
+    return numbered_files(folder, f"{fields.file}*")
 
 
 # ------------------------------------------------------------------------------------------------------- a cell
 
 
 def _cell(shards: list[Path], folder: Path, variant: str) -> Trace:
-    collections = [_collections(path) for path in _tables(folder, "collection_events")]
-    machines = [_machine_events(path) for path in _tables(folder, "machine_events")]
+    files = RawFiles(__name__, INSTANCE_EVENTS, UNREAD)
     cell = re.search(r"(?:^|[-_])([a-h])$", variant)
-    manifest = {**FACTS, **provenance(__name__, *shards), "tz": ZONES[cell[1]] if cell else None}
-    name = f"google-2019-{variant}"
     return cell_trace(
-        name,
+        f"google-2019-{variant}",
+        files,
         shards,
         _instances,
-        collections,
-        machines,
-        usage_shards=_tables(folder, "instance_usage"),
+        [_collections(files, path) for path in _tables(folder, COLLECTION_EVENTS)],
+        [_machine_events(files, path) for path in _tables(folder, MACHINE_EVENTS)],
+        usage_shards=_tables(folder, INSTANCE_USAGE),
         read_usage=_usage,
         task="instance",
-        where=folder,
-        manifest=manifest,
+        manifest={**FACTS, "tz": ZONES[cell[1]] if cell else None},
     )
 
 
-def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
-    table = _records(path)
+def _instances(files: RawFiles, path: Path, drops: Counter[str]) -> pd.DataFrame:
+    table = _records(files, path, INSTANCE_EVENTS, "collection_id", "instance_index", "time", "type")
     events = pd.DataFrame(
         {
             "job": _numbers(table, "collection_id", path),
             "index": _numbers(table, "instance_index", path),
             "time": _numbers(table, "time", path),
-            "kind": _kinds(table, KINDS, path),
-            "machine": _numbers(table, "machine_id"),
-            "priority": _numbers(table, "priority"),
-            "cpu": _numbers(table, "resource_request.cpus"),
-            "memory": _numbers(table, "resource_request.memory"),
+            "kind": _kinds(table, KINDS),
+            "machine": _numbers(table, "machine_id", path),
+            "priority": _numbers(table, "priority", path),
+            "cpu": _numbers(table, "resource_request.cpus", path),
+            "memory": _numbers(table, "resource_request.memory", path),
         }
     )
-    inside = _numbers(table, "alloc_collection_id") > 0
-    after = (events["time"] > AFTER) | events["kind"].isna()
+    inside = _numbers(table, "alloc_collection_id", path) > 0
     drops["events of instances inside an alloc set, whose room is taken once"] += int(inside.sum())
-    drops["events after the trace, or of no known kind"] += int((after & ~inside).sum())
-    return events[~(inside | after)]
+    return events[~inside]
 
 
-def _usage(path: Path) -> pd.DataFrame:
-    table = _records(path)
+def _usage(files: RawFiles, path: Path) -> pd.DataFrame:
+    table = _records(files, path, INSTANCE_USAGE, "collection_id", "instance_index", "start_time", "end_time")
     return pd.DataFrame(
         {
             "job": _numbers(table, "collection_id", path),
             "task": _numbers(table, "instance_index", path),
             "sampled": _numbers(table, "start_time", path),
             "end": _numbers(table, "end_time", path),
-            "cpu_used": _numbers(table, "average_usage.cpus"),
-            "memory_used": _numbers(table, "average_usage.memory"),
-            "memory_peak": _numbers(table, "maximum_usage.memory"),
+            "cpu_used": _numbers(table, "average_usage.cpus", path),
+            "memory_used": _numbers(table, "average_usage.memory", path),
+            "memory_peak": _numbers(table, "maximum_usage.memory", path),
         }
     )
 
 
-def _collections(path: Path) -> pd.DataFrame:
-    """Read the first event of each collection."""
-    table = _records(path)
-    most = _numbers(table, "max_per_machine")
+def _collections(files: RawFiles, path: Path) -> pd.DataFrame:
+    table = _records(files, path, COLLECTION_EVENTS, "collection_id")
+    most = _numbers(table, "max_per_machine", path)
     return pd.DataFrame(
         {
             "job": _numbers(table, "collection_id", path),
+            "time": _numbers(table, "time", path),
             "user": _texts(table, "user"),
             "app": _texts(table, "collection_logical_name"),
             "max_per_node": most.where(most > 0),
-            "after": [
-                "|".join(str(job) for job in jobs) if jobs is not None else None
-                for jobs in _texts(table, "start_after_collection_ids")
-            ],
+            "after": [cell_text(jobs) for jobs in _texts(table, "start_after_collection_ids")],
         }
-    ).drop_duplicates("job")
+    )
 
 
-def _machine_events(path: Path) -> pd.DataFrame:
-    table = _records(path)
+def _machine_events(files: RawFiles, path: Path) -> pd.DataFrame:
+    table = _records(files, path, MACHINE_EVENTS, "machine_id", "time", "type")
     return pd.DataFrame(
         {
             "machine": _numbers(table, "machine_id", path),
             "time": _numbers(table, "time", path),
-            "kind": _kinds(table, MACHINE_KINDS, path, first=1),
-            "cpu": _numbers(table, "capacity.cpus"),
-            "memory": _numbers(table, "capacity.memory"),
+            "kind": _kinds(table, MACHINE_KINDS, first=1),
+            "cpu": _numbers(table, "capacity.cpus", path),
+            "memory": _numbers(table, "capacity.memory", path),
             "rack": _texts(table, "switch_id"),
             "platform": _texts(table, "platform_id"),
         }
     )
 
 
-def _records(path: Path) -> pa.Table:
+def _records(files: RawFiles, path: Path, fields: Fields, *required: str) -> pa.Table:
     """Read JSON lines or Parquet, plain or gzipped, flattening structs to names like ``resource_request.cpus``."""
     with opened(path) as file:
         start = file.read(4)
         file.seek(0)
         try:
             if start == b"PAR1":
-                return pq.read_table(pa.BufferReader(file.read())).flatten()
-            return pa.json.read_json(file, pa.json.ReadOptions(block_size=1 << 24)).flatten()
+                table = pq.read_table(pa.BufferReader(file.read())).flatten()
+            else:
+                table = pa.json.read_json(file, pa.json.ReadOptions(block_size=1 << 24)).flatten()
         except pa.ArrowException as error:
             text = str(error).splitlines()[0]
             raise InputError(f"neither JSON lines nor Parquet: {text}", where=str(path)) from None
+    return files.columns(path, fields, table, required)
 
 
 def _texts(table: pa.Table, name: str) -> pd.Series[Any]:
@@ -203,20 +231,12 @@ def _texts(table: pa.Table, name: str) -> pd.Series[Any]:
     return column
 
 
-def _numbers(table: pa.Table, name: str, path: Path | None = None) -> pd.Series[Any]:
-    """Read a column of numbers or numeric strings. With a ``path``, the column is required."""
-    if name in table.column_names:
-        column: pd.Series[Any] = table.column(name).cast(pa.float64()).to_pandas()
-        return column
-    if path is not None:
-        raise InputError(f"column {name} is missing", where=str(path), hint="there: " + ", ".join(table.column_names))
-    return pd.Series([float("nan")] * table.num_rows)
+def _numbers(table: pa.Table, name: str, path: Path) -> pd.Series[Any]:
+    return pd.Series(typed_numbers(table, name, path))
 
 
-def _kinds(table: pa.Table, kinds: dict[str, int], path: Path, first: int = 0) -> pd.Series[Any]:
+def _kinds(table: pa.Table, kinds: dict[str, int], first: int = 0) -> pd.Series[Any]:
     """Map events given by name or number, where numbers start at ``first``."""
-    if "type" not in table.column_names:
-        raise InputError("column type is missing", where=str(path), hint="there: " + ", ".join(table.column_names))
     codes = {str(number): kind for number, kind in enumerate(kinds.values(), first)}
     column: pd.Series[Any] = table.column("type").cast(pa.utf8()).to_pandas()
     return column.map(kinds | codes)
@@ -226,7 +246,8 @@ def _kinds(table: pa.Table, kinds: dict[str, int], path: Path, first: int = 0) -
 
 
 def _sample(path: Path, variant: str) -> Trace:
-    rows = read_csv(path, ("collection_id", "instance_index", "start_time", "end_time", "resource_request", "event"))
+    files = RawFiles(__name__)
+    rows = files.rows(path, SAMPLE, optional=("priority", "average_usage", "user", "collection_logical_name"))
     asked, used = (rows.text(name).to_pandas() for name in ("resource_request", "average_usage"))
     jobs = pd.DataFrame(
         {
@@ -248,7 +269,7 @@ def _sample(path: Path, variant: str) -> Trace:
     ).sort_values("start", kind="stable")
     again = jobs.duplicated(["job", "task"])
     manifest = {
-        **provenance(__name__, path),
+        **files.facts(),
         "drops": {"further events of an instance": int(again.sum())},
         "changes": {
             SCALED: 1,

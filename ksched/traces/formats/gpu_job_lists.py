@@ -9,37 +9,43 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import TEXT, column_key
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import file_format, provenance, spread, stem
+from ksched.traces.formats.fields import Fields, RawFiles
+from ksched.traces.formats.raw_files import file_format, spread, stem
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Rows, read_csv
+from ksched.traces.rows import Rows
 from ksched.traces.trace import Trace
 
+IMPORTER = "ksched.traces.formats"
 GPUS_PER_NODE = 8
 """The default node size. Larger jobs have several pods."""
-JOB = {"job": "job_id", "model": "model_name", "submit": "submit_time", "run": "duration", "gpus": "num_gpu"}
-"""The columns of Tiresias' lists, which later schedulers extend."""
-_TEXTS = ("job", "user", "model", "queue")
+JOB = {
+    "job_id": "job", "num_gpu": "pods, gpu", "submit_time": "submit", "model_name": "model", "duration": "run",
+}  # fmt: skip
+"""The fields of Tiresias' lists, which later schedulers extend."""
 
 
 def csv_list(
     name: str,
     title: str,
-    columns: Sequence[str],
+    fields: Fields,
+    signs: Sequence[str],
     jobs: Callable[[Rows], pd.DataFrame],
     *,
     verified: bool = True,
     **manifest: Any,
 ) -> TraceFormat:
-    """Define a CSV format with these ``columns``. ``jobs`` maps its rows to ksched's column names."""
+    """Define a CSV format that is recognized by the columns ``signs``. ``jobs`` maps its rows to ksched's columns."""
 
     def read(path: Path, variant: str) -> Trace:
-        return gpu_trace(jobs(read_csv(path, columns)), path, manifest={"source": title, **manifest})
+        files = RawFiles(IMPORTER)
+        rows = files.rows(path, fields, optional=fields.meanings.keys() - signs)
+        return gpu_trace(jobs(rows), path, manifest={"source": title, **manifest, **files.facts()})
 
-    variants, files = partial(csv_files, name, columns), f"{name}/*.csv with {', '.join(columns)}"
+    variants, files = partial(csv_files, name, signs), f"{name}/*.csv with {', '.join(signs)}"
     return file_format(name, title, variants, read, verified=verified, files=files)
 
 
@@ -57,11 +63,13 @@ def _has(path: Path, columns: Sequence[str]) -> bool:
     return {column_key(name) for name in columns} <= {column_key(name) for name in header.split(",")}
 
 
-def job_columns(rows: Rows, /, **columns: str) -> pd.DataFrame:
-    """Read columns under ksched's names."""
-    return pd.DataFrame(
-        {name: rows.text(key).to_pandas() if name in _TEXTS else rows.numbers(key) for name, key in columns.items()}
-    )
+def job_columns(fields: Fields, rows: Rows) -> pd.DataFrame:
+    """Read the used fields under the names of their meanings. ``gpus`` are those of all pods."""
+    columns = {}
+    for name in fields.used:
+        meaning = fields.meanings[name].replace("pods, gpu", "gpus")
+        columns[meaning] = rows.text(name).to_pandas() if fields.type_of(name) == TEXT else rows.numbers(name)
+    return pd.DataFrame(columns)
 
 
 def gpu_trace(
@@ -80,6 +88,6 @@ def gpu_trace(
     if "job" not in jobs:
         jobs = jobs.assign(job=[f"job-{number}" for number in jobs.index])
     pods = spread(jobs.drop(columns="gpus"), jobs["gpus"], "gpu", gpus_per_node)
-    facts = {**provenance("ksched.traces.formats", path), **manifest}
+    facts = dict(manifest)
     facts["drops"] = {"no GPUs": int(without.sum())} | manifest.get("drops", {})
     return from_jobs(pods, nodes, name=stem(path), gangs=True, drop_faulty=True, manifest=facts)

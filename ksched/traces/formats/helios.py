@@ -16,17 +16,22 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from ksched.common.csv_files import NUMBER, TEXT, TIME, read_plain
+from ksched.common.csv_files import TIME
 from ksched.traces.formats import found_files
-from ksched.traces.formats.raw_files import beside, file_format, provenance
+from ksched.traces.formats.fields import LEFT_OUT, Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import beside, file_format
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import read_csv
 from ksched.traces.trace import Array, Trace
 
-COLUMNS = {
-    "job_id": TEXT, "user": TEXT, "vc": TEXT, "gpu_num": NUMBER, "cpu_num": NUMBER, "node_num": NUMBER, "state": TEXT,
-    "submit_time": TIME, "start_time": TIME, "end_time": TIME,
-}  # fmt: skip
+JOBS = Fields("cluster_log.csv", {
+    "job_id": "job", "user": "user", "vc": "queue", "gpu_num": "gpu", "cpu_num": "cpu", "node_num": "pods",
+    "state": "state", "submit_time": "submit", "start_time": "start", "end_time": "end",
+    **left_out("duration", "queue"),
+}, dict.fromkeys(("submit_time", "start_time", "end_time"), TIME))  # fmt: skip
+SIZES = Fields("cluster_gpu_number.csv", {
+    "date": "nodes.join, nodes.leave", "each virtual cluster": "nodes.partition, nodes.gpu", "total": LEFT_OUT,
+})  # fmt: skip
 NODE = {"saturn": (64, 256), "uranus": (64, 256)}
 """Threads and GiB per node, by cluster; the default is that of Venus and Earth."""
 GPUS_PER_NODE = 8
@@ -43,8 +48,10 @@ def read(path: Path, variant: str) -> Trace:
     sizes = beside(path, "cluster_gpu_number.csv", f"{variant.title()}_gpu_number.csv")
     cores, memory = NODE.get(variant, (48, 376))
     nodes = virtual_clusters(sizes).assign(cpu=cores, memory_gib=memory, gpu=GPUS_PER_NODE)
+    files = RawFiles(__name__, SIZES)
+    jobs = files.table(path, JOBS)
     return from_jobs(
-        read_plain(path, COLUMNS, header=True),
+        jobs,
         nodes,
         name=f"helios-{variant}",
         timezone="Asia/Shanghai",
@@ -57,7 +64,7 @@ def read(path: Path, variant: str) -> Trace:
             "citation": "Hu et al., Characterization and Prediction of Deep Learning Workloads in Large-Scale GPU "
             "Datacenters, SC 2021",
             "changes": {f"nodes: {cores} cores and {memory} GiB each, from the paper": len(nodes)},
-            **provenance(__name__, path, sizes),
+            **files.facts(sizes),
         },
     )
 

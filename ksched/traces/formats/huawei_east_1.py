@@ -10,21 +10,22 @@ from pathlib import Path
 
 import pandas as pd
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.traces.formats.fields import Fields, RawFiles
 from ksched.traces.formats.raw_files import file_format, fixed_files, identical_hosts, located
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
-COLUMNS = {"vmid": TEXT, "cpu": NUMBER, "mem": NUMBER, "at": NUMBER, "lt": NUMBER}
 HOSTS = 70
 CORES = 80
 MEMORY_GIB = 180
 SHORTEST_LIFETIME_S = 1
 FILE = "Huawei-East-1-lt.csv"
+FIELDS = Fields(FILE, {"vmid": "job", "cpu": "cpu", "mem": "memory", "at": "submit", "lt": "run"})
 
 
 def _read(path: Path, variant: str) -> Trace:
-    vms: pd.DataFrame = read_plain(path, COLUMNS, header=True).to_pandas()
+    files = RawFiles(__name__)
+    vms: pd.DataFrame = files.table(path, FIELDS).to_pandas()
     is_short = vms["lt"].between(0, SHORTEST_LIFETIME_S, inclusive="left")
     jobs = pd.DataFrame(
         {
@@ -44,7 +45,7 @@ def _read(path: Path, variant: str) -> Trace:
             f"hosts: none are given, taken to be {HOSTS} of {CORES} cores and {MEMORY_GIB} GiB": 1,
             f"lifetime raised to {SHORTEST_LIFETIME_S} s": int(is_short.sum()),
         },
-        "importer": __name__,
+        **files.facts(),
     }
     units = {"memory": "GiB"}
     rows = located(jobs, path, vms.index.to_numpy() + 2)

@@ -26,6 +26,7 @@ import pyarrow.compute as pc
 from ksched.errors import InputError, nearest
 from ksched.traces.build import MAX_US, US_PER_S, masked, table_of
 from ksched.traces.formats import TraceFormat
+from ksched.traces.formats.fields import Fields, RawFiles
 from ksched.traces.rows import Rows, model_lists, read_csv, translated
 from ksched.traces.schema import NODES, PODS, WORKLOADS, EndState, Manifest, Quality, WorkloadKind
 from ksched.traces.times import last_time
@@ -36,7 +37,16 @@ POD_LIST_PREFIX = "openb_pod_list_"
 FOLDERS = ("traces/openb-2023", "openb-2023", ".")
 
 LAYOUT = "expected DATA/traces/openb-2023/*.csv.gz with DATA from --data or $KSCHED_DATA"
-NODE_COLUMNS = ("sn", "cpu_milli", "memory_mib", "gpu", "model")
+NODE_FIELDS = Fields("the node list", {
+    "sn": "nodes.name", "cpu_milli": "nodes.cpu", "memory_mib": "nodes.memory", "gpu": "nodes.gpu",
+    "model": "nodes.gpu_model",
+})  # fmt: skip
+POD_FIELDS = Fields("the pod list", {
+    "name": "job", "cpu_milli": "cpu", "memory_mib": "memory", "num_gpu": "gpu", "gpu_milli": "gpu",
+    "gpu_spec": "gpu_model", "qos": "qos_class", "pod_phase": "state", "creation_time": "submit",
+    "deletion_time": "end, run", "scheduled_time": "run",
+})  # fmt: skip
+NODE_COLUMNS = tuple(NODE_FIELDS.used)
 POD_COLUMNS = ("name", "cpu_milli", "memory_mib", "num_gpu", "gpu_milli")
 PHASES = {
     "Running": EndState.RUNNING,
@@ -73,12 +83,14 @@ def read_openb(data: Path, pod_list: str = "default", node_list: str = "gpu") ->
         raise InputError(f"unknown openb node list {node_list!r}", hint="known: " + ", ".join(NODE_LISTS))
     nodes = _read(_find_nodes(data, node_list), NODE_COLUMNS)
     pods = _read(_find_pods(data, pod_list), POD_COLUMNS)
+    files = RawFiles("ksched.traces.openb")
+    files.add(Path(nodes.where), NODE_FIELDS, nodes.names.values())
+    files.add(Path(pods.where), POD_FIELDS, pods.names.values())
     spellings = _spellings(nodes)
     workload_table, pod_table = _pods(pods, spellings)
     manifest = Manifest(
         name=f"openb-{pod_list}" + ("" if node_list == "gpu" else f"-{node_list}"),
         source="Alibaba cluster-trace-gpu-v2023 (openb)",
-        source_files=(nodes.source, pods.source),
         licence="Alibaba Cluster Trace Program terms: research or study purposes",
         citation="Weng et al., Beware of Fragmentation: Scheduling GPU-Sharing Workloads with Fragmentation "
         "Gradient Descent, USENIX ATC 2023",
@@ -87,7 +99,7 @@ def read_openb(data: Path, pod_list: str = "default", node_list: str = "gpu") ->
         replay_mode="inflate",
         drops=Counter(nodes.left_out) + Counter(pods.left_out),
         unknown_values=_unknown_words(pods),
-        importer="ksched.traces.openb",
+        **files.facts(),
     )
     tables = {"nodes": _nodes(nodes, spellings), "workloads": workload_table, "pods": pod_table}
     return Trace.from_tables(manifest, tables, pods.where)

@@ -1,6 +1,7 @@
 """Read OpenDC's workloads, such as SURF and Bitbrains: Parquet tables of tasks, with Unix times in milliseconds.
 
 - Memory is in KiB for Bitbrains and MiB elsewhere. A median above a million means KiB.
+- A task starts after its ``parents``. A ``deadline`` of -1 means none.
 - Each of SURF's tasks has a whole node of 16 cores, so nodes have that size.
 - ``*fragments.parquet`` beside the tasks has their CPU usage in MHz, as successive periods. Memory is not measured.
 """
@@ -8,6 +9,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -17,12 +19,26 @@ import pyarrow.parquet as pq
 
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
-from ksched.traces.formats.raw_files import file_format, proposed_hosts, provenance
+from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import file_format, proposed_hosts, typed_numbers
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.node_list import nodes_needed
-from ksched.traces.trace import Trace
+from ksched.traces.rows import cell_text
+from ksched.traces.trace import Array, Trace
 
-COLUMNS = ("id", "submission_time", "duration", "cpu_count", "mem_capacity")
+TASKS = Fields("tasks.parquet", {
+    "id": "job", "name": LEFT_OUT, "submission_time": "submit", "duration": "run", "cpu_count": "cpu",
+    "cpu_capacity": KEY, "mem_capacity": "memory", "gpu_count": "gpu", "gpu_capacity": LEFT_OUT,
+    "parents": "after", "children": "after", **left_out("nature", "deferrable"), "deadline": "deadline",
+})  # fmt: skip
+FRAGMENTS = Fields("fragments.parquet", {
+    "id": KEY, "duration": KEY, "cpu_usage": "cpu_used", **left_out("timestamp", "cpu_count", "gpu_count", "gpu_usage"),
+})  # fmt: skip
+OLDER_NAMES = {
+    "submissionTime": "submission_time", "maxCores": "cpu_count", "requiredMemory": "mem_capacity",
+    "gpuMaxCores": "gpu_count",
+}  # fmt: skip
+LINKS = {"after": "parents", "successors": "children"}
 MAX_MIB = 1_000_000
 """Larger memory values are in KiB."""
 
@@ -30,60 +46,65 @@ MAX_MIB = 1_000_000
 def _variants(data: Path) -> dict[str, Path]:
     if data.is_file():
         return {data.stem: data}
-    found = [*found_files(data, "*_tasks.parquet"), *found_files(data, "*/tasks.parquet")]
-    return {path.parent.name if path.stem == "tasks" else path.stem.removesuffix("_tasks"): path for path in found}
+    found = found_files(data, "*_tasks.parquet", "tasks.parquet", "*/tasks.parquet")
+    return {
+        path.absolute().parent.name if path.stem == "tasks" else path.stem.removesuffix("_tasks"): path
+        for path in found
+    }
 
 
-def _table(path: Path, required: Sequence[str]) -> pd.DataFrame:
+def _table(files: RawFiles, path: Path, fields: Fields, required: Sequence[str]) -> pa.Table:
     try:
-        schema = pq.read_schema(path)
-        missing = [name for name in required if name not in schema.names]
-        if missing:
-            raise InputError(
-                f"column {missing[0]} is missing", where=str(path), hint="there: " + ", ".join(schema.names)
-            )
-        table: pd.DataFrame = pq.read_table(path).to_pandas()
+        table = pq.read_table(path)
     except (pa.ArrowException, OSError) as error:
         raise InputError(f"not a complete Parquet file: {str(error).splitlines()[0]}", where=str(path)) from None
-    return table
+    table = table.rename_columns([OLDER_NAMES.get(name, name) for name in table.column_names])
+    return files.columns(path, fields, table, required)
 
 
-def _usage(path: Path, tasks: pd.DataFrame) -> pd.DataFrame:
-    """Read the fragments as samples. A task's ``cpu_capacity`` is the MHz of all its cores."""
-    fragments = _table(path, ("id", "duration", "cpu_usage"))
-    task = tasks.drop_duplicates("id").set_index("id").reindex(fragments["id"]).reset_index()
-    end = task["submission_time"].fillna(0) + fragments.groupby("id")["duration"].cumsum()
-    cores = fragments["cpu_usage"] / task["cpu_capacity"].where(task["cpu_capacity"] > 0) * task["cpu_count"]
-    return pd.DataFrame(
-        {"job": fragments["id"], "sampled_ms": end - fragments["duration"], "end_ms": end, "cpu_used_cores": cores}
-    )
+def _usage(files: RawFiles, path: Path, jobs: pd.DataFrame, capacity: Array) -> pd.DataFrame:
+    """Read the fragments as samples. A task's ``capacity`` is the MHz of all its cores."""
+    fragments = _table(files, path, FRAGMENTS, FRAGMENTS.used)
+    ids = fragments["id"].to_pandas()
+    duration = pd.Series(typed_numbers(fragments, "duration", path))
+    tasks = jobs[["job", "submit", "cpu"]].assign(capacity=np.where(capacity > 0, capacity, np.nan))
+    task = tasks.drop_duplicates("job").set_index("job").reindex(ids).reset_index()
+    end = (task["submit"].fillna(0) * 1000).round() + duration.groupby(ids).cumsum()
+    cores = typed_numbers(fragments, "cpu_usage", path) / task["capacity"] * task["cpu"]
+    return pd.DataFrame({"job": ids, "sampled_ms": end - duration, "end_ms": end, "cpu_used_cores": cores})
 
 
 def _read(path: Path, variant: str) -> Trace:
-    tasks = _table(path, COLUMNS)
-    fragments = path.with_name(path.name.removesuffix("tasks.parquet") + "fragments.parquet")
-    files = [path]
-    usage = None
-    if fragments.is_file() and "cpu_capacity" in tasks:
-        files.append(fragments)
-        usage = _usage(fragments, tasks)
-    unit = "KiB" if tasks["mem_capacity"].median() > MAX_MIB else "MiB"
+    files = RawFiles(__name__)
+    tasks = _table(files, path, TASKS, ("id", "submission_time", "duration", "cpu_count", "mem_capacity"))
+    if not len(tasks):
+        raise InputError("has no rows", where=str(path))
+    numbers = partial(typed_numbers, tasks, path=path)
+    deadline = numbers("deadline")
     jobs = pd.DataFrame(
         {
-            "job": tasks["id"],
-            "submit": tasks["submission_time"] / 1000,
-            "run": tasks["duration"] / 1000,
-            "cpu": tasks["cpu_count"],
-            "memory": tasks["mem_capacity"],
+            "job": tasks["id"].to_pandas(),
+            "submit": numbers("submission_time") / 1000,
+            "run": numbers("duration") / 1000,
+            "cpu": numbers("cpu_count"),
+            "memory": numbers("mem_capacity"),
+            "gpu": np.nan_to_num(numbers("gpu_count")),
+            "deadline": np.where(deadline >= 0, deadline / 1000, np.nan),
         }
     )
-    if "deadline" in tasks:
-        jobs["deadline"] = tasks["deadline"] / 1000
+    links = {meaning: name for meaning, name in LINKS.items() if name in tasks.column_names}
+    for name in links.values():
+        jobs[name] = list(map(cell_text, tasks[name].to_pylist()))
+    fragments = path.with_name(path.name.removesuffix(TASKS.file) + FRAGMENTS.file)
+    usage = None
+    if fragments.is_file() and "cpu_capacity" in tasks.column_names:
+        usage = _usage(files, fragments, jobs, numbers("cpu_capacity"))
+    unit = "KiB" if jobs["memory"].median() > MAX_MIB else "MiB"
     changes = {f"memory is taken for {unit}": len(tasks)}
-    has_one_size = (tasks["cpu_count"] == tasks["cpu_count"].iloc[0]).all() and len(tasks) > 1
+    has_one_size = jobs["cpu"].nunique(dropna=False) == 1 and len(tasks) > 1
     if has_one_size:
         count = nodes_needed(jobs["submit"].to_numpy(), jobs["run"].to_numpy(), [np.ones(len(jobs))])
-        size = {"cpu": [jobs["cpu"][0]], f"memory_{unit}": [jobs["memory"].max()]}
+        size = {"cpu": [jobs["cpu"][0]], f"memory_{unit}": [jobs["memory"].max()], "gpu": [jobs["gpu"].max()]}
         nodes = pa.table({"name": ["node"], "count": [count], **size})
         changes[f"nodes: {count:,} of the one size that all tasks have, none are given"] = 1
     else:
@@ -95,10 +116,17 @@ def _read(path: Path, variant: str) -> Trace:
         "citation": "Mastenbroek et al., OpenDC 2.0, CCGrid 2021; of Bitbrains: Shen, van Beek, Iosup, CCGrid 2015",
         "changes": changes,
         "has_proposed_nodes": not has_one_size,
-        **provenance(__name__, *files),
+        **files.facts(),
     }
     return from_jobs(
-        jobs, nodes, name=variant, units={"memory": unit}, usage=usage, drop_faulty=True, manifest=manifest
+        jobs,
+        nodes,
+        name=variant,
+        columns=links,
+        units={"memory": unit},
+        usage=usage,
+        drop_faulty=True,
+        manifest=manifest,
     )
 
 

@@ -19,16 +19,27 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.common.csv_files import TEXT
 from ksched.common.files import opened
 from ksched.errors import InputError
-from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
+from ksched.traces.formats.fields import LEFT_OUT, Fields, RawFiles, unread_files
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Array, Trace
 
 MACHINES = {"": "cluster_machine_list", "revised": "revised_machine_list"}
-POLLUX = {"timestamp": TEXT, "duration": NUMBER, "num_gpus": NUMBER, "cluster": TEXT}
-KEYS = {"jobid", "status", "vc", "user", "submitted_time", "attempts"}
+POLLUX = Fields("philly_jobs_pollux.csv", {
+    "timestamp": "submit", "duration": "run", "num_gpus": "pods, gpu", "gpu_time": LEFT_OUT, "cluster": "queue",
+}, {"timestamp": TEXT})  # fmt: skip
+LOG = Fields("cluster_job_log", {
+    "jobid": "job", "status": "state", "vc": "queue", "user": "user", "submitted_time": "submit",
+    "attempts": "start, end, pods, gpu, node",
+})  # fmt: skip
+NODES = Fields(
+    "the machines", {"machineId": "nodes.name", "number of GPUs": "nodes.gpu", "single GPU mem": "nodes.gpu_memory"}
+)
+UNREAD = unread_files("cluster_gpu_util", "cluster_cpu_util", "cluster_mem_util")
+KEYS = set(LOG.used)
 GPUS_PER_NODE = 8
 PAPER = "Jeon et al., Analysis of Large-Scale Multi-Tenant GPU Clusters for DNN Training Workloads, USENIX ATC 2019"
 CITATIONS = {"jobs": PAPER, "pollux": f"{PAPER}; for the selection of jobs, Qiao et al., Pollux, OSDI 2021"}
@@ -41,7 +52,8 @@ def read(path: Path, variant: str) -> Trace:
     if listed not in MACHINES:
         raise InputError(f"there is no list of machines {listed!r}", hint="the other one is called revised")
     machines = beside(path, f"{MACHINES[listed]}.csv", MACHINES[listed])
-    jobs, drops, changes = _attempts(path) if name == "jobs" else _selection(path)
+    files = RawFiles(__name__, NODES, UNREAD)
+    jobs, drops, changes = _attempts(files, path) if name == "jobs" else _selection(files, path)
     return from_jobs(
         jobs,
         machines,
@@ -57,16 +69,18 @@ def read(path: Path, variant: str) -> Trace:
             "citation": CITATIONS[name],
             "drops": drops,
             "changes": changes,
-            **provenance(__name__, path),
+            **files.facts(),
         },
     )
 
 
-def _attempts(path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
+def _attempts(files: RawFiles, path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
     """Read one row per machine of each attempt."""
     rows: list[tuple[Any, ...]] = []
     drops: Counter[str] = Counter()
-    for job in _log(path):
+    jobs = _log(path)
+    files.add(path, LOG, dict.fromkeys(key for job in jobs for key in job))
+    for job in jobs:
         ran = [attempt for attempt in job["attempts"] if attempt["detail"]]
         if not ran:
             drops["jobs without an attempt: no file says how many GPUs they asked for"] += 1
@@ -100,8 +114,8 @@ def _log(path: Path) -> list[dict[str, Any]]:
     return jobs
 
 
-def _selection(path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
-    jobs = read_plain(path, POLLUX, header=True)
+def _selection(files: RawFiles, path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
+    jobs = files.table(path, POLLUX)
     pods: Array = -(-jobs.column("num_gpus").to_numpy() // GPUS_PER_NODE)
     changes = {f"jobs of more than {GPUS_PER_NODE} GPUs: pods of {GPUS_PER_NODE} or fewer": int((pods > 1).sum())}
     return jobs.append_column("pods", pa.array(pods)), {}, changes

@@ -12,6 +12,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.csv_files import column_key
 from ksched.common.files import opened
 from ksched.common.shell import quoted
 from ksched.errors import InputError
@@ -40,6 +41,11 @@ def usage_files(paths: Iterable[Path], changes: dict[str, int]) -> list[Path]:
     problem = f"{files[0].name} and its like have {size / 2**30:,.1f} GiB"
     changes[f"samples of usage: not read, {problem}; keep at most {MAX_USAGE_BYTES >> 30} GiB of them"] = 1
     return []
+
+
+def numbered_files(folder: Path, pattern: str) -> list[Path]:
+    """List the files of a table that is divided into several. A gzipped file hides its plain copy."""
+    return sorted(path for path in found_files(folder, pattern) if path.parent == folder)
 
 
 def named_files(*patterns: str) -> Variants:
@@ -104,6 +110,16 @@ def provenance(importer: str, *files: Path) -> dict[str, Any]:
     return {"importer": importer, "source_files": tuple(map(SourceFile.of, files))}
 
 
+def typed_numbers(table: pa.Table, name: str, path: Path) -> Array:
+    """Read a column of Parquet or JSON as numbers, and timestamps as Unix milliseconds; NaN where there are none."""
+    if name not in table.column_names:
+        return np.full(len(table), np.nan)
+    cells = table[name].combine_chunks()
+    if pa.types.is_timestamp(cells.type):
+        cells = cells.cast(pa.timestamp("ms", cells.type.tz), safe=False).cast(pa.int64())
+    return Rows(str(path), {column_key(name): cells}, {column_key(name): name}, has_options=False).numbers(name)
+
+
 def located(frame: pd.DataFrame, path: Path, lines: Array | None = None) -> Rows:
     """Attach a path and line numbers to a frame's rows. Without ``lines``, rows count from 1."""
     return replace(rows_of(frame, (), called=str(path)), lines=lines, source=SourceFile.of(path))
@@ -159,13 +175,14 @@ def identical_hosts(count: int, cores: int, memory: int) -> pd.DataFrame:
 def proposed_hosts(jobs: pd.DataFrame, memory_unit: str) -> tuple[pa.Table, str]:
     """Propose hosts without a limit of pods for virtual machines; also return the entry for ``Manifest.changes``.
 
-    ``jobs`` has the columns submit and run in seconds, cpu in cores, and memory.
+    ``jobs`` has the columns submit and run in seconds, cpu in cores, memory and optionally gpu.
     """
-    usable = jobs[["submit", "run", "cpu", "memory"]].astype(float).dropna(subset="submit").fillna(0).clip(lower=0)
+    usable = jobs.reindex(columns=["submit", "run", "cpu", "memory", "gpu"]).astype(float)
+    usable = usable.dropna(subset="submit").fillna(0).clip(lower=0)
     asked = {
         "cpu": usable["cpu"].to_numpy() * 1000,
         "memory": usable["memory"].to_numpy() * UNITS["memory"][memory_unit.casefold()],
-        "gpu": np.zeros(len(usable)),
+        "gpu": usable["gpu"].to_numpy(),
     }
     times = usable["submit"].to_numpy(), usable["run"].to_numpy()
     return proposed_nodes(*times, asked, pa.array([], pa.utf8()), slots=VM_SLOTS)

@@ -15,7 +15,8 @@ from typing import Any
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.objects.kueue_labels import MANAGED, PRIORITY_CLASS, QUEUE_NAME
-from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.traces.formats.fields import LEFT_OUT, Fields, RawFiles, left_out
+from ksched.traces.formats.raw_files import file_format, named_files
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod
 from ksched.traces.trace import Trace
 
@@ -24,11 +25,17 @@ TEMPLATES = {
     "CronJob": ("spec", "jobTemplate", "spec", "template"),
 }
 """The path of the pod template in kinds where it is not ``spec.template``."""
+FIELDS = Fields("the trace", {
+    **left_out("version", "config"), "events": "job, submit, pods, cpu, memory", "index": LEFT_OUT,
+    "pod_lifecycles": "end",
+})  # fmt: skip
 VARIANTS = named_files("*.sktrace", "simkube/*.json", "simkube/*.json.gz")
 
 
 def _read(path: Path, variant: str) -> Trace:
     recorded = _recorded(path)
+    files = RawFiles(__name__)
+    files.add(path, FIELDS, recorded)
     lives = {
         f"{key[0].rpartition('.')[2]} {key[1]}": [life for pods in by_spec.values() for life in pods]
         for key, by_spec in (recorded.get("pod_lifecycles") or {}).items()
@@ -43,7 +50,7 @@ def _read(path: Path, variant: str) -> Trace:
     manifest = {
         "source": "SimKube trace of a Kubernetes cluster",
         "drops": dict(cluster.drops),
-        **provenance(__name__, path),
+        **files.facts(),
     }
     return cluster.table.trace([], name=variant, manifest=manifest)
 

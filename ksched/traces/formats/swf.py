@@ -4,7 +4,7 @@ A log has ``; Key: value`` header lines and 18 numbers per job, with -1 for unkn
 many nodes as it needs. ``LOG@N`` puts N processors on a node, since placement is irrelevant with one.
 
 - Headers are unreliable: cleaned logs keep the original counts, and MaxProcs may be too low. They have no node sizes.
-- Some logs have extra fields or negative run times. Without allocated processors, the requested ones count.
+- Some logs have negative run times. Without allocated processors, the requested ones count.
 - A checkpointed job has a summary line, and one for each part with status 2, 3 or 4.
 - Jobs cancelled in the queue are dropped, and job numbers repeat after a scheduler restart.
 """
@@ -19,15 +19,19 @@ import pandas as pd
 
 from ksched.common.csv_files import read_numbers
 from ksched.errors import InputError
+from ksched.traces.formats.fields import LEFT_OUT, Fields, RawFiles, left_out
 from ksched.traces.formats.raw_files import file_format, located, named_files, spread
 from ksched.traces.jobs import from_jobs
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS
 from ksched.traces.trace import Trace
 
-FIELDS = (
-    "job", "submit", "wait", "run", "allocated", "cpu_used", "memory_used", "requested", "time_limit", "memory",
-    "status", "user", "group", "executable", "queue", "partition", "preceding", "think",
-)  # fmt: skip
+FIELDS = Fields("the log", {
+    "job": "job", "submit": "submit", "wait": "start", "run": "run", "allocated": "pods, cpu",
+    **left_out("cpu_used", "memory_used"), "requested": "pods, cpu", "time_limit": "time_limit", "memory": LEFT_OUT,
+    "status": "state", "user": "user", "group": "tenant", "executable": "app", "queue": "queue", "partition": LEFT_OUT,
+    "preceding": "after", "think": "think_time",
+})  # fmt: skip
+LAYOUT = "SWF has 18 numbers for each job, with -1 for unknown; remove any other field, since it may shift these"
 STATES = {0: "failed", 1: "finished", 3: "finished", 4: "failed", 5: "cancelled"}
 PARTS = (2, 3, 4)
 """The statuses of a checkpointed job's parts: continued, last and completed, last and failed."""
@@ -41,7 +45,7 @@ def _read(path: Path, variant: str) -> Trace:
     name, _, together = variant.partition("@")
     if together and not (together.isdecimal() and int(together)):
         raise InputError(f"{together!r} is not a number of processors", where=variant, hint=f"write {name}@8")
-    frame, lines, comments = read_numbers(path, FIELDS, comment=";", separator=r"\s+")
+    frame, lines, comments = read_numbers(path, list(FIELDS.meanings), comment=";", hint=LAYOUT)
     frame["line"] = lines
     header = _header(comments)
     drops: Counter[str] = Counter()
@@ -78,7 +82,7 @@ def _read(path: Path, variant: str) -> Trace:
         "drops": dict(drops),
         "changes": dict(changes),
         "columns": {},
-        "importer": __name__,
+        **RawFiles(__name__, FIELDS).facts(),
     }
     return from_jobs(located(jobs, path, lines), nodes, name=variant, gangs=True, manifest=manifest)
 

@@ -11,22 +11,27 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from ksched.traces.formats.gpu_job_lists import GPUS_PER_NODE, JOB, csv_files, gpu_trace, job_columns
+from ksched.traces.formats.fields import Fields, RawFiles, left_out
+from ksched.traces.formats.gpu_job_lists import GPUS_PER_NODE, IMPORTER, JOB, csv_files, gpu_trace, job_columns
 from ksched.traces.formats.raw_files import file_format, variant_path
-from ksched.traces.rows import read_csv
+from ksched.traces.rows import Rows
 from ksched.traces.trace import Trace
 
-JOBS = ("job_id", "num_gpu", "submit_time", "model_name", "duration")
-CLUSTER = ("num_switch", "num_node_p_switch", "num_gpu_p_node", "num_cpu_p_node", "mem_p_node")
+JOBS = Fields("the list", {**JOB, **left_out("iterations", "interval")})
+CLUSTER = Fields("the cluster", {
+    "num_switch": "nodes.rack", "num_node_p_switch": "nodes.name", "num_gpu_p_node": "nodes.gpu",
+    "num_cpu_p_node": "nodes.cpu", "mem_p_node": "nodes.memory",
+})  # fmt: skip
 
 
 def _read(path: Path, variant: str) -> Trace:
     _, at, cluster = variant.partition("@")
-    described = csv_files("tiresias", CLUSTER, path.parent)
-    jobs = job_columns(read_csv(path, JOBS), **JOB)
+    described = csv_files("tiresias", CLUSTER.used, path.parent)
+    files = RawFiles(IMPORTER)
+    jobs = job_columns(JOBS, files.rows(path, JOBS))
     nodes = None
     if described or at:
-        nodes = _nodes(variant_path(described, cluster or next(iter(described)), path.parent))
+        nodes = _nodes(files.rows(variant_path(described, cluster or next(iter(described)), path.parent), CLUSTER))
     return gpu_trace(
         jobs,
         path,
@@ -36,13 +41,13 @@ def _read(path: Path, variant: str) -> Trace:
             "source": "Tiresias",
             "licence": "Apache-2.0",
             "citation": "Gu et al., Tiresias: A GPU Cluster Manager for Distributed Deep Learning, NSDI 2019",
+            **files.facts(),
         },
     )
 
 
-def _nodes(path: Path) -> pd.DataFrame:
-    rows = read_csv(path, CLUSTER)
-    switches, each, gpus, cores, memory = (int(rows.integers(name)[0][0]) for name in CLUSTER)
+def _nodes(rows: Rows) -> pd.DataFrame:
+    switches, each, gpus, cores, memory = (int(rows.integers(name)[0][0]) for name in CLUSTER.used)
     switch = np.repeat(np.arange(switches), each)
     return pd.DataFrame(
         {
@@ -58,7 +63,7 @@ def _nodes(path: Path) -> pd.DataFrame:
 FORMAT = file_format(
     "tiresias",
     "Tiresias' job lists",
-    partial(csv_files, "tiresias", JOBS),
+    partial(csv_files, "tiresias", JOBS.used),
     _read,
     files="tiresias/*.csv",
     has_options=True,

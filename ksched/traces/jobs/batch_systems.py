@@ -9,7 +9,6 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -21,13 +20,15 @@ import yaml
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
-from ksched.traces.jobs.slurm import InputTable, gpu_count
+from ksched.traces.jobs.slurm import SACCT_LEFT_OUT, InputTable, gpu_count
 from ksched.traces.rows import Array, matches, translated
 from ksched.traces.table_reader.vocabulary import UNITS
 
 _SIZE = re.compile(r"(\d+(?:\.\d*)?)\s*([kmgt]?)(w?)", re.IGNORECASE)
 _NUMBER = r"\d+(?:\.\d*)?"
 
+_JOB_STATUS = {1: "pending", 2: "running", 3: "killed", 4: "finished", 5: "killed", 6: "running", 7: "running"}
+"""HTCondor's codes. 4 only says that the program has exited."""
 _TRES_HINT = "sacctmgr show tres lists the IDs, and tres_ID+ID adds several"
 
 
@@ -39,6 +40,11 @@ def _systems() -> dict[str, dict[str, Any]]:
 def system_columns() -> set[str]:
     """Return the keys of the columns that identify some system."""
     return {column_key(name) for system in _systems().values() for names in system["signs"] for name in names}
+
+
+def left_out_fields() -> dict[str, list[str]]:
+    """Return the fields of each system that are read only on request."""
+    return {"Slurm's sacct": list(SACCT_LEFT_OUT)} | {name: system["left_out"] for name, system in _systems().items()}
 
 
 def _letters(name: str) -> str:
@@ -115,10 +121,7 @@ def _translate(view: _SystemTable, system: Mapping[str, Any]) -> None:
             table.derive("state", view.keys(name), pa.array([states.get(code) for code in codes.tolist()], pa.utf8()))
     if "job" in system and "job" not in table.columns:
         _name_jobs(table, [key for names in system["job"] for key in view.keys(*names)[:1]])
-    hidden = set(view.keys(*system["misleading"])) - chosen
-    kept = [key for key in table.rows.columns if key not in hidden]
-    columns, names = ({key: values[key] for key in kept} for values in (table.rows.columns, table.rows.names))
-    table.rows = replace(table.rows, columns=columns, names=names)
+    table.hide(view.keys(*system.get("misleading", ()), *system["left_out"]))
 
 
 def _name_jobs(table: InputTable, keys: list[str]) -> None:
@@ -165,7 +168,7 @@ def _over_chunks(resource: str | None, default: float) -> Callable[[str], float]
 def _pbs(view: _SystemTable) -> None:
     """Total the requests. PBS Pro states totals and chunks (``select``); Torque states them per node (``nodes``)."""
     asked = {name: f"Resource_List.{name}" for name in ("select", "nodes", "nodect", "ncpus", "procs", "mem", "pmem")}
-    asked |= {name: f"Resource_List.{name}" for name in ("ngpus", "gpus")}
+    asked |= {name: f"Resource_List.{name}" for name in ("ngpus", "gpus", "gpu")}
     asked |= {"slots": "total_execution_slots", "hosts": "unique_node_count"}
 
     def number(name: str) -> Array:
@@ -197,8 +200,8 @@ def _pbs(view: _SystemTable) -> None:
         derive("memory", "mem pmem select", memory, "b")
     elif "memory" not in view.table.columns:
         view.table.totals.add("memory")
-    gpus = _first(number("ngpus"), chunks("nodes", "gpus?"), chunks("select", "ngpus"), number("gpus"))
-    derive("gpu", "ngpus nodes select gpus", gpus, "gpus")
+    gpus = _first(number("ngpus"), chunks("nodes", "gpus?"), chunks("select", "ngpus"), number("gpus"), number("gpu"))
+    derive("gpu", "ngpus nodes select gpus gpu", gpus, "gpus")
 
 
 def _grid_engine(view: _SystemTable) -> None:
@@ -254,8 +257,15 @@ def _htcondor(view: _SystemTable) -> None:
         for key in view.keys("AccountingGroup"):  # "group.user", or only a user
             groups = translated(view.table.rows.text(key), lambda cell: cell.rpartition(".")[0] or None, pa.utf8())
             view.table.derive("tenant", [key], groups)
+    status = view.values("JobStatus")
+    by_signal = view.values("ExitBySignal", lambda cell: float(cell.lower() in ("true", "1"))) > 0
+    has_failed = (status == 4) & (by_signal | (view.values("ExitCode") > 0))
+    if "state" not in view.table.columns and not np.isnan(status).all():
+        states = pa.array([_JOB_STATUS.get(code) for code in status.tolist()], pa.utf8())
+        sources = view.keys("JobStatus", "ExitCode", "ExitBySignal")
+        view.table.derive("state", sources, pc.if_else(has_failed, "failed", states))
     start = view.values("JobCurrentStartDate")
-    removed = np.where(view.values("JobStatus") == 3, view.values("EnteredCurrentStatus"), np.nan)
+    removed = np.where(status == 3, view.values("EnteredCurrentStatus"), np.nan)
     last_run = _first(view.values("CompletionDate"), removed) - start
     if not (view.values("CompletionDate") - start >= 0).all():
         names = ["CompletionDate", "EnteredCurrentStatus", "RemoteWallClockTime"]

@@ -7,7 +7,8 @@
 #   started     the columns of which the first that exists is empty or 0 for a job that never ran
 #   states      a column of codes, and their states
 #   requests    a function of batch_systems.py that computes requests from other columns
-#   misleading  columns whose names suggest another meaning; they are read only on request
+#   misleading  columns that are used above, but whose names suggest another meaning
+#   left_out    the published fields that are read only on request; the import and the manual list them
 
 # accounting(5), complex(5), queue_conf(5) and sge_types(1) of Grid Engine, and qacct -j. A consumable counts per
 # slot (YES), per job (JOB) or per host (HOST), and the log does not say which. Univa installs m_mem_free as YES. Each site
@@ -27,7 +28,10 @@ Grid Engine:
     app: [job_name, jobname]
   units: {run: s, cpu: cores}
   requests: grid_engine
-  misleading: [cpu, mem, priority, hostname, account, department, wallclock, task_number, taskid]
+  misleading: [task_number, taskid]
+  left_out: [priority, hostname, account, department, granted_pe, arid, ar_submission_time, wallclock, cpu, mem, maxvmem, io,
+             iow, ru_utime, ru_stime, ru_maxrss, ru_ixrss, ru_ismrss, ru_idrss, ru_isrss, ru_minflt, ru_majflt, ru_nswap,
+             ru_inblock, ru_oublock, ru_msgsnd, ru_msgrcv, ru_nsignals, ru_nvcsw, ru_nivcsw]
 
 # pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, pbs_resources(7) of Torque, and accounting.c of both. A site
 # defines ngpus; set_chunk_sum in svr_jobfunc.c of OpenPBS sums every consumable over the chunks into Resource_List.
@@ -52,7 +56,10 @@ PBS or Torque:
     user: [user, euser, owner]
     app: [jobname]
   requests: pbs
-  misleading: [eligible_time, priority, walltime, mem, vmem, cput]
+  left_out: [priority, depend, resvname, resvID, exec_host, exec_vnode, session, alt_id, accounting_id, run_count,
+             eligible_time, Resource_List.place, Resource_List.vmem, Resource_List.mpiprocs, Resource_List.neednodes,
+             resources_used.cput, resources_used.cpupercent, resources_used.mem, resources_used.ncpus, resources_used.vmem,
+             walltime, mem, vmem, cput]
 
 # "Job ClassAd attributes" and "Job status codes" of the HTCondor manual
 HTCondor:
@@ -74,10 +81,12 @@ HTCondor:
     user: [Owner]
     tenant: [AcctGroup]
   units: {cpu: cores}
-  states:
-    JobStatus: {1: pending, 2: running, 3: killed, 4: finished, 5: killed, 6: running, 7: running}
   requests: htcondor
-  misleading: [AccountingGroup, Cpus, Memory, Disk, Gpus, Rank, Machine, Name]
+  misleading: [AccountingGroup]
+  # JobPrio orders only the jobs of one user.
+  left_out: [JobPrio, Requirements, Rank, ConcurrencyLimits, DAGManJobId, JobUniverse, MaxHosts, LastRemoteHost, CpusUsage,
+             MemoryUsage, DiskUsage, ResidentSetSize, ImageSize, RemoteUserCpu, CumulativeSuspensionTime, Cpus, Memory, Disk,
+             Gpus, Machine, Name]
 
 # lsb.acct(5) of IBM Spectrum LSF, or jobFinishLog of lsbatch.h, converted to a table
 LSF:
@@ -98,7 +107,8 @@ LSF:
   states:
     jStatus: {32: failed, 64: finished}
   requests: lsf
-  misleading: [beginTime, termTime, mem, userId, idx]
+  misleading: [idx]
+  left_out: [beginTime, termTime, mem, userId]
 
 # job_states and MEM_PER_CPU in slurm.h, and tres_types_t in slurmdb_defs.h
 Slurm's accounting database:
@@ -114,7 +124,8 @@ Slurm's accounting database:
     state: {0: pending, 1: running, 2: running, 3: finished, 4: killed, 5: failed, 6: timeout, 7: node_fail, 8: evicted,
             9: node_fail, 10: timeout, 11: failed}
   requests: slurm_database
-  misleading: [priority, deleted, cpus_req, mem_req]
+  misleading: [cpus_req, mem_req]
+  left_out: [priority, deleted]
 
 # README.md of cluster-trace-gpu-v2020 in alibaba/clusterdata
 Alibaba's GPU trace of 2020:
@@ -122,7 +133,7 @@ Alibaba's GPU trace of 2020:
   note: requests are per instance, and 100 is one core or GPU
   columns: {cpu: [plan_cpu], gpu: [plan_gpu], memory: [plan_mem], pods: [inst_num]}
   units: {cpu: "%", gpu: "%", memory: gb}
-  misleading: [gpu_type]
+  left_out: [gpu_type]
 
 # README.md of cluster-trace-gpu-v2023 there
 Alibaba's GPU trace of 2023:
@@ -130,7 +141,7 @@ Alibaba's GPU trace of 2023:
   note: gpu_milli is the share of a pod's only GPU
   columns: {state: [pod_phase]}
   requests: shared_gpus
-  misleading: []
+  left_out: []
 
 # schema.txt of cluster-trace-v2018 and trace_201708.md there. The latter gives no unit for plan_cpu of tasks. It
 # reaches 100 on machines of 64 cores, for instances that use about one core, but Alibaba also explains 0.5 as half a core.
@@ -144,4 +155,4 @@ Alibaba's batch traces:
     cpu: [plan_cpu]
   units: {cpu: "%"}
   requests: alibaba_batch
-  misleading: [plan_mem]
+  left_out: [plan_mem]

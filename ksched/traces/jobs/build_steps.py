@@ -31,6 +31,7 @@ from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
+from ksched.traces.jobs.shared_gpus import request_shared_gpus
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usage_files import read_usage
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
@@ -103,6 +104,8 @@ def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock,
     )
     jobs = read_without_unreadable(table, taken, convert)
 
+    if matched.is_slurm and table.columns.get("gpu") != "":
+        request_shared_gpus(jobs, nodes)
     if "gpu_memory" in jobs.taken:
         request_gpu_memory(jobs, nodes)
     if options.infers:
@@ -293,7 +296,8 @@ def describe(
     if nodes.cpu_scale > 1:
         facts |= {"cpu_unit": "normalised", "cpu_scale": nodes.cpu_scale * 1000.0}
     facts |= options.manifest
-    facts["source_files"] = (*options.manifest.get("source_files", ()), *sources)
+    given = options.manifest.get("source_files", ())
+    facts["source_files"] = (*given, *(source for source in sources if source not in given))
     for key, own in (("drops", jobs.rows.left_out), ("changes", jobs.changes)):
         counts = {**own, **facts.get(key, {})}
         facts[key] = {reason: count for reason, count in counts.items() if count}

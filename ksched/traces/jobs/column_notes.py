@@ -28,7 +28,7 @@ def column_notes(
     if names := tuple(rows.names[key] for key in ignored if rows.names[key] in kept):
         text = f"{subject}, own columns: {', '.join(names)}; {DROP_HINT}"
         yield WarningRecord("own-columns", text, subject, Rank.NOTE, names=names)
-    if names := tuple(rows.names[key] for key in ignored if rows.names[key] not in kept):
+    if names := (*table.hidden, *(rows.names[key] for key in ignored if rows.names[key] not in kept)):
         text = f"{subject}, ignored columns: {', '.join(names)}"
         yield WarningRecord("ignored-columns", text, subject, Rank.NOTE, names=names)
     if table.consumed:  # a known system, whose columns are all understood

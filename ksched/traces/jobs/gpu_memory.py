@@ -76,10 +76,10 @@ def request_gpu_memory(jobs: JobRows, nodes: MatchedNodes | None) -> None:
     capacities = np.floor(sizes / _MIB) * gpus
     distinct = np.unique(sizes[sizes > 0])
     if len(distinct) > 1:
-        _add_resource(jobs, requests, nodes.table, capacities, _TOTAL)
+        add_resource(jobs, requests, nodes.table, capacities, _TOTAL)
     for size in distinct[distinct < asked.max()]:
         name = f"ksched.dev/gpu-memory-above-{size / _MIB:.0f}mib"
-        _add_resource(jobs, requests * (asked > size), nodes.table, capacities * (sizes > size), name)
+        add_resource(jobs, requests * (asked > size), nodes.table, capacities * (sizes > size), name)
 
 
 def _gpus_of_nodes(nodes: MatchedNodes | None) -> tuple[Array, Array]:
@@ -91,7 +91,8 @@ def _gpus_of_nodes(nodes: MatchedNodes | None) -> tuple[Array, Array]:
     return np.nan_to_num(sizes["gpu_memory"]) * (gpus > 0), gpus
 
 
-def _add_resource(jobs: JobRows, requests: Array, nodes: InputTable, capacities: Array, name: str) -> None:
+def add_resource(jobs: JobRows, requests: Array, nodes: InputTable, capacities: Array, name: str) -> None:
+    """Give the pods of each job row, and each node, an amount of an extended resource."""
     jobs.rows = jobs.rows.with_columns({name: pa.array(requests)})
     nodes.rows = nodes.rows.with_columns({name: pa.array(capacities)})
     nodes.counted.add(column_key(name))

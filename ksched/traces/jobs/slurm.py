@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import product
@@ -24,6 +24,7 @@ from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.table_reader.sacct_syntax import (
     REQUEST_FIELDS,
     SACCT_FIELDS,
+    SHARED_GRES,
     parse_numbers,
     slurm_amount,
     tres_amount,
@@ -35,6 +36,13 @@ SACCT_HINT = (
     "export with: sacct -a -X -P -S START -o "
     "JobID,User,Account,Partition,Submit,Eligible,Start,End,Elapsed,Timelimit,State,ReqTRES,AllocTRES"
 )
+SACCT_LEFT_OUT = (
+    "Priority", "QOS", "Constraints", "Reservation", "WCKey", "Suspended", "CPUTime", "TotalCPU", "MaxRSS",
+    "ConsumedEnergy", "WorkDir", "Comment", "SubmitLine",
+)  # fmt: skip
+"""Slurm's priority grows with a job's age, and does not imply preemption."""
+_GPU_PLUGIN = "7696487"
+"""What some versions print in place of ``gpu``."""
 SINFO_FIELDS = ("hostnames", "nodelist")
 
 
@@ -57,6 +65,15 @@ class InputTable:
     """Likewise, the name, requests and limits of each container of a service's pod."""
     read_as: dict[str, str] = field(default_factory=dict)
     """By meaning, the column and unit of the values that were converted when rows were joined."""
+    hidden: list[str] = field(default_factory=list)
+    """The headers that are left out because the table's system says so."""
+
+    def hide(self, keys: Iterable[str]) -> None:
+        """Remove columns, so that none is matched by its name, unless the user chose it."""
+        hidden = set(keys) - set(map(column_key, self.columns.values()))
+        self.hidden += [name for key, name in self.rows.names.items() if key in hidden and key not in self.consumed]
+        columns = {key: cells for key, cells in self.rows.columns.items() if key not in hidden}
+        self.rows = replace(self.rows, columns=columns, names={key: self.rows.names[key] for key in columns})
 
     def derive(self, meaning: str, sources: list[str], values: Array | pa.Array) -> None:
         """Add a column computed from ``sources``, and select it for a meaning."""
@@ -112,11 +129,13 @@ def translate_sacct(table: InputTable) -> None:
         key = column_key(table.columns.get(meaning, ""))
         if key in ("timelimit", "timelimitraw") or (key == "elapsed" and matches(table.rows.text(key), ":").any()):
             table.units.setdefault(meaning, "min")
-    for meaning in ("job", "priority"):  # Slurm's priority grows with a job's age, and does not imply preemption
+    for meaning in ("job", "priority"):
         table.columns.setdefault(meaning, "")
+    table.hide(map(column_key, SACCT_LEFT_OUT))
     _requests(table)
+    _name_other_resources(table.rows)
     if (key := table.first("reqtres", "reqgres")) and "gpu_model" not in table.columns:
-        models = pc.extract_regex(table.rows.text(key), r"\bgpu:(?P<model>[^=:,]+)[=:]\d")
+        models = pc.extract_regex(table.rows.text(key), r"\b(?:gpu|shard|mps):(?P<model>[^=:,]+)[=:]\d")
         if models.null_count < len(models):
             table.derive("gpu_model", [key], pc.struct_field(models, "model"))
     for key in ("user", "account", "partition"):
@@ -190,6 +209,16 @@ def _requests(table: InputTable) -> None:
             table.totals.add(meaning)
 
 
+def _name_other_resources(rows: Rows) -> None:
+    """Note the trackable and generic resources that are not read, such as licences."""
+    read = {tres.removeprefix("gres/") for tres, *_ in REQUEST_FIELDS.values()} | {*SHARED_GRES, _GPU_PLUGIN}
+    for key in filter(rows.__contains__, REQUEST_FIELDS["gpu"][1:]):
+        lists = ",".join(rows.text(key).drop_null().unique().to_pylist())
+        names = set(re.findall(r"(?:^|,)\s*(?:gres[/:])?([\w/@.-]+)(?==|:)", lists))
+        if others := sorted(names - read):
+            rows.note(key, f"resources that are left out: {', '.join(others)}")
+
+
 def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Array]) -> Array:
     """Read one field as a total over the job's nodes. ``found`` has the job's nodes and CPUs."""
     text = rows.text(key)
@@ -204,17 +233,17 @@ def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Arr
     return np.asarray(parse_numbers(rows, key, partial(slurm_amount, bare=bare)) * factor)
 
 
-def _gpus(gres: str) -> Iterator[tuple[str | None, int]]:
-    """Yield the type and count of each GPU entry of ``gpu:a100:4(S:0-1),mps:400``."""
+def _gpus(gres: str, kind: str = "gpu") -> Iterator[tuple[str | None, int]]:
+    """Yield the type and count of each entry of one ``kind`` in ``gpu:a100:4(S:0-1),mps:400``."""
     for entry in re.sub(r"\([^)]*\)?", "", gres).split(","):
         name, *parts = re.sub("^gres[:/]", "", entry.strip()).split(":")
-        if name in ("gpu", "7696487"):  # some versions print the plugin ID of "gpu"
+        if name.replace(_GPU_PLUGIN, "gpu") == kind:
             count = int(parts.pop()) if parts and parts[-1].isdigit() else 1
             yield (parts[0] or None if parts else None), count
 
 
-def gpu_count(gres: str) -> int:
-    return sum(count for _, count in _gpus(gres))
+def gpu_count(gres: str, kind: str = "gpu") -> int:
+    return sum(count for _, count in _gpus(gres, kind))
 
 
 def translate_sinfo(table: InputTable) -> None:

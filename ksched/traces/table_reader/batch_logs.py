@@ -6,8 +6,6 @@ Columns have the system's own field names. This module knows the syntax of recor
 from __future__ import annotations
 
 import hashlib
-import io
-import json
 import re
 from array import array
 from collections import Counter
@@ -21,14 +19,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import nouns
-from ksched.common.csv_files import BATCH, column_key
-from ksched.common.files import opened
+from ksched.common.csv_files import BATCH, column_key, text_lines
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces import known_files
 from ksched.traces.rows import Rows, cell_text, matches
 from ksched.traces.schema import SourceFile
-from ksched.traces.table_reader.json_logs import json_jobs, sacct_fields
+from ksched.traces.table_reader.json_logs import SACCT_KEYS, json_jobs, sacct_fields
 
 Record = tuple[int, dict[str, str]]
 """The line on which a record begins, and its fields."""
@@ -47,6 +44,8 @@ _GRID_ENGINE_FIELDS = (
 )  # fmt: skip
 """The fields of accounting(5). Univa and Altair Grid Engine append others, which differ between versions."""
 _CATEGORY = _GRID_ENGINE_FIELDS.index("category")
+_SLOTS = _GRID_ENGINE_FIELDS.index("slots")
+_DECIMAL = re.compile(r"\d+\.\d+")
 _QACCT_FIELD = re.compile(r"([a-z]\w*)(?:\s+(.*))?")
 _ATTRIBUTE = re.compile(r"([A-Za-z_][\w.]*) = (.*)")
 
@@ -59,6 +58,8 @@ class _Log:
     parts: list[tuple[int, str]] = field(default_factory=list)
     left_out: Counter[str] = field(default_factory=Counter)
     damaged: list[str] = field(default_factory=list)
+    unread: set[str] = field(default_factory=set)
+    """The fields that become no column."""
     count: int = 0
 
     def files(self) -> Iterator[Iterator[tuple[int, str]]]:
@@ -68,14 +69,9 @@ class _Log:
             yield self._lines(path)
 
     def _lines(self, path: Path) -> Iterator[tuple[int, str]]:
-        with opened(path) as file:
-            encoding = json.detect_encoding(file.read(4))
-            file.seek(0)
-            # Job names and commands are in whichever encoding their users had.
-            with io.TextIOWrapper(file, encoding=encoding, errors="replace") as text:
-                for line in text:
-                    self.count += 1
-                    yield self.count, line.strip()
+        for line in text_lines(path):
+            self.count += 1
+            yield self.count, line.strip()
 
     def place(self, line: int) -> str:
         """Return ``file:line`` of a line of the current file."""
@@ -114,6 +110,8 @@ def read_log(path: Path) -> Rows | None:
     if skipped := [one.name for one in files if kinds[one] != kind]:
         text = f"files that are not such logs were skipped: {nouns.first_of(skipped, 3)}"
         notes[WarningRecord("skipped-files", text)] = []
+    if log.unread:
+        notes[f"fields that are left out: {', '.join(sorted(log.unread))}"] = []
     if log.damaged:
         count = nouns.count(len(log.damaged), "line", ",")
         text = f"skipped {count} without a valid record; first: {log.damaged[0]}"
@@ -207,15 +205,26 @@ def _grid_engine(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record
         if len(line) <= 1 or line.startswith("#"):
             continue
         cells = line.split(":")
+        if len(cells) > _CATEGORY + 3 and _is_shifted(cells):
+            text = "has surplus fields before its category, so the others are not where accounting(5) puts them"
+            raise InputError(text, where=log.place(number), hint="correct or remove this line")
         if len(cells) <= _GRID_ENGINE_FIELDS.index("maxvmem") or not "".join(cells[8:11]).isdigit():
             log.damaged.append(log.place(number))
             continue
         after = range(_CATEGORY + 1, len(cells) - 2)
-        end = next((i for i in after if re.fullmatch(r"\d+\.\d+", cells[i])), after.start)
+        end = next((i for i in after if _DECIMAL.fullmatch(cells[i])), after.start)
         if cells[after.start + 1] == "NONE":  # pe_taskid is in its place, even if iow is a whole number
             end = after.start
         cells[_CATEGORY:end] = [":".join(cells[_CATEGORY:end])]
+        if len(cells) > len(_GRID_ENGINE_FIELDS):
+            log.unread.add(f"those after {_GRID_ENGINE_FIELDS[-1]}")
         yield number, dict(zip(_GRID_ENGINE_FIELDS, cells, strict=False))
+
+
+def _is_shifted(cells: Sequence[str]) -> bool:
+    """Return whether the slots are no number, or the options of qsub begin after their place."""
+    has_late_options = cells[_CATEGORY + 1].startswith(("-", "NONE")) and _DECIMAL.fullmatch(cells[_CATEGORY])
+    return bool(has_late_options) or (len(cells) > len(_GRID_ENGINE_FIELDS) and not cells[_SLOTS].isdecimal())
 
 
 def _qacct(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
@@ -260,6 +269,7 @@ def _json_class_ads(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Rec
 
 def _sacct_json(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
     for number, job in json_jobs(lines, log.count + 1, log.place):
+        log.unread.update(job.keys() - SACCT_KEYS)
         try:
             yield number, sacct_fields(job)
         except ValueError as error:

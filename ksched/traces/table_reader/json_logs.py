@@ -35,6 +35,9 @@ _NUMBERS = {
     "ReqCPUS": "required.CPUs",
 }
 """Fields in which 0 means that there is no value."""
+SACCT_KEYS = {path.partition(".")[0] for path in (*_TEXTS.values(), *_NUMBERS.values())}
+SACCT_KEYS |= {"job_id", "array", "het", "state", "priority", "tres"}
+"""The keys of a job that :func:`sacct_fields` reads."""
 
 
 class _Window:

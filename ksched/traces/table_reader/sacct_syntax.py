@@ -21,6 +21,8 @@ REQUEST_FIELDS = {
     "gpu": ("gres/gpu", "alloctres", "reqtres", "allocgres", "reqgres"),
 }
 """Each request's TRES name, then its fields in order of preference: an allocation may exceed the request."""
+SHARED_GRES = ("shard", "mps")
+"""The generic resources by which jobs share a GPU."""
 SACCT_FIELDS = {key for _, *keys in REQUEST_FIELDS.values() for key in keys} - {"ncpus"} | {"jobidraw", "elapsedraw"}
 """Fields that identify sacct output."""
 _AMOUNT = re.compile(r"(\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)([KMGTP]?)(?:i?B?)[cn?]?(?:-\d+)?")

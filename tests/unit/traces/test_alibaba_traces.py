@@ -60,6 +60,26 @@ def test_batch_instances_of_some_hours_with_attempts_and_machines(tmp_path: Path
         read_format("alibaba-2018", "tasks@monday", tmp_path)
 
 
+@pytest.mark.parametrize("code", [-1, 101])
+def test_invalid_shares_of_2018_are_unknown_and_their_rows_stay(tmp_path: Path, code: int) -> None:
+    files = {
+        "batch_task.csv": f"M1,2,j_1,1,Terminated,100,160,101,0.5\nM2,1,j_1,1,Terminated,100,160,50,{code}\n",
+        "batch_instance.csv": f"""\
+i1,M1,j_1,1,Terminated,100,160,m_1,1,1,101,101,{code},{code}
+i2,M1,j_1,1,Terminated,100,160,m_1,1,1,-1,-1,0.25,0.25
+i3,M2,j_1,1,Terminated,100,160,m_1,1,1,20,20,0.25,0.25
+""",
+        "machine_meta.csv": f"m_1,0,7,a,96,{code},USING\nm_1,9,7,a,96,80,USING\nm_2,0,7,a,96,{code},USING\n",
+    }
+    made = read("alibaba-2018", tmp_path, files, "instances")
+    assert rows(made, "cpu_milli", "memory_b") == [(1010, 2**29), (1010, 2**29), (500, None)]
+    usage = made.table("usage").sort_by("subject_id")
+    assert usage["cpu_mean"].to_pylist() == [1010, None, 200]
+    assert usage["mem_mean"].to_pylist() == [None, 2**28, 2**28]
+    assert made.nodes["memory_b"].to_pylist() == [80 * 2**30, 100 * 2**30]
+    assert count_of(made.manifest.changes, "plan_mem", "invalid") == 1
+
+
 @pytest.mark.slow
 @pytest.mark.data
 def test_an_hour_of_2018_as_the_package_spar_has_it(tmp_path: Path) -> None:
@@ -97,7 +117,7 @@ def test_tasks_of_2017_from_creation_to_their_last_change(tmp_path: Path) -> Non
         (0, 0, 50 * S, 500, 2**30, True), (0, 100 * S, 60 * S, 1000, 2**31, False),
         (0, 100 * S, 60 * S, 1000, 2**31, False), (1, 200 * S, None, 500, 2**30, False),
     ]  # fmt: skip
-    assert made.manifest.drops == {"jobs that never started": 1}
+    assert made.manifest.drops == {"jobs that never started": 1, "errors of machines": 1}
     assert made.nodes.column("memory_b").to_pylist() == [50 * 2**30, 100 * 2**30]
 
 
@@ -107,7 +127,11 @@ def test_instances_of_2017_by_their_last_try(tmp_path: Path) -> None:
     assert rows(made, "t_submit", "t_start", "run_us", "node_id") == [
         (0, 6 * S, 54 * S, 1), (0, 4 * S, 46 * S, 1),
     ]  # fmt: skip
-    assert sorted(made.manifest.drops.items()) == [(Mentions("earlier tries"), 1), (Mentions("job", "name"), 1)]
+    assert sorted(made.manifest.drops.items()) == [
+        (Mentions("earlier tries"), 1),
+        (Mentions("errors"), 1),
+        (Mentions("job", "name"), 1),
+    ]
 
 
 @pytest.mark.slow

@@ -95,6 +95,15 @@ def test_grid_engine_accounting(tmp_path, category, tail):
     assert (found, rows.lines.tolist()) == ([("7", "60", "4", "230.5", category, "2048.000000")], [2])
 
 
+@pytest.mark.parametrize("place", [4, 20, 36])
+def test_a_surplus_field_of_grid_engine_is_refused(tmp_path, place):
+    good = f"{GRID}-q all.q:0.000000:NONE:2048.000000:0:0"
+    cells = good.split(":")
+    cells.insert(place, "8")
+    with pytest.raises(InputError, match=r"log:2.*surplus"):
+        read(tmp_path, f"{good}\n{':'.join(cells)}\n")
+
+
 def test_qacct(tmp_path):
     block = (
         "=" * 62 + "\nqname        all.q   \njobnumber    {}\nqsub_time    Mon Mar  2 09:02:00 2026\nfailed       {}\n"

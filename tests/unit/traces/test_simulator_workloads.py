@@ -32,6 +32,47 @@ def test_memory_of_opendc_is_in_mib_or_kib(tmp_path: Path, memory: int, bytes_of
     assert column(trace, "pods", "t_submit") == [0, 60 * S]
 
 
+def opendc(folder: Path, **columns):
+    """Read three tasks of a minute that arrive together."""
+    tasks = {"id": [1, 2, 3], "submission_time": [1_700_000_000_000] * 3, "duration": [60_000] * 3}
+    tasks |= {"cpu_count": [2, 2, 4], "cpu_capacity": [4000.0] * 3, "mem_capacity": [1024] * 3}
+    pq.write_table(pa.table(tasks | columns), folder / "tasks.parquet")
+    return load_trace("opendc", data=folder)
+
+
+@pytest.mark.parametrize(
+    "columns",
+    [
+        {"parents": [[], [1], [1, 2]], "children": [[2, 3], [3], []]},
+        {"parents": [None, [1], [1, 2]]},
+        {"children": [[2, 3], [3], None]},
+        {"id": ["a", "b", "c"], "parents": [[], ["a"], ["a", "b"]]},
+    ],
+)
+def test_tasks_of_opendc_wait_for_their_parents(tmp_path: Path, columns: dict) -> None:
+    assert column(opendc(tmp_path, **columns), "workloads", "deps") == [None, [0], [0, 1]]
+
+
+@pytest.mark.parametrize("cores", [[2, 2, 2], [2, 2, 4]])
+def test_gpus_of_opendc_are_requested_and_offered(tmp_path: Path, cores: list[int]) -> None:
+    trace = opendc(tmp_path, cpu_count=cores, gpu_count=[0, None, 3])
+    assert column(trace, "pods", "gpu_count") == [0, 0, 3]
+    assert max(column(trace, "nodes", "gpu_count")) >= 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [pa.int64(), pa.timestamp("ms", "UTC"), pa.timestamp("ns")])
+def test_times_of_opendc_may_be_timestamps_and_a_deadline_of_minus_one_is_none(tmp_path: Path, kind) -> None:
+    begin = 1_700_000_000_000
+    times = pa.array([begin, begin + 1500, begin + 2000], pa.timestamp("ms")).cast(kind)
+    fragments = {"id": [2, 2], "duration": [20_000, 40_000], "cpu_usage": [1000.0, 4000.0]}
+    pq.write_table(pa.table(fragments), tmp_path / "fragments.parquet")
+    trace = opendc(tmp_path, submission_time=times, deadline=[-1, None, begin + 90_000])
+    assert column(trace, "pods", "t_submit") == [0, 1.5 * S, 2 * S]
+    assert column(trace, "workloads", "deadline") == [None, None, 90 * S]
+    assert column(trace, "usage", "cpu_mean") == [500, 2000]
+
+
 @pytest.mark.data
 def test_tasks_of_surf_have_a_node_each() -> None:
     trace = load_trace("opendc:surf_week")
@@ -60,6 +101,16 @@ def test_profiles_of_batsim_tell_run_times_until_the_wall_time(tmp_path: Path) -
     assert column(trace, "workloads", "final_state") == [EndState.FINISH, EndState.FINISH, EndState.TIMEOUT]
     assert column(trace, "workloads", "gang_min") == [2, 2, 2]
     assert list(trace.manifest.drops.items()) == [(Mentions("profile", "ptask"), 1)]
+
+
+def test_a_profile_of_batsim_that_fails_ends_its_sequence(tmp_path: Path) -> None:
+    good = {"type": "delay", "delay": 2}
+    bad = {"type": "delay", "delay": 3, "ret": 1}
+    stops = {"type": "composed", "repeat": 4, "seq": ["good", "bad", "good"]}
+    older = {"type": "composed", "nb": 4, "seq": ["good"]}
+    trace = load_trace("batsim", data=batsim(tmp_path, good=good, bad=bad, stops=stops, older=older))
+    assert column(trace, "pods", "run_us")[::2] == [2 * S, 3 * S, 5 * S, 8 * S]
+    assert column(trace, "workloads", "final_state") == [EndState.FINISH, EndState.FAIL, EndState.FAIL, EndState.FINISH]
 
 
 def test_a_job_of_batsim_without_its_fields_is_named(tmp_path: Path) -> None:

@@ -76,7 +76,7 @@ def test_parts_of_a_checkpointed_job_are_not_counted_beside_the_whole(tmp_path: 
 @pytest.mark.slow
 def test_what_is_left_out_or_changed_is_counted(tmp_path: Path) -> None:
     jobs = (
-        f"1 0 0 5 -1 -1 -1 2 -1 -1 {REST} node17 night nodes:ppn=2",  # three fields more, and no allocated processors
+        f"1 0 0 5 -1 -1 -1 2 -1 -1 {REST}",  # no allocated processors
         "2 1 -1 -1 2 -1 -1 2 -1 -1 5 1 1 -1 -1 -1 -1 -1",
         f"3 2 0 -1360000000 2 -1 -1 2 -1 -1 {REST}",
         f"1 3 0 5 0 -1 -1 -1 -1 -1 {REST}",
