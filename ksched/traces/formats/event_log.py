@@ -98,7 +98,8 @@ def _attempts(events: pd.DataFrame, drops: Counter[str]) -> pd.DataFrame:
     for name in ("cpu", "memory"):
         requested = _last_row(attempt, events[name].notna().to_numpy() & is_before_start)
         folded[name] = np.where(requested < 0, np.nan, events[name].to_numpy()[requested])
-    return folded[(scheduled >= 0) & (machine != DEDICATED)]
+    ran: pd.DataFrame = folded[(scheduled >= 0) & (machine != DEDICATED)]
+    return ran
 
 
 def _all_attempts(shards: Iterable[pd.DataFrame], drops: Counter[str]) -> pd.DataFrame:

@@ -82,7 +82,8 @@ def _per_gpu(jobs: JobRows, nodes: Rows, offered: Array) -> Array:
     for queue in queues.dictionary.to_pylist():
         is_member = matches(nodes.text(labels), re.escape(f"{partition_label(queue)}="))
         largest.append(of_nodes[is_member].max(initial=0) or of_nodes.max())
-    return np.array([*largest, of_nodes.max()])[queues.indices.fill_null(len(largest)).to_numpy()]
+    positions = queues.indices.fill_null(len(largest)).to_numpy()
+    return np.asarray(np.take([*largest, of_nodes.max()], positions))
 
 
 def _take_shares(jobs: JobRows, shares: Array) -> None:
