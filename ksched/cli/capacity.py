@@ -81,6 +81,12 @@ def capacity(
             "repeatable.",
         ),
     ] = None,
+    no_budgets: Annotated[
+        bool, typer.Option("--no-budgets", help="With --drain: the dump lacks no disruption budget, as there are none.")
+    ] = False,
+    whole_cluster: Annotated[
+        bool, typer.Option("--whole-cluster", help="The dump is the whole cluster, although it looks like a part.")
+    ] = False,
     price: Prices = None,
     *,
     reading: TableOptions,
@@ -124,6 +130,8 @@ def capacity(
             survive=survive,
             keep=keep or (),
             release=release or (),
+            no_budgets=no_budgets,
+            whole_cluster=whole_cluster,
             **keys,
         )
     typer.echo(found)
@@ -141,11 +149,11 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
     tables = {"pools": plan.pools, "nodes": plan.node_actions, "pods": plan.placements, "pending": plan.pending}
     files = {f"{name}.csv": to_csv(table) for name, table in (tables | {"capacity": plan.curve}).items()}
     policy, answer = next(iter(plan.answers.items()))
-    if answer.drain_steps:
+    if answer.drain_steps and plan.has_script:
         files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added), answer.first_moves)
     written = _write_files(folder, files)
     typer.echo(f"\nThe nodes to remove or add, and each pod's node: {written['nodes.csv']} and {written['pods.csv']}")
-    if answer.drain_steps:
+    if _SCRIPT in files:
         typer.echo(f"The commands that drain them under {policy}, in order: {written[_SCRIPT]}")
 
 

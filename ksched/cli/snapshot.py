@@ -71,10 +71,13 @@ def snapshot(
     counts: Counter[str] = Counter()
     with _destination(output, kubeconfig) as file, keeping_annotations(keep_annotation or ()):
         file.write('{"apiVersion": "v1", "kind": "List", "items": [')
-        for item in _all_items(command, full=full):
-            file.write(",\n" if counts else "\n")
+        separator = "\n"
+        for item in _with_marks(_all_items(command, full=full), command):
+            file.write(separator)
             json.dump(item, file, separators=(",", ":"))
-            counts[item["kind"]] += 1
+            separator = ",\n"
+            if "items" not in item:
+                counts[item["kind"]] += 1
         file.write("\n]}\n")
     plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *other_kinds())}
     plurals |= {kind.kind: kind.plural for kind in CONFIGURATION}
@@ -93,6 +96,28 @@ def _destination(output: Path | None, kubeconfig: Path | None) -> Iterator[IO[st
     dump = OutputFile(output, Path(_FILE), kubeconfigs)
     with dump.replacing(PRIVATE) as temporary, temporary.open("w", encoding="utf-8") as file:
         yield file
+
+
+def _with_marks(items: Iterator[dict[str, Any]], command: list[str]) -> Iterator[dict[str, Any]]:
+    """Append a mark where a reader would otherwise take the export for a partial one."""
+    from ksched.live import kubectl
+    from ksched.objects import Pod, PodDisruptionBudget
+    from ksched.traces.kubernetes.dump_files import completeness_mark
+
+    namespaces = set()
+    has_budgets = False
+    for item in items:
+        if item["kind"] == "Pod":
+            namespaces.add(item["metadata"].get("namespace"))
+        has_budgets |= item["kind"] == "PodDisruptionBudget"
+        yield item
+    if len(namespaces) == 1:
+        yield completeness_mark(Pod)
+    if not has_budgets:
+        # They may have been forbidden, along with other kinds in one call.
+        listed = kubectl.run([*command, "poddisruptionbudgets.policy", "--all-namespaces", "-o", "name"])
+        if not listed.returncode and b"poddisruptionbudget" not in listed.stdout:
+            yield completeness_mark(PodDisruptionBudget)
 
 
 def _all_items(command: list[str], *, full: bool) -> Iterator[dict[str, Any]]:

@@ -18,6 +18,7 @@ from ksched.experiments.study.loading import given_experiment, is_experiment_fil
 from ksched.experiments.study.metrics import experiment_metrics
 from ksched.experiments.table_replicates import SIZE_AXIS
 from ksched.report.metrics.registry import Function, Metric
+from ksched.sizing.pools.completeness import require_whole_cluster
 from ksched.sizing.pools.snapshots import ALL_PLACED, size_pools, why_not_pools
 from ksched.sizing.replays.probes import search_replays
 from ksched.sizing.result import Capacity
@@ -45,6 +46,8 @@ def capacity(
     survive: str | None = None,
     keep: str | Sequence[str] = (),
     release: str | Sequence[str] = (),
+    no_budgets: bool = False,
+    whole_cluster: bool = False,
     **keys: Any,
 ) -> Capacity:
     """Find the fewest nodes, or the highest load, at which each policy meets a target.
@@ -72,13 +75,15 @@ def capacity(
         survive: For a snapshot, "node" or "zone" to require room for the worst such loss.
         keep: For a snapshot, nodes and pools that must stay.
         release: For a snapshot, nodes and pools that may go despite a reason to stay, or such rules by name.
+        no_budgets: For a drain, states that the cluster has no disruption budgets beyond those in the snapshot.
+        whole_cluster: States that a snapshot is the whole cluster, although it looks like a part.
         **keys: Keys of an experiment file, as for :func:`ksched.evaluate`. With ``prices``, each size has a cost.
 
     Returns:
         Each policy's result, and the curve that the search measured.
 
     Raises:
-        InputError: An argument is invalid, or a run failed.
+        InputError: An argument is invalid, a snapshot is incomplete, or a run failed.
 
     Examples:
         >>> jobs = [{"submit": 0, "run": 100, "cpu": 4, "mem_gb": 1}] * 3
@@ -97,6 +102,8 @@ def capacity(
         raise InputError("is empty", where="target")
     if survive not in (None, "node", "zone"):
         raise InputError(f"cannot survive {survive!r}", where="survive", hint="write node or zone")
+    if no_budgets and not drain:
+        raise InputError("applies only to a drain", where="no_budgets", hint="add --drain")
     check_jobs(jobs, _CALLER)
     metrics = list(metrics)
     functions = [metric for metric in metrics if not isinstance(metric, str)]
@@ -116,10 +123,12 @@ def capacity(
     data = None if data is None else Path(data)
     plan = _plan(experiment, data)
     trace = build_trace(plan.selected[0].trace_source, plan.selected[0].trace_edits, data)
+    if not whole_cluster:
+        require_whole_cluster(trace)
     obstacle = why_not_pools(plan, trace, targets, vary, kind)
     of_pools: dict[str, Any] = {"drain": drain, "survive": survive, "keep": _names(keep), "release": _names(release)}
     if obstacle is None:
-        return size_pools(plan, trace, targets[0], folder, progress=progress, **of_pools)
+        return size_pools(plan, trace, targets[0], folder, progress=progress, no_budgets=no_budgets, **of_pools)
     if target is None or any(of_pools.values()):
         where = next((option for option, value in of_pools.items() if value), "target")
         hint = 'give a target such as "job_wait_p95<=10m"' + (f", without {where}" if where != "target" else "")

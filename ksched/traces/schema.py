@@ -596,6 +596,9 @@ class Manifest(Options):
         default=(), description="The warnings of a Kubernetes import among the notes."
     )
     has_proposed_nodes: bool = Field(default=False, description="Whether the import made up the nodes.")
+    lists_budgets: bool = Field(
+        default=False, description="Whether a dump shows the cluster's disruption budgets, or that it has none."
+    )
     drops: dict[str, int] = Field(default_factory=dict, description="Rows of the source left out, by reason.")
     unknown_values: dict[str, int] = Field(
         default_factory=dict, description="Values the importer does not know and left empty, with their rows."

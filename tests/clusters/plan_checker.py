@@ -109,7 +109,7 @@ class PlanChecker:
         if self.drain and self._allowed_disruptions(_app(pod)) < 1:
             return True
         is_waived = pod["metadata"].get("annotations", {}).get(SAFE_TO_EVICT) == "true"
-        return not is_waived and (_has_scratch(pod) or "ownerReferences" not in pod["metadata"])
+        return "ownerReferences" not in pod["metadata"] or (_has_scratch(pod) and not is_waived)
 
     def _allowed_disruptions(self, app):
         replicas = sum(_app(pod) == app for pod in self.pods.values())

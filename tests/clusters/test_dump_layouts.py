@@ -172,8 +172,8 @@ def test_a_needed_kind_of_an_unknown_version_is_not_skipped_silently(tmp_path):
     dump = small()
     dump.add("PodDisruptionBudget", "web", "shop")["apiVersion"] = "policy/v9"
     dump.add("ConfigMap", "web", "shop")
-    (warning,) = import_dump([dump.write(tmp_path)]).manifest.warnings
-    assert warning.names == ("PodDisruptionBudget",)
+    warnings = import_dump([dump.write(tmp_path)]).manifest.warnings
+    assert [warning.names for warning in warnings] == [("PodDisruptionBudget",), ("shop/web",)]
 
 
 def test_an_archive_is_to_be_unpacked(tmp_path):

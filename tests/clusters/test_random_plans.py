@@ -29,7 +29,7 @@ def test_every_drain_is_safe_with_changed_templates(tmp_path, seed):
 
 def check_plan(dump, tmp_path, seed, *, drain):
     policy = ("default", "MostAllocated")[seed % 2]
-    plan = ksched.capacity([policy], dump.write(tmp_path), drain=drain, progress=False)
+    plan = ksched.capacity([policy], dump.write(tmp_path), drain=drain, no_budgets=drain, progress=False)
     answer = plan.answers[policy]
     _write_plan(plan, tmp_path)
     recorded = {node["metadata"]["name"] for node in dump.every("Node")}

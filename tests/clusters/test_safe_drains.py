@@ -18,7 +18,7 @@ from tests.clusters.dumps import DRIVER, HOST, REQUIRED, ZONE, Dump, apart, cont
 
 def planned(dump, folder, policy="default", **options):
     """Return the answer for a drain, and its script."""
-    plan = ksched.capacity([policy], dump.write(folder), drain=True, progress=False, **options)
+    plan = ksched.capacity([policy], dump.write(folder), drain=True, no_budgets=True, progress=False, **options)
     _write_plan(plan, folder)
     script = folder / "drain.sh"
     return plan.answers[policy], script.read_text(encoding="utf-8") if script.exists() else ""

@@ -79,7 +79,7 @@ def test_a_snapshot_answers_questions_and_holds_no_secrets(cli: Cli, tmp_path: P
 @pytest.mark.slow
 def test_everything_is_kept_where_that_is_wanted(cli: Cli, tmp_path: Path) -> None:
     assert cli("snapshot", "--full", "-o", "all.json").code == 0
-    assert json.loads((tmp_path / "all.json").read_text())["items"] == [NODE, POD, LIMITS]
+    assert json.loads((tmp_path / "all.json").read_text())["items"][:3] == [NODE, POD, LIMITS]
 
 
 @pytest.mark.usefixtures("kubectl")
@@ -118,3 +118,13 @@ def test_a_kubectl_that_cannot_be_run_is_named_and_not_the_file(cli: Cli, tmp_pa
     (tmp_path / "bin" / "kubectl").write_text("#!/no/such/interpreter\n")
     assert cli("snapshot").complains("kubectl cannot be run", "No such file or directory")
     assert not (tmp_path / "cluster.json").exists()
+
+
+@pytest.mark.usefixtures("kubectl")
+@pytest.mark.slow
+@pytest.mark.parametrize("denied", ["", "poddisruptionbudgets.policy"])
+def test_a_snapshot_says_that_there_are_no_budgets_only_if_it_may_list_them(cli, tmp_path, monkeypatch, denied):
+    monkeypatch.setenv("DENIED", denied)
+    assert cli("snapshot").code == 0
+    kinds = [item["kind"] for item in json.loads((tmp_path / "cluster.json").read_text())["items"]]
+    assert kinds[3:] == (["PodList"] if denied else ["PodList", "PodDisruptionBudgetList"])

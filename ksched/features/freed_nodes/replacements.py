@@ -257,6 +257,8 @@ def _replacement_spec(member: _Member, admitted: Pod, *, is_current: bool) -> Po
 
 def _unknown_needs(member: _Member, created: PodSpec, *, is_current: bool) -> Iterator[str]:
     running = member.pod.spec
+    if created.scheduling_gates:  # whoever removed those of the running pod may not do so again
+        yield "scheduling gates"
     if is_current:
         for key, value in created.node_selector.items():
             if running.node_selector.get(key, value) != value:
@@ -267,8 +269,6 @@ def _unknown_needs(member: _Member, created: PodSpec, *, is_current: bool) -> It
         yield f"the scheduler {created.scheduler_name}"
     if created.resource_claims:
         yield "other device claims"
-    if created.scheduling_gates:
-        yield "scheduling gates"
     for volume in created.volumes:
         is_restricting = volume.ephemeral is not None or has_restricting_volumes({"volumes": [volume.to_dict()]})
         if is_restricting and volume not in running.volumes:

@@ -51,7 +51,7 @@ from ksched.traces.pools import is_cordoned, lasting_taints, pool_label
 from ksched.traces.trace import Trace
 
 _WIDE_DOMAINS = ("/zone", "/region")
-_HONOURED = (Protection.ANNOTATED, Protection.NO_CONTROLLER, Protection.CUSTOM_CONTROLLER, Protection.LOCAL_DATA)
+_HONOURED = (Protection.ANNOTATED, Protection.CUSTOM_CONTROLLER, Protection.LOCAL_DATA)
 _MANY_NODES = frozenset(["ReadWriteMany", "ReadOnlyMany"])
 _Domains = dict[str, dict[str, list[PodView]]]
 """Pods by the value of one node label, and by namespace."""
@@ -107,7 +107,7 @@ class StayRules:
         self._hosts[Reason(SYSTEM_POOL, "the system pool, which cannot be empty")] = system
         self._reasons: dict[str, list[Reason]] = {}
         self.rejected: set[str] = set()
-        sources = self._of_nodes(), self._of_volumes(), self._of_pods(), self._of_dropped_fields()
+        sources = self._of_nodes(), self._of_volumes(), self._of_pods(), self._of_dropped_fields(pods)
         shared = list(self._of_shared_volumes([pod for _, pod in pods]))
         self.sharing_volumes = {reason.pod for _, reason in shared}
         """The keys of the pods whose common volume attaches to one node at a time."""
@@ -256,6 +256,8 @@ class StayRules:
             used = Counter(self._daemon_requests[name])
             for pod in pods:
                 yield from ((name, _protected(pod, protection)) for protection in protections(pod, _HONOURED))
+                if pod.metadata.controller is None:  # even if it is safe to evict: nothing would create it again
+                    yield name, _protected(pod, Protection.NO_CONTROLLER)
                 if not pod.spec.selects(node):
                     yield name, _unexplained(pod, "does not select this node")
                 if taint := find_untolerated(taints, pod.spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)):
@@ -269,8 +271,13 @@ class StayRules:
         for name, pod, conflict in conflicts(self._nodes, self._pods, recorded_objects(self._trace)):
             yield name, _unexplained(pod, conflict)
 
-    def _of_dropped_fields(self) -> Iterator[tuple[str, Reason]]:
-        """Keep the whole pool of a pod whose constraint was dropped: its size is unknown."""
+    def _of_dropped_fields(self, rows: Sequence[tuple[int, Pod]]) -> Iterator[tuple[str, Reason]]:
+        """Keep the node of a pod group's member, and the whole pool of a pod whose constraint was dropped."""
+        nodes = recorded_nodes(self._trace)
+        origins = origins_of(self._trace)
+        for row, pod in rows:
+            if (node := nodes[row]) and origins.metadata(row).get("inPodGroup"):
+                yield node, Reason(UNMODELLED, f"the pod group of pod {pod.key} (not modelled)", pod.key)
         constraints = unmodelled_constraints(self._trace)
         by_pool = {self._pool_of[name]: text for name, text in constraints.items() if name in self._nodes}
         for name, pods in self._pods.items():

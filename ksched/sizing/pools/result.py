@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import astuple, dataclass, field
-from itertools import zip_longest
 
 import pandas as pd
 
 from ksched.common.encoding import printable
 from ksched.common.nouns import count
+from ksched.common.terminal import Console, indented, plain_table
 from ksched.features.freed_nodes.reasons import Reason, explain_reasons
 from ksched.objects import Node
 from ksched.sizing.pools.drain_script import Move
@@ -17,6 +17,7 @@ from ksched.sizing.pools.limits import named
 from ksched.sizing.result import Answer, Capacity
 
 _MAX_REASONS = 5
+_UNLIMITED_WIDTH = 10_000
 
 
 @dataclass(frozen=True)
@@ -76,6 +77,7 @@ class PoolCapacity(Capacity):
         pending_now: The number of replicas that have no node in the snapshot.
         unready_now: The number of those that have one and are not ready.
         prices: The hourly price of each present or added node; empty without prices.
+        has_script: False if the drain must not be carried out, since the disruption budgets are unknown.
     """
 
     answers: Mapping[str, PoolAnswer]
@@ -86,6 +88,7 @@ class PoolCapacity(Capacity):
     pending_now: int = 0
     unready_now: int = 0
     prices: Mapping[str, float] = field(default_factory=dict)
+    has_script: bool = True
 
     @property
     def pools(self) -> pd.DataFrame:
@@ -153,12 +156,7 @@ class PoolCapacity(Capacity):
         yield f"{policy}: {size} (lower bound {answer.lower_bound:,})"
         if cost := self._cost_change(answer):
             yield f"  They cost {cost}."
-        rows: list[tuple[str, ...]] = [("pool", "now", "needed", "lower bound", "what prevents one fewer")]
-        rows += [(name, *(f"{n:,}" for n in astuple(pool)[:3]), pool.limit) for name, pool in answer.pools.items()]
-        widths = [max(map(len, cells)) for cells in zip_longest(*rows)]
-        for name, *numbers, limit in rows:
-            cells = (cell.rjust(width) for cell, width in zip(numbers, widths[1:], strict=False))
-            yield "  ".join(["", name.ljust(widths[0]), *cells, limit]).rstrip()
+        yield from _pool_table(answer.pools)
         yield from (f"  {sentence}" for sentence in self._explanations(answer))
         if answer.in_any_order is None:
             yield "  If pods arrive in another order, some may stay pending at any size."
@@ -196,3 +194,12 @@ class PoolCapacity(Capacity):
         answers = self.answers.items()
         rows = [(policy, *pair) for policy, one in answers for pair in (*one.unplaceable.items(), *one.unsaved.items())]
         return pd.DataFrame(rows, columns=["policy", "pod", "reason"])
+
+
+def _pool_table(pools: Mapping[str, PoolSize]) -> list[str]:
+    table = plain_table("pool", numbers=("now", "needed", "lower bound"))
+    table.add_column("what prevents one fewer")
+    for name, pool in pools.items():
+        table.add_row(name, f"{pool.now:,}", f"{pool.needed:,}", f"{pool.lower_bound:,}", pool.limit)
+    lines = Console(width=_UNLIMITED_WIDTH).render_lines(indented(table), pad=False)
+    return ["".join(segment.text for segment in line).rstrip() for line in lines]

@@ -23,13 +23,13 @@ from ksched.framework.configure.profile import Profile
 from ksched.framework.diagnostics.plugin_watch import unknown_names_of, watching_plugins
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects import Node
-from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.wellknown import PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
 from ksched.sizing.pools.budgets import is_ready
 from ksched.sizing.pools.cluster import Replica, SizedCluster
+from ksched.sizing.pools.completeness import check_budgets
 from ksched.sizing.pools.drain_script import drain_flags, first_moves
 from ksched.sizing.pools.limits import named, obstacle
 from ksched.sizing.pools.packing import Packing, needs_queue, tolerates_cordon, uncached
@@ -90,8 +90,10 @@ def size_pools(
     progress: bool,
     keep: Sequence[str] = (),
     release: Sequence[str] = (),
+    no_budgets: bool = False,
 ) -> PoolCapacity:
     """Search for each policy of a plan. ``target`` describes the curve of the trials."""
+    no_script = check_budgets(trace) if drain and not no_budgets else None
     experiment, written = plan.experiment, plan.experiment.document.data
     is_seeded = SEED in written or SEED in written.get("axes", ())
     seeds = [value.value for value in experiment.axes[SEED].values] if is_seeded else SEEDS
@@ -128,6 +130,7 @@ def size_pools(
     present = {name: cluster.pool_of[name] for name in cluster.present}
     evicted = [pod for answer in answers.values() for node in answer.drain_steps for pod in cluster.residents[node]]
     warnings = (
+        *filter(None, [no_script]),
         *(choice.reason for choice in plan.choices),
         *dict.fromkeys(warning.message for warning in (*of_plugins, *remarks(trace, "snapshot"))),
         *_warnings(cluster, survive),
@@ -138,7 +141,7 @@ def size_pools(
     pending_now = sum(replica.node is None for replica in cluster.replicas)
     unready_now = sum(not is_ready(replica.pod) for replica in cluster.replicas if replica.node is not None)
     facts = (answers, points, [target], "nodes", None, len(present), folder, trace.notes)
-    result = PoolCapacity(*facts, present, drain, survive, warnings, pending_now, unready_now)
+    result = PoolCapacity(*facts, present, drain, survive, warnings, pending_now, unready_now, has_script=not no_script)
     return result if trace.nodes["price"].null_count else _with_costs(result, cluster)
 
 
@@ -213,8 +216,6 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
         yield f"DaemonSet {daemon_set} does not fit on nodes such as {node}, and is left out there"
     if cordoned := [node.name for pool in cluster.pools for node in pool.nodes if node.spec.unschedulable]:
         yield f"cordoned or unready nodes take no pods, and go unless they have a reason to stay: {named(cordoned)}"
-    if cluster.drain and not any(isinstance(obj, PodDisruptionBudget) for obj in cluster.objects):
-        yield "the dump has no PodDisruptionBudgets; if the cluster has some, use `ksched snapshot`"
     for label, workloads in cluster.platforms.unselected.items():
         yield (
             f"the plan keeps pods on their {PLATFORM_LABELS[label]}, but the scheduler would not; first give these a "

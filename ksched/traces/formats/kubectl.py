@@ -22,6 +22,7 @@ from ksched.objects import (
     ManifestWarning,
     Node,
     Pod,
+    PodDisruptionBudget,
     ReplicaSet,
     StatefulSet,
     UnknownFieldWarning,
@@ -35,7 +36,7 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, PENDING, RUNNI
 from ksched.traces.formats.raw_files import file_format, named_files, stem
 from ksched.traces.known_files import dump_files_in, is_pipe
 from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
-from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.traces.kubernetes.cluster_record import UNREAD_BUDGETS, ClusterRecord, RecordedPod, seconds
 from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, controller_manifests
 from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
 from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
@@ -44,7 +45,7 @@ from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
 from ksched.traces.kubernetes.node_rows import usable_node
 from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, KUEUE_CONFIGURATION, GroupKind
-from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, namespace_of, selected_labels
+from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, in_pod_group, namespace_of, selected_labels
 from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
 
@@ -176,7 +177,9 @@ def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: b
     warn_of_autoscalers(record, kept)
     if not kept:
         raise InputError("holds no pods to replay: all have ended or are terminating", where=dump.where)
-    _warn_of_parts(record, pods, nodes)
+    _warn_of_parts(record, dump, pods, nodes)
+    _warn_of_missing_pods(record, objects)
+    _warn_of_unread_budgets(record, dump, objects)
     # Replicas on virtual nodes are not missing.
     _warn_of_rollouts(record, objects, [obj for obj in objects if isinstance(obj, Pod) and not _reason_to_drop(obj)])
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
@@ -189,6 +192,7 @@ def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: b
         "drops": dict(drops),
         "changes": {origin: 1},
         "replay_mode": "snapshot",
+        "lists_budgets": bool(dump.budgets) or PodDisruptionBudget.KIND in dump.complete_kinds,
         "importer": __name__,
         "importer_version": CONTROLLERS_VERSION,
         "source_files": tuple(dump.sources),
@@ -305,6 +309,8 @@ def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: J
     state = _health(pod)
     if failures := pod.metadata.annotations.get(INDEX_FAILURES):
         state["indexFailures"] = failures
+    if in_pod_group(manifest):
+        state["inPodGroup"] = True
     claims: list[Json] = []
     try:
         claims, allocations = devices.convert(pod, manifest)
@@ -394,11 +400,11 @@ def _warn_of_files(record: ClusterRecord, dump: DumpFiles, pods: list[Pod], node
         record.warn("repeated-nodes", text)
 
 
-def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) -> None:
+def _warn_of_parts(record: ClusterRecord, dump: DumpFiles, pods: list[Pod], nodes: list[Node]) -> None:
     """Warn of a dump that covers only some namespaces or nodes."""
     namespaces = {pod.namespace or "default" for pod in pods}
     is_exported = any(node.status.node_info is not None for node in nodes)
-    if is_exported and len(namespaces) == 1 and namespaces != {"kube-system"}:
+    if is_exported and len(namespaces) == 1 and Pod.KIND not in dump.complete_kinds:
         (only,) = namespaces
         text = f"all Pods are of namespace {only}, but others use the nodes too"
         record.warn("one-namespace", text, names=[only], hint=EXPORT)
@@ -406,6 +412,27 @@ def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) ->
     if nodes and (names := sorted(filter(None, unknown))):
         text = f"Nodes that pods run on are missing ({len(names):,}, such as {names[0]})"
         record.warn("missing-nodes", text, count=len(names), names=names, hint=EXPORT)
+
+
+def _warn_of_missing_pods(record: ClusterRecord, objects: Sequence[KubeObject]) -> None:
+    """Warn of controllers that report ready pods, of which the dump has none: its pods were filtered."""
+    if any(warning.kind == "unreadable-object" for warning in record.warnings.values()):
+        return  # these may be the pods, and their nodes stay
+    owners = set()
+    for obj in objects:
+        if isinstance(obj, Pod) and (owner := obj.metadata.controller):
+            owners.add((owner.kind, obj.namespace, owner.name))
+    running = [obj for obj in objects if isinstance(obj, ReplicaSet | StatefulSet) and obj.status.ready_replicas]
+    if names := [f"{obj.KIND} {obj.key}" for obj in running if (obj.KIND, obj.namespace, obj.name) not in owners]:
+        text = f"the running pods of {first_of(names, 3)} are missing"
+        record.warn("missing-pods", text, count=len(names), names=names, hint=EXPORT)
+
+
+def _warn_of_unread_budgets(record: ClusterRecord, dump: DumpFiles, objects: Sequence[KubeObject]) -> None:
+    read = {(obj.namespace or DEFAULT_NAMESPACE, obj.name) for obj in objects if isinstance(obj, PodDisruptionBudget)}
+    if names := sorted("/".join(key) for key in dump.budgets - read):
+        text = f"PodDisruptionBudgets cannot be read ({len(names):,}, such as {names[0]})"
+        record.warn(UNREAD_BUDGETS, text, count=len(names), names=names)
 
 
 FORMAT = file_format(

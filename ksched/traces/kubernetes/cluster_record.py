@@ -77,9 +77,12 @@ from ksched.traces.trace import Trace, column, valid, with_column
 
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
 NODE_BOUND = ("DaemonSet", "Node")
+PART_OF_CLUSTER = ("missing-nodes", "missing-pods", "one-namespace", "some-namespaces")
+"""The kinds of warnings that say that nodes or pods of the cluster are missing."""
+UNREAD_BUDGETS = "unread-budgets"
 _RANKS = {
     # With a part of the pods or nodes, every saving is that of another cluster.
-    **dict.fromkeys(("missing-nodes", "repeated-nodes", "one-namespace", "some-namespaces"), Rank.DECISIVE),
+    **dict.fromkeys((*PART_OF_CLUSTER, "repeated-nodes"), Rank.DECISIVE),
     **dict.fromkeys(("kubelet-field", "unmodelled-kind"), Rank.MINOR),
 }
 _MAX_NAMES = 10

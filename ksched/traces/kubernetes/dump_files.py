@@ -15,6 +15,7 @@ from ksched.common.documents import Document, decoded, each_document, load_docum
 from ksched.common.documents.document import check_expansion
 from ksched.common.files import opened
 from ksched.errors import InputError
+from ksched.objects import KubeObject
 from ksched.objects.kinds import KINDS
 from ksched.objects.manifests import WITHOUT_EFFECT
 from ksched.objects.unmodelled import group_of
@@ -30,6 +31,12 @@ _BLOCK = 1 << 20
 _LOG_START = b"==== START logs for "
 _TRAILER = b"Cluster info dumped to "
 """Older versions of ``kubectl cluster-info dump`` end their output with this line."""
+_COMPLETE = {"ksched.dev/complete": "true"}
+
+
+def completeness_mark(kind: type[KubeObject]) -> dict[str, Any]:
+    """Build an item that says that a dump has all objects of a kind. To other programs it is an empty list."""
+    return {"apiVersion": kind.API_VERSION, "kind": f"{kind.KIND}List", "metadata": _COMPLETE, "items": []}
 
 
 class DumpFiles:
@@ -42,6 +49,8 @@ class DumpFiles:
         bound_pods: By namespace and name, the node of each pod that has one, even if the pod cannot be parsed.
         repeated_nodes: A file with Nodes that another has too, as the dumps of two moments would.
         dumped_namespaces: How many namespaces ``kubectl cluster-info dump`` has listed; 0 for other dumps.
+        budgets: The namespace and name of each PodDisruptionBudget, even if it cannot be parsed.
+        complete_kinds: The kinds that a :func:`completeness_mark` vouches for.
         configuration: The manifests of Kueue's configuration and of NodePools, which have no models.
     """
 
@@ -57,6 +66,8 @@ class DumpFiles:
         self.bound_pods: dict[tuple[str, str], str] = {}
         self.repeated_nodes: str | None = None
         self.dumped_namespaces = 0
+        self.budgets: set[tuple[str, str]] = set()
+        self.complete_kinds: set[str] = set()
         self.configuration: list[dict[str, Any]] = []
 
     def documents(self) -> Iterator[Document]:
@@ -96,10 +107,14 @@ class DumpFiles:
         if kind == "ReplicationControllerList":  # cluster-info dump prints one for each namespace, even if it is empty
             self.dumped_namespaces += 1
         if kind.endswith("List"):
+            if at(data, "metadata") == _COMPLETE:
+                self.complete_kinds.add(kind.removesuffix("List"))
             for item in _members(data.get("items")):
                 self._note(item, file, kind.removesuffix("List"))
         elif (group_of(data.get("apiVersion")), str(data.get("kind"))) in CONFIGURATION:
             self.configuration.append(data)
+        elif kind == "PodDisruptionBudget":
+            self.budgets.add((namespace_of(data), str(at(data, "metadata.name") or "")))
         elif kind in ("Node", "Pod"):
             key = namespace_of(data), str(at(data, "metadata.name") or "")
             if kind == "Node" and self.files.get((kind, *key), file) != file:

@@ -170,8 +170,15 @@ def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
     if (name := spec.get("schedulerName") or DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
         effect = "it places these pods like any other"
         yield f"schedulerName {name} is left out under a policy that has no profile of that name: {effect}", None
-    if spec.get("schedulingGroup") or spec.get("workloadRef") or POD_GROUP_LABEL in (at(pod, "metadata.labels") or ()):
+    if in_pod_group(pod):
         yield "pod groups are left out: their members are scheduled one by one", None
+
+
+def in_pod_group(pod: Mapping[str, Any]) -> bool:
+    """Return whether a pod is scheduled together with others."""
+    spec = pod.get("spec") or {}
+    labels = at(pod, "metadata.labels") or ()
+    return bool(spec.get("schedulingGroup") or spec.get("workloadRef") or POD_GROUP_LABEL in labels)
 
 
 def reduced_object(manifest: Mapping[str, Any]) -> Json:
