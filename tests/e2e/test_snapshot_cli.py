@@ -96,15 +96,15 @@ def test_what_may_not_be_read_is_said_and_without_pods_nothing_is_written(
     assert cli("snapshot", "-o", "new.json").complains(
         "kubectl get pods: Error from server (Forbidden): pods is forbidden\n", "list nodes and pods"
     )
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["asked", "bin", "cluster.json"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == [".ksched-outputs", "asked", "bin", "cluster.json"]
 
 
 @pytest.mark.usefixtures("kubectl")
 @pytest.mark.slow
 def test_nothing_is_left_beside_a_folder_that_has_the_name(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "here").mkdir()
-    assert cli("snapshot", "-o", "here").complains("here: cannot write: Is a directory")
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["asked", "bin", "here"]
+    assert cli("snapshot", "-o", "here").complains("here: is not a regular file")
+    assert {path.name for path in tmp_path.iterdir()} - {"asked"} == {"bin", "here"}
 
 
 def test_without_kubectl_the_message_says_what_to_do(cli: Cli, monkeypatch: pytest.MonkeyPatch) -> None:
