@@ -22,9 +22,9 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER
 from ksched.traces.formats import found_files
-from ksched.traces.formats.alibaba_2018 import is_time, started, without_waiting
+from ksched.traces.formats.alibaba_2018 import has_state, started, without_waiting
 from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, unread_files
-from ksched.traces.formats.raw_files import beside, file_format, first_cell, refuse_header
+from ksched.traces.formats.raw_files import beside, file_format, first_cell, is_number
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
@@ -50,7 +50,7 @@ UNREAD = unread_files("server_usage.csv", "container_event.csv", "container_usag
 UNITS = {"tasks": {"cpu": "percent"}, "instances": {"cpu": "percent", "cpu_used": "cores", "memory_used": "gib"}}
 """Requests are in hundredths of a core, usage in cores."""
 FILES = {"jobs": "cloudsimpy_jobs.csv", "tasks": "batch_task.csv", "instances": "batch_instance.csv"}
-ENDED = ("Terminated", "Failed", "Cancelled")
+ENDED = ("terminated", "failed", "cancelled")
 MACHINE_COUNT, MACHINE = 1313, 100
 """The number of machines, and the assumed GiB of the largest, which is published as 1."""
 
@@ -58,7 +58,7 @@ MACHINE_COUNT, MACHINE = 1313, 100
 def variants(data: Path) -> dict[str, Path]:
     """Find the variants ``jobs``, ``tasks`` and ``instances``."""
     found = ((name, path) for name, file in FILES.items() for path in found_files(data, f"{file}*"))
-    return {name: path for name, path in found if name == "jobs" or is_time(first_cell(path))}
+    return {name: path for name, path in found if name == "jobs" or is_number(first_cell(path))}
 
 
 def read(path: Path, variant: str) -> Trace:
@@ -66,8 +66,6 @@ def read(path: Path, variant: str) -> Trace:
     name, _, hours = variant.partition("@")
     files = RawFiles(__name__, UNREAD)
     drops: dict[str, int] = {}
-    if name != "jobs":
-        refuse_header(path)
     if name == "jobs":
         rows = files.table(path, LIST)
         columns = {
@@ -104,7 +102,7 @@ def read(path: Path, variant: str) -> Trace:
 
 def _tasks(rows: pa.Table) -> dict[str, Any]:
     """Time each task from its creation to its last change, if that ended it."""
-    ended = pc.is_in(rows["status"], value_set=pa.array(ENDED))
+    ended = has_state(rows["status"], *ENDED)
     return {
         "job": rows["job_id"],
         "task": rows["task_id"],

@@ -27,7 +27,7 @@ from ksched.common.csv_files import NUMBER
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
 from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, unread_files
-from ksched.traces.formats.raw_files import beside, file_format, first_cell, refuse_header
+from ksched.traces.formats.raw_files import beside, file_format, first_cell, is_number
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.job_rows import NEVER_STARTED
 from ksched.traces.trace import Trace
@@ -70,15 +70,14 @@ USED_UNITS = {"cpu_used": "percent", "memory_used": "gib"}
 
 
 def variants(data: Path) -> dict[str, Path]:
-    """Find the variants ``sample``, ``tasks`` and ``instances``."""
+    """Find the variants ``sample``, ``tasks`` and ``instances``. Rows of 2017 begin with a time instead of a name."""
     found = ((name, path) for name, file in FILES.items() for path in found_files(data, f"{file}*"))
-    return {name: path for name, path in found if name == "sample" or not is_time(first_cell(path))}
+    return {name: path for name, path in found if name == "sample" or not is_number(first_cell(path))}
 
 
 def read(path: Path, variant: str) -> Trace:
     """Read a variant. ``tasks@24-26`` selects what started from hour 24 to hour 26."""
     name, _, hours = variant.partition("@")
-    refuse_header(path)
     files = RawFiles(__name__, UNREAD)
     drops: dict[str, int] = {}
     changes: dict[str, int] = {}
@@ -140,14 +139,14 @@ def without_waiting(rows: pa.Table, state: str, drops: dict[str, int]) -> pa.Tab
     """Leave out the tasks or instances that never ran, by their column ``state``, and count them in ``drops``."""
     if state not in rows.column_names:
         return rows
-    kept = rows.filter(pc.invert(pc.is_in(rows[state], value_set=pa.array(["Waiting", "Ready"]))))
+    kept = rows.filter(pc.invert(has_state(rows[state], "waiting", "ready")))
     drops[NEVER_STARTED] = len(rows) - len(kept)
     return kept
 
 
-def is_time(cell: str) -> bool:
-    """Recognize a table of 2017, whose rows begin with a time instead of a name."""
-    return cell.lstrip("-").isdigit()
+def has_state(states: pa.ChunkedArray, *words: str) -> pa.ChunkedArray:
+    """Mark the rows with one of these states, in any letter case."""
+    return pc.is_in(pc.utf8_lower(pc.utf8_trim_whitespace(states)), value_set=pa.array(words))
 
 
 def started(hours: str) -> Callable[[pa.RecordBatch], pa.Array] | None:

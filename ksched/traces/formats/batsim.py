@@ -8,6 +8,7 @@ A profile whose ``ret`` is not 0 fails, which ends its sequence.
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
@@ -46,16 +47,19 @@ def _read(path: Path, variant: str) -> Trace:
     for number, job in enumerate(workload["jobs"]):
         try:
             profile = workload["profiles"].get(job["profile"])
+            if profile is None:
+                problem = f"job {number + 1} has the profile {job['profile']!r}, which is not defined"
+                raise InputError(problem, where=str(path), hint="add it to profiles, or remove the job")
             outcome = _outcome(profile, workload["profiles"])
             limit = float(job.get("walltime", -1))
             row = {"job": str(job["id"]), "submit": float(job["subtime"]), "pods": int(job["res"])}
         except KeyError as error:
             raise InputError(f"job {number + 1} or its profile has no {error}", where=str(path)) from None
-        except (TypeError, ValueError, AttributeError) as error:
+        except (TypeError, ValueError, AttributeError, OverflowError) as error:
             hint = "a job has id, subtime, res and profile"
             raise InputError(f"job {number + 1} is not a Batsim job: {error}", where=str(path), hint=hint) from None
         if outcome is None:
-            drops[f"profile of type {(profile or {}).get('type', 'unknown')}: its time depends on a platform"] += 1
+            drops[f"profile of type {profile['type']}: its time depends on a platform"] += 1
             continue
         seconds, state = outcome
         row |= {"run": limit, "state": "timeout"} if 0 < limit < seconds else {"run": seconds, "state": state}
@@ -63,7 +67,9 @@ def _read(path: Path, variant: str) -> Trace:
     if not rows:
         raise InputError("no job has a profile with a run time", where=str(path))
     jobs = pd.DataFrame(rows)
-    hosts = int(workload.get("nb_res") or jobs["pods"].max())
+    hosts = workload.get("nb_res") or int(jobs["pods"].max())
+    if not re.fullmatch(r"\d+(\.0)?", str(hosts)):
+        raise InputError(f"nb_res: expected a number of hosts, found {hosts!r:.40}", where=str(path))
     nodes = pd.DataFrame({"name": ["host"], "count": [hosts], "cpu": [1]})
     files = RawFiles(__name__)
     files.add(path, JOBS, dict.fromkeys(key for job in workload["jobs"] for key in job))

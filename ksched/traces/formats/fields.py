@@ -17,8 +17,10 @@ import pyarrow as pa
 
 from ksched.common.csv_files import NUMBER, TEXT, column_key, read_plain, text_lines
 from ksched.common.entry_points import entry_points
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.formats import ENTRY_POINT_GROUP
+from ksched.traces.formats.raw_files import is_header
 from ksched.traces.rows import Rows, read_csv
 from ksched.traces.schema import SourceFile
 
@@ -98,15 +100,15 @@ class RawFiles:
 
     def table(self, path: Path, fields: Fields, keep: Callable[[pa.RecordBatch], pa.Array] | None = None) -> pa.Table:
         """Read the used fields of a large CSV file, as :func:`~ksched.common.csv_files.read_plain` does."""
-        names = fields.used if fields.has_header else fields.meanings
-        columns = {name: fields.type_of(name) for name in names}
-        table = read_plain(path, columns, header=fields.has_header, wanted=fields.used, keep=keep)
-        self.add(path, fields, next(csv.reader(text_lines(path))) if fields.has_header else None)
+        header = _header(path, fields)
+        columns = {name: fields.type_of(name) for name in (fields.used if fields.has_header else fields.meanings)}
+        table = read_plain(path, columns, header=header is not None, wanted=fields.used, keep=keep)
+        self.add(path, fields, header)
         return table
 
     def rows(self, path: Path, fields: Fields, optional: Iterable[str] = ()) -> Rows:
         """Read a CSV file that a spreadsheet may have saved. It must have all used fields but the ``optional`` ones."""
-        rows = read_csv(path, [name for name in fields.used if name not in optional])
+        rows = read_csv(path, [name for name in fields.used if name not in optional]).without_labelled_totals()
         self.add(path, fields, rows.names.values())
         return rows
 
@@ -123,3 +125,15 @@ class RawFiles:
         """Return what the manifest says about the reader and its files, with the further ones at ``paths``."""
         sources = tuple(SourceFile.of(path) for path in dict.fromkeys([*self._paths, *paths]) if path.is_file())
         return {"importer": self._importer, "source_files": sources, "source_fields": self._fields}
+
+
+def _header(path: Path, fields: Fields) -> list[str] | None:
+    """Read the names in a file's first line; None if it has none. A header that somebody added must be as declared."""
+    line = next(text_lines(path), "")
+    names = next(csv.reader([line]), [])
+    if fields.has_header or names == list(fields.meanings):
+        return names
+    if is_header(line) and NUMBER in map(fields.type_of, fields.meanings):
+        hint = f"remove that line, or read the columns by name: ksched traces import {quoted(path)}"
+        raise InputError("has a header, unlike the published file", where=f"{path}:1", hint=hint)
+    return None

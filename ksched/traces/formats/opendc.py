@@ -1,6 +1,6 @@
 """Read OpenDC's workloads, such as SURF and Bitbrains: Parquet tables of tasks, with Unix times in milliseconds.
 
-- Memory is in KiB for Bitbrains and MiB elsewhere. A median above a million means KiB.
+- Memory is in KiB for Bitbrains and MiB elsewhere. More than 32 GiB for each core means KiB.
 - A task starts after its ``parents``. A ``deadline`` of -1 means none.
 - Each of SURF's tasks has a whole node of 16 cores, so nodes have that size.
 - ``*fragments.parquet`` beside the tasks has their CPU usage in MHz, as successive periods. Memory is not measured.
@@ -39,8 +39,8 @@ OLDER_NAMES = {
     "gpuMaxCores": "gpu_count",
 }  # fmt: skip
 LINKS = {"after": "parents", "successors": "children"}
-MAX_MIB = 1_000_000
-"""Larger memory values are in KiB."""
+MAX_MIB = 32_768
+"""The most memory for each core of a real machine. A larger median is in KiB."""
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -99,7 +99,7 @@ def _read(path: Path, variant: str) -> Trace:
     usage = None
     if fragments.is_file() and "cpu_capacity" in tasks.column_names:
         usage = _usage(files, fragments, jobs, numbers("cpu_capacity"))
-    unit = "KiB" if jobs["memory"].median() > MAX_MIB else "MiB"
+    unit = "KiB" if (jobs["memory"] / jobs["cpu"].clip(lower=1)).median() > MAX_MIB else "MiB"
     changes = {f"memory is taken for {unit}": len(tasks)}
     has_one_size = jobs["cpu"].nunique(dropna=False) == 1 and len(tasks) > 1
     if has_one_size:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from itertools import islice
@@ -14,7 +15,6 @@ import pyarrow as pa
 
 from ksched.common.csv_files import column_key
 from ksched.common.files import opened
-from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.node_list import proposed_nodes
@@ -134,14 +134,7 @@ def marked(trace: Trace, quality: Quality) -> Trace:
 def first_cell(path: Path) -> str:
     """Read a file's first cell below any header, which distinguishes tables of the same name."""
     first, second = _first_lines(path)
-    return (second if _is_header(first) else first).partition(",")[0]
-
-
-def refuse_header(path: Path) -> None:
-    """Raise InputError if somebody added a header to a published table, since the columns may have changed too."""
-    if _is_header(_first_lines(path)[0]):
-        hint = f"remove that line, or read the columns by name: ksched traces import {quoted(path)}"
-        raise InputError("has a header, unlike the published file", where=f"{path}:1", hint=hint)
+    return (second if is_header(first) else first).partition(",")[0]
 
 
 def _first_lines(path: Path) -> list[str]:
@@ -149,8 +142,14 @@ def _first_lines(path: Path) -> list[str]:
         return [file.readline(1 << 16).decode("utf-8", "replace") for _ in range(2)]
 
 
-def _is_header(line: str) -> bool:
-    return "," in line and not any(cell.strip().isdigit() for cell in line.split(","))
+def is_number(cell: str) -> bool:
+    """Return whether a cell begins with a number, also within quotes."""
+    return bool(re.match(r"\W*\d", cell))
+
+
+def is_header(line: str) -> bool:
+    """Return whether a line of a CSV file has no number."""
+    return "," in line and not any(map(is_number, line.split(",")))
 
 
 def beside(path: Path, *names: str) -> Path:

@@ -53,7 +53,7 @@ def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: 
             return JobRows(rows, dict(taken), clock, **how)
         except _Dropped as dropped:
             if dropped.error is not None and (not drop_faulty or dropped.rows.all()):
-                hint = dropped.error.hint or (None if dropped.rows.all() else _DROP_HINT)
+                hint = dropped.error.hint or (_DROP_HINT if clock.strict and not dropped.rows.all() else None)
                 raise InputError(dropped.error.message, where=dropped.error.where, hint=hint) from None
             rows = rows.without(dropped.rows, dropped.reason)
 

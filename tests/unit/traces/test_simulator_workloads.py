@@ -21,7 +21,7 @@ def column(trace, table: str, name: str) -> list:
     return trace.table(table).column(name).to_pylist()
 
 
-@pytest.mark.parametrize(("memory", "bytes_of_one"), [(4096, 1 << 20), (4 << 20, 1 << 10)])
+@pytest.mark.parametrize(("memory", "bytes_of_one"), [(4096, 1 << 20), (256 << 10, 1 << 10), (4 << 20, 1 << 10)])
 def test_memory_of_opendc_is_in_mib_or_kib(tmp_path: Path, memory: int, bytes_of_one: int) -> None:
     path = tmp_path / "small_tasks.parquet"
     tasks = {"id": [1, 2], "submission_time": [1_000_000, 1_060_000], "duration": [5000, 9000], "cpu_count": [2, 4]}
@@ -117,4 +117,19 @@ def test_a_job_of_batsim_without_its_fields_is_named(tmp_path: Path) -> None:
     path = batsim(tmp_path, wait={"type": "delay", "delay": 10})
     path.write_text(path.read_text().replace('"res"', '"hosts"'))
     with pytest.raises(InputError, match=pattern("job 1", "'res'")):
+        load_trace("batsim", data=path)
+
+
+@pytest.mark.parametrize("hosts", ["NaN", '"n/a"', "-2"])
+def test_the_hosts_of_batsim_are_a_number(tmp_path: Path, hosts: str) -> None:
+    path = batsim(tmp_path, wait={"type": "delay", "delay": 10})
+    path.write_text(path.read_text().replace('"nb_res": 4', f'"nb_res": {hosts}'))
+    with pytest.raises(InputError, match="nb_res"):
+        load_trace("batsim", data=path)
+
+
+def test_a_profile_that_is_not_defined_is_refused(tmp_path: Path) -> None:
+    path = batsim(tmp_path, wait={"type": "delay", "delay": 10}, other={"type": "delay", "delay": 5})
+    path.write_text(path.read_text().replace('"profile": "other"', '"profile": "61"'))
+    with pytest.raises(InputError, match=pattern("job 2", "'61'", "not defined")):
         load_trace("batsim", data=path)

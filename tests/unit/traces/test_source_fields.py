@@ -20,6 +20,7 @@ from tests.unit.traces.job_tables import T, column
 MANUAL = Path(__file__).parents[3] / "docs/reference/trace-fields.md"
 SWF = "7 0 5 90 4 -1 -1 4 600 -1 1 3 -1 -1 -1 -1 -1 -1"
 SHOCKWAVE = "LM\trun\tfolder\t--steps\t1\t500\t2\tgns\t1\t-1\t1418\t0"
+ALIBABA_HEADER = "task_name,instance_num,job_name,task_type,status,start_time,end_time,plan_cpu,plan_mem"
 FILES = {
     "swf": ("log.swf", ["; MaxProcs: 4", SWF], " "),
     "alibaba-2018": ("batch_task.csv", ["M1,2,j_1,1,Terminated,100,160,50,0.5"], ","),
@@ -66,6 +67,21 @@ def test_a_cell_that_is_no_number_is_refused_with_its_line(tmp_path: Path, reade
 def test_a_log_may_be_saved_in_another_encoding(tmp_path: Path, encoding: str) -> None:
     path = written(tmp_path, "log.swf", ["; Installation: Linköping", "  ; MaxProcs: 6", SWF], encoding)
     assert column(load_trace("swf", data=path).nodes, "count") == [6]
+
+
+@pytest.mark.parametrize(
+    ("reader", "lines"),
+    [
+        ("tiresias", [*FILES["tiresias"][1], "Total,1,0,,164"]),
+        ("alibaba-2018", [ALIBABA_HEADER, *FILES["alibaba-2018"][1]]),
+        ("alibaba-2017", ['"100","160","1","2","2","Terminated","100","0.02"']),
+        ("alibaba-2017", ["100.0,160.0,1,2,2.0,TERMINATED ,100.0,0.02"]),
+    ],
+)
+def test_a_copy_that_a_spreadsheet_saved_has_the_same_pods(tmp_path: Path, reader: str, lines: list[str]) -> None:
+    name, published, _ = FILES[reader]
+    expected = load_trace(reader, data=written(tmp_path, name, published)).pods["run_us"]
+    assert load_trace(reader, data=written(tmp_path, name, lines)).pods["run_us"] == expected
 
 
 @pytest.mark.slow
