@@ -1,13 +1,12 @@
-"""Recover records and values from the sentences that earlier releases stored.
+"""Recover warning records from the sentences that earlier releases stored, in traces and in results.
 
-No other module searches ksched's own sentences. The texts here are those that these releases wrote, so they stay as
-they are when a message is reworded.
+The texts here are those that these releases wrote, so they stay as they are when a message is reworded.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from pydantic import TypeAdapter
@@ -62,26 +61,3 @@ def _of_warning(text: str) -> WarningRecord:
         if text.startswith(opening):
             return WarningRecord(kind, text, rank=rank)
     return WarningRecord("unknown", text)
-
-
-def has_proposed_nodes(changes: Iterable[str]) -> bool:
-    """Return whether the changes in a manifest of 0.10.0 or earlier say that its nodes are not the real ones."""
-    return any(change.startswith("nodes: none given, proposed") for change in changes)
-
-
-def applied_edits(edits: Sequence[str]) -> dict[str, Any]:
-    """Return the key ``applied`` for a manifest of 0.9.0 or earlier."""
-    load = 1.0
-    for edit in edits:
-        if match := re.match(r"load (\d+(\.\d+)?(e[+-]\d+)?):", edit):
-            load *= float(match[1])
-    return {
-        "is_as_recorded": all(edit.startswith(("from ", "prices")) for edit in edits),
-        "load": load,
-        "is_cell": any(edit.startswith("cell ") for edit in edits),
-        "is_draw": any(edit.startswith("draw ") for edit in edits),
-        # "nodes 50%" keeps some of the nodes, and "nodes machines.csv" replaces them.
-        "has_other_nodes": any(re.match(r"nodes (?![\d.]+%?:)", edit) for edit in edits),
-        "has_synthetic_requests": any(edit.startswith("requested run times: ") for edit in edits),
-        "warnings": tuple(edit for edit in edits if "no node of these kinds is left" in edit),
-    }

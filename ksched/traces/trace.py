@@ -15,13 +15,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
-from ksched.common import stored_notes
 from ksched.common.documents import described, read_document, validated
 from ksched.common.encoding import printable
 from ksched.common.files import read_json, staging_folder
 from ksched.common.ownership import remove_files
 from ksched.errors import InputError
-from ksched.traces.applied_edits import AppliedEdits
+from ksched.traces.migrations import migrated_manifest
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
 from ksched.traces.validate import check_references, conform
 
@@ -249,12 +248,7 @@ def read_manifest(directory: Path) -> Manifest:
         raise InputError(
             f"expected a map with the manifest of a trace, found {described(document.data)}", where=str(path)
         )
-    manifest = validated(Manifest, document)
-    if "applied" not in document.data:
-        manifest = manifest.model_copy(update={"applied": AppliedEdits(**stored_notes.applied_edits(manifest.edits))})
-    if "has_proposed_nodes" not in document.data and stored_notes.has_proposed_nodes(manifest.changes):
-        manifest = manifest.model_copy(update={"has_proposed_nodes": True})
-    return manifest
+    return migrated_manifest(validated(Manifest, document), document.data)
 
 
 def _read_table(path: Path, schema: TableSchema) -> pa.Table:

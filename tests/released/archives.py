@@ -40,8 +40,9 @@ def _add(archive, name, path):
 def unpacked(version, root=_HERE):
     """Return a copy of a release's folder, with the results beside their inputs. Tests share it, and only read it."""
     folder = shutil.copytree(root / version, scratch_folder() / version, ignore=shutil.ignore_patterns(ARCHIVE))
-    with tarfile.open(root / version / ARCHIVE) as archive:
-        extract(archive, folder)
+    for path in (root / version).rglob(ARCHIVE):  # a sample that was added after the release has its own
+        with tarfile.open(path) as archive:
+            extract(archive, folder / path.parent.relative_to(root / version))
     return folder
 
 

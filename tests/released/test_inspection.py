@@ -97,3 +97,32 @@ def test_a_run_with_traffic_is_simulated_again_with_the_proxies_that_it_implied(
     run.facts["config"]["cluster"]["proxy"]["enabled"] = False
     (run.folder / "run.json").write_text(json.dumps(run.facts))
     assert not isinstance(ksched.explain_run(run.folder, called), StoredExplanation)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", ["Fifo", "ShortestRemainingTime", "DominantResourceFairness", "FairShare"])
+def test_a_job_policy_that_was_a_plugin_for_pods_is_simulated_again(policy: str) -> None:
+    run = find_run(unpacked("4043fc3") / "queues/results", axes={"policy": policy})
+    first = run.rows("decisions")[0]
+    explained = ksched.explain_run(run.folder, first["pod"], attempt=1)
+    assert not isinstance(explained, StoredExplanation)
+    assert explained.decision.node == first["node"]
+
+
+@pytest.mark.slow
+def test_tables_and_settings_have_todays_form() -> None:
+    first = ksched.open_results(unpacked("0.1.0") / "results").finished[0]
+    assert first.config["cluster"]["kubernetes"] == "1.30"
+    faults = ksched.open_results(unpacked("4043fc3") / "results").finished[0].table("faults")
+    assert [f"node {nodes[0]}" for nodes in faults["nodes"]] == [target.split(",")[0] for target in faults["target"]]
+    runs = ksched.open_results(unpacked("0.11.0") / "right_sizing/results").finished
+    requests = next(run for run in runs if run.counts.get("requests")).table("requests")
+    assert requests["advised_cpu_milli"].tolist() == requests["cpu_milli"].tolist()
+    assert all("half of the history" in objections for objections in requests["objections"])
+
+
+@pytest.mark.slow
+def test_requests_that_were_tested_on_half_of_the_history_are_held_back(tmp_path: Path) -> None:
+    results = shutil.copytree(unpacked("0.11.0") / "right_sizing/results", tmp_path / "results")
+    command("report", results, "--no-figures")
+    assert "half of the history" in (results / "report/index.html").read_text("utf-8")

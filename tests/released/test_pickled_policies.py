@@ -1,8 +1,7 @@
 """A policy that ``evaluate`` stored as a pickle is simulated again. Each ``study.py`` made the sample beside it."""
 
+import shutil
 import sys
-import tarfile
-from pathlib import Path
 
 import pytest
 
@@ -13,7 +12,7 @@ from ksched.framework import RunningWorkload
 from ksched.framework.configure.moved_names import import_moved, moved_definition
 from ksched.framework.extensions import scaling
 from ksched_plugins.queues.job_order import JobOrder
-from tests.released.archives import ARCHIVE, extract
+from tests.released.archives import unpacked
 from tests.released.test_inspection import command
 
 RELEASES = ("0.4.0", "0.11.0", "0.16.0")
@@ -22,9 +21,7 @@ PYTHON_OF_SAMPLES = (3, 11)
 
 @pytest.fixture
 def results(request, tmp_path):
-    with tarfile.open(Path(__file__).parent / request.param / "pickled" / ARCHIVE) as archive:
-        extract(archive, tmp_path)
-    return tmp_path / "results"
+    return shutil.copytree(unpacked(request.param) / "pickled/results", tmp_path / "results")
 
 
 @pytest.mark.slow

@@ -1,1 +1,1 @@
-"""Directories of results: their layout, the names of their axes, and their tables as DataFrames."""
+"""Directories of results: their layout and migrations, the names of their axes, and their tables as DataFrames."""

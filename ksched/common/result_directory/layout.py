@@ -24,6 +24,7 @@ from typing import Any, Literal, NamedTuple
 
 from ksched.common import features
 from ksched.common.files import read_json
+from ksched.common.result_directory.migrations import migrated_facts
 
 SCHEMA_VERSION = 1
 """Version of the result tables and of run.json. A change of a column's name, type or meaning raises it."""
@@ -162,7 +163,7 @@ class ResultDirectory:
 
     def facts(self, run_id: str) -> dict[str, Any]:
         """run.json of a finished or failed run; {} when there is none."""
-        return read_json(self.run_folder(run_id) / "run.json") or read_json(self.failed_folder(run_id) / "run.json")
+        return read_facts(self.run_folder(run_id)) or read_facts(self.failed_folder(run_id))
 
     def timing(self, run_id: str) -> dict[str, Any]:
         """Wall-clock figures of a run; {} when there are none."""
@@ -190,8 +191,12 @@ def is_run(folder: Path) -> bool:
 def kubernetes_of(facts: Mapping[str, Any]) -> str | None:
     """The version of Kubernetes a run was made for; None without its run.json."""
     config = facts.get("config")
-    # ksched 0.1.0 knew one version and did not write it down.
-    return None if config is None else str((config.get("cluster") or {}).get("kubernetes", "1.30"))
+    return None if config is None else str(config["cluster"]["kubernetes"])
+
+
+def read_facts(folder: Path) -> dict[str, Any]:
+    """Read the run.json in a run's folder, in today's form; {} when it is absent or torn."""
+    return migrated_facts(read_json(folder / "run.json"))
 
 
 def possible_places(file: Path, root: Path) -> list[Path]:

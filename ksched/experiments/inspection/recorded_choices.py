@@ -22,9 +22,10 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.files import read_json
 from ksched.common.garbage import rare_collections
 from ksched.common.nouns import did_you_mean
+from ksched.common.result_directory.layout import read_facts
+from ksched.common.result_directory.migrations import TRACE_CLOCK
 from ksched.errors import InputError
 from ksched.experiments.inspection.reopen import RecordedRun, open_table, read_table
 from ksched.experiments.inspection.specs import spec_of
@@ -212,9 +213,8 @@ class RecordedChoices:
 
 
 def _clock_offset(folder: Path) -> int:
-    """Return the first submission time of a run of 0.1.0, which kept the trace's clock. Later runs start at 0."""
-    config = read_json(folder / "run.json").get("config")
-    if config is None or "kubernetes" in config["cluster"] or config["replay"]["mode"] != "timestamp":
+    """Return the time of a run's first submission if it kept the trace's clock, and otherwise 0."""
+    if not read_facts(folder).get(TRACE_CLOCK):
         return 0
     created = read_table(folder, "pods", ["t_create_us"])["t_create_us"]
     return int(created[0].as_py()) if len(created) else 0

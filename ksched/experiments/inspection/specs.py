@@ -21,6 +21,7 @@ from ksched.common.documents import Document, merge
 from ksched.common.files import read_json
 from ksched.common.power.options import EnergyOptions
 from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places
+from ksched.common.result_directory.migrations import has_comparable_prices, implied_config, implied_trace_keys
 from ksched.common.result_directory.named_code import moved_file, with_moved_files
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand
@@ -177,14 +178,10 @@ def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
     axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
     (cell,) = expand(one_cell(experiment, axes))
     cluster = cell.cluster.data | {"kubernetes": kubernetes_of(facts)}
-    trace, seed, replicate = cell.trace.data, facts["seed"], facts["config"].get("replicate") or {}
-    if "windows" in replicate:
+    trace = merge(cell.trace.data, implied_trace_keys(facts))
+    seed = facts["seed"]
+    if "windows" in (facts["config"].get("replicate") or {}):
         seed = 1  # every window selects the same run
-    elif replicate.get("kind") == "window":  # earlier releases replayed windows separately without being asked to
-        trace = merge(trace, {"replicates": {"separate": True}})
-    elif seed and replicate.get("resampled") and "parts" not in replicate:  # 0.5.0 drew what the edit `draw` draws
-        edit = {"draw": abs(seed), "resample": replicate["resampled"]}
-        trace = merge(trace, {"edit": edit, "replicates": None})
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
@@ -208,24 +205,14 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
         # Another ID tells the callers that this is not exactly the recorded run.
         return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned
     facts, where = run.facts, str(run.folder / "run.json")
-    recorded = facts["config"]
+    recorded = implied_config(facts)
     trace = facts["trace"]
-    if _release(facts) < (0, 12) and (recorded["cluster"].get("traffic") or {}).get("calls"):
-        # Traffic always ran kube-proxies, and the names drawn for EndpointSlices shift those of the pods.
-        recorded = merge(recorded, {"cluster": {"proxy": {"enabled": True}}})
-    if _release(facts) < (0, 15):
-        recorded = _with_former_overhead(recorded)
-    if _release(facts) < (0, 13):
-        recorded = _with_former_controllers(recorded)
-    if _release(facts) < (0, 11):
-        recorded = _with_former_autoscaling(recorded)
-        if json.loads(planned.trace_edits or "{}").get("prices"):
-            # The same price list now gives a table with more facts, so only the decisions can show a change.
-            trace = trace | {"content_hash": planned.trace["content_hash"]}
+    if json.loads(planned.trace_edits or "{}").get("prices") and not has_comparable_prices(facts):
+        trace = trace | {"content_hash": planned.trace["content_hash"]}  # only the decisions can show a change
     if planned.trace["content_hash"] != trace["content_hash"]:
         raise InputError("the trace changed after the run", where=source_name(planned.trace_source))
     try:
-        cluster = ClusterOptions.model_validate(recorded["cluster"] | {"kubernetes": kubernetes_of(facts)})
+        cluster = ClusterOptions.model_validate(recorded["cluster"])
     except ValueError as error:
         raise InputError("this version of ksched does not support the recorded cluster options", where=where) from error
     replay = ReplayOptions().resolved(recorded["replay"]["mode"], where=where) | recorded["replay"]
@@ -240,44 +227,6 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
         scheduler=scheduler,
         plugin_hashes={},
     )
-
-
-def _release(facts: Mapping[str, Any]) -> tuple[int, int]:
-    major, minor, *_ = facts["ksched"]["version"].split(".")
-    return int(major), int(minor)
-
-
-def _with_former_controllers(config: dict[str, Any]) -> dict[str, Any]:
-    """State what releases up to 0.12 implied: controllers had no rate limit, and Karpenter had other rules."""
-    config = deepcopy(config)
-    config["cluster"].setdefault("controllers", {}).setdefault("client", None)
-    options = config["cluster"].get("autoscaling") or {}
-    if options.get("scaler") or options.get("recorded"):
-        options["former_disruption"] = True
-    return config
-
-
-def _with_former_overhead(config: dict[str, Any]) -> dict[str, Any]:
-    """State what earlier releases implied: an overhead of 1 in PowerAware's power model stood for none."""
-    config = deepcopy(config)
-    for profile in config["policy"].get("profiles", ()):
-        for plugin in profile.get("pluginConfig", ()):
-            energy = plugin["args"].get("energy") if plugin["name"] == "PowerAware" else None
-            if energy and energy.get("overhead") == 1:
-                energy["overhead"] = None
-    return config
-
-
-def _with_former_autoscaling(config: dict[str, Any]) -> dict[str, Any]:
-    """State what earlier releases implied: Karpenter drew nothing, and a price of 0 stood for none."""
-    config = deepcopy(config)
-    options = config["cluster"].get("autoscaling") or {}
-    if options.get("scaler") or options.get("recorded"):
-        options["fixed_order"] = True
-    for key in ("groups", "overrides"):
-        for group in options.get(key, {}).values():
-            group["price"] = group.get("price") or None
-    return config
 
 
 @own_copy()

@@ -14,6 +14,7 @@ from pydantic import (
     model_serializer,
     model_validator,
 )
+from pydantic.json_schema import SkipJsonSchema
 
 from ksched.common import limits
 from ksched.common.options import Options
@@ -123,16 +124,10 @@ class AutoscalingOptions(Options):
         "its end time; default: `resume` for the public traces of virtual machines, otherwise `restart`. If it "
         "equals `on_preemption`, an eviction costs exactly what a job policy's move does",
     )
-    fixed_order: bool = Field(
-        False,
-        description="Karpenter tries nodes in the order in which they joined and takes the first of equal zones, "
-        "instead of drawing both; results of 0.10 and earlier are explained this way",
-    )
-    former_disruption: bool = Field(
-        False,
-        description="Karpenter's consolidation follows the less accurate rules of ksched 0.12; results of that and "
-        "earlier releases are explained this way",
-    )
+    fixed_order: SkipJsonSchema[bool] = False
+    """For stored runs up to 0.10: Karpenter tries the oldest node and the first of equal zones, and draws neither."""
+    former_disruption: SkipJsonSchema[bool] = False
+    """For stored runs up to 0.12: Karpenter consolidates by the rules of those releases."""
 
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:

@@ -204,7 +204,7 @@ def explanation(comparison: Comparison) -> list[str]:
     holders: dict[str, list[str]] = {}
     for policy, own in runs.items():
         nodes = comparison.tables(own[0]).optional("node_replicas")
-        if nodes is None or "rule" not in nodes:  # results of earlier releases lack the reasons
+        if nodes is None:
             continue
         rows = nodes.loc[~nodes["removable"], ["node", "rule", "reason"]].dropna().itertuples(index=False)
         reasons = {node: Reason(rule, text) for node, rule, text in rows}

@@ -133,10 +133,10 @@ def _used(resource: str, amount: float) -> str:
 
 
 def _withheld(row: Row) -> dict[str, int]:
-    """Return the requests that the policy wants and the patch lacks. Earlier releases did not store them."""
+    """Return the requests that the policy wants and the patch lacks."""
     withheld = {}
     for resource, unit in UNITS.items():
-        if row.get(f"wanted_{unit}") not in (None, row[f"advised_{unit}"]):
+        if row[f"wanted_{unit}"] not in (None, row[f"advised_{unit}"]):
             withheld[resource] = row[f"wanted_{unit}"]
     return withheld
 

@@ -12,7 +12,6 @@ from ksched.objects.resources import CPU, MEMORY
 from ksched.report.data.results import Run
 
 UNITS = {CPU: "cpu_milli", MEMORY: "memory_b"}
-_OF_EARLIER_RELEASE = Objection("half-history", Effect.CHECK, "computed from half of the history; compare again")
 _OUTDATED = Objection("outdated", Effect.NOTE, "the patches of ksched 0.12 may be unsafe; import and compare again")
 
 Row = Mapping[Any, Any]
@@ -89,10 +88,7 @@ def read_advice(run: Run) -> list[Advice]:
         key = row["namespace"], row["kind"], row["name"]
         service = names.get(row["job"]) or (f"{row['namespace']}/{row['name']}" if row["kind"] else row["job"])
         advice = by_workload.setdefault(key, Advice(service))
-        if "objections" in row:
-            objections = [Objection(**fields) for fields in json.loads(row["objections"])]
-        else:
-            objections = _upgrade(row)
+        objections = [Objection(**fields) for fields in json.loads(row["objections"])]
         # Release 0.11 had a row for each run of a CronJob.
         advice.containers = [*(other for other in advice.containers if other["container"] != row["container"]), row]
         advice.objections += [objection for objection in objections if objection not in advice.objections]
@@ -100,20 +96,3 @@ def read_advice(run: Run) -> list[Advice]:
         if advice.is_outdated and advice.is_cleared:
             advice.objections.append(_OUTDATED)
     return list(by_workload.values())
-
-
-def _upgrade(row: dict[str, Any]) -> list[Objection]:
-    """Complete a row of release 0.11, which advised what it had tested, and return its objections."""
-    row |= {f"advised_{unit}": row[unit] for unit in UNITS.values()}
-    row |= {"current_replicas": row["replicas"], "written_requests": None, "has_bursts": False}
-    texts = {
-        "kept_for": f"left alone for {row['kept_for']}",
-        "autoscaled": f"{row['autoscaled']} left alone for a HorizontalPodAutoscaler",
-        "loses_guaranteed": "no longer Guaranteed",
-        "capped": f"usage capped by the limit of {row['capped']}",
-        "recorded_oom_kills": "usage capped by an OOM kill",
-        "resized_in_place": "resized in place, which overstates the current request",
-    }
-    objections = [Objection(key, Effect.NOTE, text, row["container"]) for key, text in texts.items() if row[key]]
-    effect = Effect.CHECK if row["kind"] in ("Deployment", "StatefulSet", "DaemonSet") else Effect.NO_PATCH
-    return [*objections, _OF_EARLIER_RELEASE._replace(effect=effect)]

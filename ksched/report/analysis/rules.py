@@ -454,8 +454,7 @@ def _is_disturbed(run: RunTables, spans: _Spans) -> npt.NDArray[np.bool_]:
     disturbed = np.zeros(len(spans.gangs), dtype=np.bool_)
     faults = run.optional("faults")
     if faults is not None:
-        # The first releases did not list the nodes of a fault.
-        outages = faults[faults["nodes"].map(len) == 0] if "nodes" in faults else faults
+        outages = faults[faults["nodes"].map(len) == 0]
         for begin, end in zip(_times(outages["t_begin_us"]), _times(outages["t_end_us"]), strict=True):
             disturbed |= (spans.ends >= begin) & (spans.begins <= end + _GRACE_US)
     return disturbed

@@ -129,13 +129,13 @@ def _about_node_pools(comparison: Comparison, assumptions: Assumptions) -> Assum
 
 
 def _about_purchases(comparison: Comparison, assumptions: Assumptions) -> Assumptions:
-    """Add what is uncertain about the machines that were bought. Earlier releases only stored what was on offer."""
+    """Add what is uncertain about the machines that were bought."""
     bought = []
     for run in {run.run_id: run for run in _all_runs(comparison) if "node_pools" in run.counts}.values():
         tables = comparison.tables(run).replay
         offerings = tables.optional("offerings")
         costs = tables.optional("node_costs")
-        if offerings is None or costs is None or "assumed" not in offerings or offerings["assumed"].isna().any():
+        if offerings is None or costs is None or offerings["assumed"].isna().any():
             return replace(assumptions, assumed_properties=("allocatable resources",))
         bought += offerings[offerings["group"].isin(costs["group"])].to_dict("records")
     untried = _listed_in(bought, "untried")
@@ -289,7 +289,7 @@ def binding_bounds(replays: Iterable[RunTables]) -> tuple[GuessedBound, ...]:
     bounds: set[GuessedBound] = set()
     for replay in replays:
         groups = replay.optional("recorded_groups")
-        if groups is None or "kept_nodes" not in groups:  # earlier releases did not store which bounds were guessed
+        if groups is None:
             continue
         for row in groups.to_dict("records"):
             if row["kept_nodes"]:

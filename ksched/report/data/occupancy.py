@@ -162,24 +162,8 @@ def _crashes(run: RunTables) -> pd.DataFrame | None:
     faults = run.optional("faults")
     if faults is None or not len(faults := faults[faults["kind"] == "node_crash"]):
         return None
-    if "nodes" not in faults:
-        faults = faults.assign(nodes=pd.Series(_nodes_of_old_crashes(run, faults), faults.index))
     crashes = faults[["nodes", "t_begin_us", "t_end_us"]].explode("nodes").dropna(subset="nodes")
     return crashes.rename(columns={"nodes": "node", "t_begin_us": "t_scheduled_us"})
-
-
-def _nodes_of_old_crashes(run: RunTables, crashes: pd.DataFrame) -> list[list[str]]:
-    """Recover the nodes that earlier releases did not list: the one that is named, and those that lost a pod."""
-    losses = run.run.table("losses")
-    lost = losses[losses["cause"] == "node_crash"].merge(run.with_warm_up.pods, on="pod")
-    was_there = (lost["t_scheduled_us"] <= lost["t_us"]) & (lost["t_end_us"].fillna(run.run.t_end_us) >= lost["t_us"])
-    by_time = lost[was_there.fillna(False)].groupby("t_us")["node"].agg(set)
-    return [
-        [target.removeprefix("node ").partition(",")[0]]
-        if target.startswith("node ")
-        else sorted(by_time.get(time, ()))
-        for time, target in zip(crashes["t_begin_us"], crashes["target"], strict=True)
-    ]
 
 
 def _node_rows(nodes: ColumnArrays, added: Ints, pods: ColumnArrays, bound: Ints) -> Ints:

@@ -9,6 +9,7 @@ from typing import Any
 
 from ksched.common.documents import read_document
 from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, is_run, planned_ids
+from ksched.common.result_directory.migrations import migrated_facts
 from ksched.errors import InputError
 from ksched.report.data.counting import measured_alike
 from ksched.report.data.missed_faults import with_missed_faults
@@ -163,7 +164,7 @@ def _read_facts(folder: Path) -> dict[str, Any]:
     for key in ("axes", "trace", "t_end_us", "pending_time_meaningful"):
         if key not in facts:
             raise InputError(f"run.json has no {key!r}", where=str(path), hint=_RERUN)
-    return facts
+    return migrated_facts(facts)
 
 
 def _check_schema(facts: Mapping[str, Any], path: Path) -> None:

@@ -35,6 +35,7 @@ from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.common.result_directory.frames import to_pandas
 from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP
+from ksched.common.result_directory.migrations import MIGRATED_TABLES, added_columns
 from ksched.errors import InputError
 from ksched.report.data import counting
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
@@ -142,11 +143,27 @@ class Run:
         """Read a table like :meth:`table`, as Arrow."""
         if table in self.deferred_tables:
             return self._complete(table, columns)
-        if table not in _ACCOUNTS or table in self.counts:
+        if table in MIGRATED_TABLES:
+            derived = self._migrated(table)
+        elif table in _ACCOUNTS and table not in self.counts:
+            derived = self._derive_accounts()[table]
+        else:
             return self._read(table, columns)
-        derived = self._derive_accounts()[table]
         _check_columns(columns or (), derived.schema.names, f"{self.path}: {table}")
         return derived if columns is None else derived.select(list(columns))
+
+    def _migrated(self, table: str) -> pa.Table:
+        """Read a table, with the columns that its release did not store."""
+        rows = self._read(table)
+        for name, values in added_columns(table, rows.column_names, len(rows), self._rows).items():
+            rows = rows.append_column(name, pa.array(values))
+        return rows
+
+    def _rows(self, table: str, columns: Sequence[str] | None) -> list[dict[str, Any]]:
+        rows = self._read(table)
+        if table == "pods" and "jobs" not in self.counts:
+            rows = self._derive_accounts()[table]
+        return list(rows.select(columns or rows.column_names).to_pylist())
 
     @property
     def deferred_tables(self) -> Sequence[str]:

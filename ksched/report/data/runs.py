@@ -18,7 +18,6 @@ from typing import Any, Literal, get_args
 
 import pandas as pd
 
-from ksched.common.files import read_json
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, axis_filter, check_axis
 from ksched.common.result_directory.layout import (
@@ -28,6 +27,7 @@ from ksched.common.result_directory.layout import (
     ResultDirectory,
     kubernetes_of,
     planned_ids,
+    read_facts,
 )
 from ksched.errors import InputError
 from ksched.report.data.opening import open_results
@@ -278,7 +278,7 @@ def run_differences(one: Path | str, other: Path | str) -> pd.DataFrame:
     A run is named by its folder (``DIR/runs/ID``), by ``DIR/ID`` where a unique prefix of the id is enough, or by
     ``DIR/axis=value,axis=value``. InputError when it matches no run, or several.
     """
-    facts = (read_json(Path(run, "run.json")) or _find(str(run)).facts for run in (one, other))
+    facts = (read_facts(Path(run)) or _find(str(run)).facts for run in (one, other))
     first, second = (dict(_identity(each)) for each in facts)
     rows = [
         (key, first.get(key, ABSENT), second.get(key, ABSENT))

@@ -5,24 +5,17 @@ from __future__ import annotations
 from ksched.common import nouns
 from ksched.common.warning_record import Rank, WarningRecord, of_kind
 from ksched.traces.kubernetes.recorded import is_cluster, never_admitted_pods
+from ksched.traces.migrations import unrecoverable
 from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.replaying.dependencies import dependency_warnings
 from ksched.traces.replaying.nodes import node_changes, there_at_start
 from ksched.traces.replaying.pod_metadata import gang_count, node_limits
 from ksched.traces.schema import (
-    AUDIT_LOG_SOURCE,
-    JOB_HISTORY_VERSION,
-    RECORDING_SOURCE,
     UNKNOWN_RUN,
     ReplayMode,
 )
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
-
-_HISTORY_OF_PODS = (
-    "ksched 0.5.0 or earlier converted this history, so it lacks gangs and waits in queues, runs replacement pods as "
-    "new work, and replays every node's departure as a crash; convert it again"
-)
 
 
 def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
@@ -52,9 +45,7 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[WarningRecord]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
     reported = of_kind("edit", (f"the edit {edit}" for edit in trace.manifest.applied.warnings), Rank.DECISIVE)
     reported += [record for record in trace.manifest.import_records() if record.about]
-    is_history = trace.manifest.source in (AUDIT_LOG_SOURCE, RECORDING_SOURCE)
-    if is_history and trace.manifest.importer_version < JOB_HISTORY_VERSION:
-        reported.append(WarningRecord("old-history", _HISTORY_OF_PODS, rank=Rank.DECISIVE))
+    reported += unrecoverable(trace.manifest)
     if not there_at_start(trace).any():
         text = "no node exists when the first pod arrives"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []

@@ -6,7 +6,8 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.report.data.occupancy import _crashes, _nodes_of_old_crashes, node_intervals
+from ksched.common.result_directory.migrations import added_columns
+from ksched.report.data.occupancy import _crashes, node_intervals
 from ksched.report.data.results import RunTables
 from tests.released.archives import unpacked
 
@@ -34,8 +35,9 @@ def test_energy_and_utilisation_leave_out_the_outage(schedule, down_s):
     summary = result.summary(["energy", "allocation_mean"]).iloc[0]
     assert summary["energy"] == pytest.approx(((2 * end_s - down_s) * 100 + busy_s * 200) / 3.6e6, rel=1e-3)
     assert summary["allocation_mean.cpu"] == pytest.approx(100 * busy_s / (2 * end_s), rel=1e-3)
-    tables = RunTables(ksched.open_results(result.directory).finished[0])
-    assert _nodes_of_old_crashes(tables, tables.optional("faults")) == [["n0"]] * len(schedule)
+    stored = result.results.finished[0]
+    recovered = added_columns("faults", (), len(schedule), lambda *asked: stored.arrow(*asked).to_pylist())
+    assert recovered == {"nodes": [["n0"]] * len(schedule)}
 
 
 @pytest.mark.slow
