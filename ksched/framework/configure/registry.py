@@ -67,6 +67,8 @@ class PluginClass:
     cls: type
     reference: str
     """An entry point, ``module:Class`` or ``file.py:Class``."""
+    is_strategy: bool = False
+    """Whether it was named as a plugin of the descheduler."""
     record: PluginRecord = field(init=False, compare=False, repr=False)
     """The hooks and declarations that are known without an instance."""
 
@@ -108,7 +110,7 @@ class PluginClass:
                 "need defaults",
             ) from error
         if not self.record.is_shipped:
-            check_assigned_hooks(plugin, self.name, where=where)
+            check_assigned_hooks(plugin, self.name, where=where, is_strategy=self.is_strategy)
         return plugin
 
 
@@ -226,7 +228,7 @@ def find(
                 f"plugin {reference!r} ({point.value}) cannot be imported: {type(error).__name__}: {error}",
                 where=where,
             ) from error
-    return PluginClass(_checked_name(cls, reference, where, family), cls, reference)
+    return PluginClass(_checked_name(cls, reference, where, family), cls, reference, family is STRATEGIES)
 
 
 def plugins_in(reference: str, base: Path | None = None, where: str | None = None) -> list[str]:
@@ -312,5 +314,5 @@ def _checked_name(cls: type, reference: str, where: str | None, family: Family) 
             hint=suggestion or "write at least one of: " + ", ".join(family.points.values()),
         )
     if not is_shipped_module(cls.__module__):
-        check_methods(cls, name, where=where)
+        check_methods(cls, name, where=where, is_strategy=family is STRATEGIES)
     return name

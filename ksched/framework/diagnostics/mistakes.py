@@ -56,6 +56,11 @@ def checked_hooks() -> Mapping[str, tuple[str, ...]]:
     return {**hooks(), **others, **dict.fromkeys(STRATEGY_POINTS.values(), ("nodes", "cycle"))}
 
 
+def _hooks_of_family(is_strategy: bool) -> list[str]:
+    """List the hooks of a scheduler's or a descheduler's plugin. The other's names are free for helpers."""
+    return [method for method in checked_hooks() if (method in STRATEGY_POINTS.values()) == is_strategy]
+
+
 def definition(method: str) -> str:
     """Format a hook's signature, such as "def score(self, cycle, pod, nodes)"."""
     return f"def {method}({', '.join(('self', *checked_hooks()[method]))})"
@@ -68,9 +73,9 @@ def line_of(cls: type, method: str) -> str:
     return f" ({Path(code.co_filename).name}:{code.co_firstlineno})" if code is not None else ""
 
 
-def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
+def check_methods(cls: type, name: str, *, where: str | None = None, is_strategy: bool = False) -> None:
     """Raise InputError if a method with a hook's name cannot take that hook's arguments."""
-    for method in checked_hooks():
+    for method in _hooks_of_family(is_strategy):
         member = inspect.getattr_static(cls, method, None)
         if member is None or not protocols.has_method(cls, method):
             continue
@@ -79,10 +84,11 @@ def check_methods(cls: type, name: str, *, where: str | None = None) -> None:
         _check_hook(member, method, f"plugin {name}: {method}{line_of(cls, method)}", where)
 
 
-def check_assigned_hooks(plugin: object, name: str, *, where: str | None = None) -> None:
+def check_assigned_hooks(plugin: object, name: str, *, where: str | None = None, is_strategy: bool = False) -> None:
     """Raise InputError if a hook that a plugin's constructor has assigned cannot take its arguments."""
-    for method, member in getattr(plugin, "__dict__", {}).items():
-        if method in checked_hooks() and callable(member):
+    assigned = getattr(plugin, "__dict__", {})
+    for method in _hooks_of_family(is_strategy):
+        if callable(member := assigned.get(method)):
             _check_hook(member, method, f"plugin {name}: self.{method}", where)
 
 

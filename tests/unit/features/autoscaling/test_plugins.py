@@ -111,10 +111,10 @@ def test_fixed_groups_refuse_a_policy_for_an_autoscaler(policy):
         Scaled(PAIR, policy=policy)
 
 
-def test_a_plugin_whose_only_hook_has_other_parameters_is_refused(tmp_path):
+def test_a_plugin_whose_only_hook_lacks_a_parameter_is_refused(tmp_path):
     path = tmp_path / "mine.py"
-    path.write_text("class Mine:\n    name = 'Mine'\n    def accept_consolidation(self, p, nodes): return True\n")
-    with pytest.raises(InputError, match="no extension point") as raised:
+    path.write_text("class Mine:\n    name = 'Mine'\n    def accept_consolidation(self, p): return True\n")
+    with pytest.raises(InputError, match="is called with") as raised:
         find(str(path))
     assert "(self, proposal, nodes)" in raised.value.hint
 

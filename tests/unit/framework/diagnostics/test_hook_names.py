@@ -28,7 +28,7 @@ def with_method(hook, parameters):
     return type("Mine", (Scores,), {hook: method})
 
 
-@pytest.mark.parametrize("hook", checked_hooks())
+@pytest.mark.parametrize("hook", sorted(checked_hooks().keys() - {"balance", "deschedule"}))
 def test_only_the_number_of_parameters_counts(hook):
     count = len(checked_hooks()[hook])
     assert hook in read_plugin(registry.of_class(with_method(hook, count)).cls).hooks
@@ -50,6 +50,28 @@ def test_every_kind_of_method_is_checked(wrap, right, wrong):
     check_methods(type("Mine", (), {"pod_gone": wrap(right)}), "Mine")
     with pytest.raises(KschedError, match="pod_gone"):
         check_methods(type("Mine", (), {"pod_gone": wrap(wrong)}), "Mine")
+
+
+class Balances:
+    name = "Balances"
+
+    def balance(self, nodes, cycle):
+        return []
+
+    def filter(self, pod):
+        return True
+
+
+class BalancesWithoutCycle(Balances):
+    def balance(self, nodes):
+        return []
+
+
+def test_the_hooks_of_the_scheduler_and_of_the_descheduler_are_separate():
+    assert registry.of_class(with_method("balance", 1)).make(None)
+    assert registry.find(f"{__name__}:Balances", family=registry.STRATEGIES).make(None)
+    with pytest.raises(KschedError, match=r"balance .* is called with \(self, nodes, cycle\)"):
+        registry.find(f"{__name__}:BalancesWithoutCycle", family=registry.STRATEGIES)
 
 
 class NewestFirst:
