@@ -43,6 +43,7 @@ _UNKNOWN_THEN = {
     "requests": ("wanted_cpu_milli", "wanted_memory_b"),
 }
 """Columns that nothing stored can replace. They are null."""
+_UNCHECKED_THEN = ("rollout strategies", "init containers", "environment variables", "gaps in usage")
 MIGRATED_TABLES = frozenset({"faults", *_UNKNOWN_THEN})
 
 
@@ -51,6 +52,8 @@ def added_columns(table: str, stored: Collection[str], length: int, read: ReadRo
     added: Columns = {name: [None] * length for name in _UNKNOWN_THEN.get(table, ())}
     if table == "faults" and "nodes" not in stored:
         added["nodes"] = _crashed_nodes(read)
+    if table == "requests":
+        added["unchecked"] = [json.dumps(_UNCHECKED_THEN)] * length
     if table == "requests" and "objections" not in stored:
         added |= _advice_columns(read(table, None))
     return {name: values for name, values in added.items() if name not in stored}

@@ -49,8 +49,6 @@ _NAMED_KINDS = (
     *("rising", "young", "slow-start", "above-limit", "above-quota", "init-container", "only-replica"),
 )
 """The objections that the answer names although the patch is offered, the most important first."""
-_UNCHECKED_EARLIER = '["rollout strategies", "init containers", "environment variables", "gaps in usage"]'
-"""For the results of releases without the column ``unchecked``."""
 _USAGE = "kubectl patch -f FILE --patch-file FILE"
 
 
@@ -303,7 +301,7 @@ def _unchecked(reviewed: Review) -> Iterator[str]:
         yield from ("LimitRanges", "quotas", "operators", "injected sidecars")
     if any(row["autoscaled"] is None and row["written_requests"] is None for row in rows):
         yield "HorizontalPodAutoscalers"
-    yield from dict.fromkeys(name for row in rows for name in json.loads(row.get("unchecked", _UNCHECKED_EARLIER)))
+    yield from dict.fromkeys(name for row in rows for name in json.loads(row["unchecked"]))
     if rows and "capacity_cpu_milli" not in rows[0]:
         yield from ("room for rollouts", "quotas at the peak")
     if rows and not rows[0]["has_bursts"]:
