@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import difflib
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, Literal
 
 from ksched.errors import nearest
-from ksched.objects import Node, Pod, PodSpec, pod_requests
-from ksched.objects.gpu import GPU_MILLI
+from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Node, Pod, PodSpec, pod_requests
+from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES
 from ksched.objects.machinery.selectors import NodeSelectorRequirement, requirement_matches
 from ksched.objects.resources import pod_limits
 from ksched.objects.wellknown import (
@@ -67,6 +69,11 @@ _WORDING: dict[Kind, tuple[str, str, str]] = {
 }
 """What lacks a name, what the name is, and the effect."""
 _MAX_LISTED = 8
+_NATIVE_RESOURCES = (CPU, MEMORY, EPHEMERAL_STORAGE, PODS)
+_USUAL_NAMES = {"disk": EPHEMERAL_STORAGE, "storage": EPHEMERAL_STORAGE, "ram": MEMORY, "core": CPU, "cores": CPU}
+"""The resources that tables call by an unlike word."""
+_MIN_SIMILARITY = 0.9
+"""Of a misspelt name with a domain. The resources of one vendor are alike in most of their letters."""
 _IMPORT_MEANINGS = {"requested run time": "time_limit", "owner": "user"}
 """The names that ``--column`` has for optional columns, where they differ."""
 _REMEDIES: dict[Kind, str] = {
@@ -130,6 +137,21 @@ class KnownNames:
         if kind == "estimate":
             return ESTIMATED_RUN in self.names["pod annotation"]
         return name in self.names[kind] or (kind == "resource" and name in self._requested)
+
+    def resource_correction(self, name: str) -> str:
+        """Say what to read in place of a resource that no node or pod has; "" if the input has nothing like it."""
+        present = self.names["resource"] | self._requested
+        if name in present or name in self.names["limit"]:
+            return ""
+        meant = _meant_resource(name, present)
+        if meant == GPU_MILLI:
+            return f'write "{meant}", which counts thousandths of a GPU'
+        if meant:
+            return f'write "{meant}"'
+        for holder, headers in self.kept_columns.items():
+            if name in headers:
+                return self._column_remedy(holder, name)
+        return ""
 
     def _values(self, key: str) -> set[str]:
         """Return the values of a label, including those of nodes that have left the table."""
@@ -199,6 +221,8 @@ class KnownNames:
             if self.is_imported:
                 text += f"; snapshot, record and traces import remove it unless given --keep-annotation {name}"
         close = _closest_name(name, present_names)
+        if kind == "resource":
+            close = _meant_resource(name, present_names)
         if close == GPU_MILLI:
             return f'{text}; did you mean "{close}", which counts thousandths of a GPU?'
         if close is not None:
@@ -240,6 +264,31 @@ def _listed(names: Collection[str]) -> str:
     if len(names) > _MAX_LISTED:
         text += f" and {len(names) - _MAX_LISTED} more"
     return text
+
+
+def _meant_resource(name: str, present: Collection[str]) -> str | None:
+    """Return the resource that a missing name stands for. A well-formed name may also be that of other hardware."""
+    if name in GPU_RESOURCES:  # vendors differ, but a job table counts the GPUs of any vendor in thousandths
+        others = GPU_RESOURCES if name == GPU_MILLI else (GPU_MILLI,)
+        return next((other for other in others if other in present), None)
+    if name in _NATIVE_RESOURCES or name.startswith("hugepages-"):
+        return None
+    if "/" in name:
+        # Names of one family, such as MIG profiles, differ in their digits.
+        misspelt = [other for other in (*present, *GPU_RESOURCES) if _digits(other) == _digits(name)]
+        for close in difflib.get_close_matches(name.lower(), misspelt, n=1, cutoff=_MIN_SIMILARITY):
+            return close if close in present else _meant_resource(close, present)
+        return None
+    usual = _USUAL_NAMES.get(re.split("[-_ ]", name.lower())[0])
+    if usual is not None:
+        return usual if usual in present else None
+    if "gpu" in name.lower():  # it differs from "cpu" by one letter
+        present = [other for other in present if other not in _NATIVE_RESOURCES]
+    return _closest_name(name, present)
+
+
+def _digits(name: str) -> list[str]:
+    return re.findall(r"\d+", name)
 
 
 def _closest_name(name: str, known: Iterable[str]) -> str | None:

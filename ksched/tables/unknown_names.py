@@ -19,6 +19,7 @@ import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
+from ksched.errors import PluginError
 from ksched.objects import Node, ObjectMeta
 from ksched.objects.core.node import NodeSpec, NodeStatus, NodeSystemInfo
 from ksched.objects.machinery.base import KubeModel
@@ -62,7 +63,7 @@ _DECISIVE: tuple[Kind, ...] = (
     "estimate",
 )
 """Without an input of these kinds, a user's policy did not do what it was written for. A resource that reads as 0 is a
-true value, and so is a label value that does not occur."""
+true value unless it is misnamed, and so is a label value that does not occur."""
 _RUN_TIMES = ("estimated_run_s", "requested run time")
 _ANNOTATIONS = {"annotation": "node.metadata.annotations", "pod annotation": "pod.annotations"}
 _DROPPED_FIELDS = {
@@ -188,6 +189,17 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
             warnings.append(WarningRecord("missing-input", text) if plugin is None else about_plugin(plugin, text))
         self._unreported = []
         return warnings
+
+    def check_resources(self, known_names: Callable[[], KnownNames]) -> None:
+        """Raise PluginError for a resource that read as 0 because the input has it under a similar name."""
+        read = [(unknown, plugin) for unknown, plugin in self._unreported if unknown.kind in ("resource", "limit")]
+        if not read:
+            return
+        known = known_names()
+        for unknown, plugin in read:
+            if fix := known.resource_correction(unknown.name):
+                problem = f'no node or pod has a resource "{unknown.name}", so it read as 0 ({unknown.place})'
+                raise PluginError(problem, where=plugin and f"plugin {plugin}", hint=fix)
 
     def lacked_inputs(self, known_names: Callable[[], KnownNames]) -> dict[str, str]:
         """Decide which missing inputs leave the policy without a verdict, and describe each with its remedy.

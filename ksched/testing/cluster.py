@@ -85,7 +85,7 @@ class Cluster(AssembledCluster):
         self._warned: set[str] = set()
         self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn)
         self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
-        print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
+        print_new(PluginWatch(self._own_plugins).warnings(), self._warned)
         self.populate(source)
         print_new([warning for feature in self.features for warning in feature.scenario_warnings()], self._warned)
         faults = self.feature(FaultsFeature)

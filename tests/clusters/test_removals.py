@@ -251,12 +251,21 @@ def test_an_unready_replica_is_not_said_to_run(tmp_path):
     assert "1 unready pod" in repr(plan_of(dump, tmp_path))
 
 
-def test_the_warnings_of_a_plugin_are_shown(tmp_path):
-    class Misspelt:
-        name = "Misspelt"
+def sized_by_score(tmp_path, resource, factor):
+    class Own:
+        name = "Own"
 
         def score(self, cycle, pod, nodes):
-            return nodes.free("cpus") + nodes.free("cpu") / 5000
+            return nodes.free(resource) + factor * nodes.free("cpu") / 5000
 
-    plan = ksched.capacity({"own": Misspelt}, half_empty().write(tmp_path), progress=False)
-    assert "\n".join(plan.warnings) == Mentions("multiply by 100", "cpus")
+    return ksched.capacity({"own": Own}, half_empty().write(tmp_path), progress=False)
+
+
+def test_the_warnings_of_a_plugin_are_shown(tmp_path):
+    assert "example.com/fpga" in "\n".join(sized_by_score(tmp_path, "example.com/fpga", 100).warnings)
+
+
+@pytest.mark.parametrize(("resource", "factor", "fix"), [("cpus", 100, '"cpu"'), ("example.com/fpga", 1, "by 100")])
+def test_a_plugin_that_did_not_act_as_written_is_refused(tmp_path, resource, factor, fix):
+    with pytest.raises(ksched.errors.InputError, match=fix):
+        sized_by_score(tmp_path, resource, factor)

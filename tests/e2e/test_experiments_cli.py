@@ -282,7 +282,7 @@ class MostMemory:
     node_local = True
 
     def score(self, cycle, pod, nodes):
-        return np.clip(nodes.free("memroy"), 0, 100)
+        return np.clip(nodes.free("example.com/fpga"), 0, 100)
 """
 
 
@@ -293,7 +293,7 @@ def test_a_resource_no_node_has_is_warned_of_once_and_in_the_report(folder: Path
     (folder / "experiment.yaml").write_text(written)
     code, said = ksched("compare", "experiment.yaml", "-j", "1", "-o", "out", "--no-figures")
     assert code == 0
-    sentence = 'no node has a resource "memroy"; did you mean "memory"? (MostMemory.score, typo.py:'
+    sentence = 'no node has a resource "example.com/fpga": it reads as 0 everywhere'
     assert said.count(sentence) == 1
     _, later = ksched("report", "out", "--no-figures")
     assert later.count(f"! typo: plugin MostMemory: {sentence}") == 1

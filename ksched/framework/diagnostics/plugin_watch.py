@@ -11,6 +11,7 @@ import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
+from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of, misspelt
 from ksched.framework.plugin_record import PluginRecord, changes_since
 from ksched.framework.protocols import OUTER_POINTS
@@ -54,7 +55,7 @@ class ScoreRange:
         """Whether no score is above 1."""
         return self._highest <= 1
 
-    def warning(self, cls: type, method: str) -> str | None:
+    def mistake(self, cls: type, method: str) -> str | None:
         """Describe scores whose differences are lost when they are cut to whole numbers."""
         if self.is_wide or not self._has_fractions or math.isclose(self._lowest, self._highest):
             return None
@@ -78,8 +79,6 @@ class PluginWatch:
         """The warning for each plugin that has ranked a job or pod as NaN."""
         self.held_gangs: dict[str, str] = {}
         """For each plugin that has held a gang's pod at Permit, the gang scheduler that runs beside it."""
-        self.warned: set[str] = set()
-        """The plugins whose scores :meth:`warnings` has found too narrow."""
         for plugin in plugins:
             if plugin.is_shipped:
                 continue
@@ -98,19 +97,22 @@ class PluginWatch:
                 points[name] = own
         return points
 
-    def warnings(self, nodes: int) -> Iterator[WarningRecord]:
-        """Yield the warnings of a run on this number of ``nodes``."""
+    def check_scores(self, nodes: int) -> None:
+        """Raise PluginError if a score lost its differences, so that a run on so many ``nodes`` did not measure it."""
+        if nodes == 1:  # no score decides anything
+            return
+        for (name, method), scores in self.narrow_scores.items():
+            if mistake := scores.mistake(self._plugins[name].cls, method):
+                raise PluginError(mistake, where=f"plugin {name}")
+
+    def warnings(self) -> Iterator[WarningRecord]:
+        """Yield the warnings of a run."""
         for name, plugin in self._plugins.items():
             for text in (*misspelt(plugin.cls), *plugin.ignored, *_late_changes(plugin)):
                 yield about_plugin(name, text)
         for name, other in sorted(self.held_gangs.items()):
             problem = f"it made the pods of a gang wait, and {other} runs beside it, which changes when gangs start"
             yield about_plugin(name, f"{problem}; if it schedules gangs itself, declare keeps_gangs = True")
-        for (name, method), scores in self.narrow_scores.items():
-            # On a single node, no score decides anything.
-            if nodes != 1 and (warning := scores.warning(self._plugins[name].cls, method)):
-                self.warned.add(name)
-                yield about_plugin(name, warning)
         for name, text in sorted(self.nan_ranks.items()):
             yield about_plugin(name, text)
 

@@ -121,7 +121,9 @@ def size_pools(
             with unknown_names_of(profiles) as unknown, watching_plugins(plugins) as watch:
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)
-            of_plugins += watch.warnings(len(cluster.present))
+            watch.check_scores(len(cluster.present))
+            unknown.check_resources(partial(_known_names, trace, cluster, profiles[0]))
+            of_plugins += watch.warnings()
             of_plugins += unknown.warnings(partial(_known_names, trace, cluster, profiles[0]))
             trials = sorted(pool_plan.sized.trials.items(), key=lambda item: -item[1])
             pending = {sum(sizes): count for sizes, count in trials}

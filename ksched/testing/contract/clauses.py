@@ -206,10 +206,10 @@ def in_range(subject: Subject) -> Iterator[str]:
             probe.normalized(table, pod, np.flatnonzero(passes & fitting(table, pod)))
         except KschedError as error:
             yield _without_hint(error)
-    # Another narrow range may be due to these small clusters, so only a run warns of it.
+    # Another narrow range may be due to these small clusters, so only a run refuses it.
     is_unscaled_share = scores.is_share and final_score_method(probe.record) == "score"
-    if is_unscaled_share and (warning := scores.warning(type(probe.plugin), "score")):
-        yield warning
+    if is_unscaled_share and (mistake := scores.mistake(type(probe.plugin), "score")):
+        yield mistake
 
 
 def resource_names(subject: Subject) -> Iterator[str]:

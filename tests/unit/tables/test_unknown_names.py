@@ -4,7 +4,9 @@ import numpy as np
 import pytest
 
 from ksched.objects import Pod
+from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import NodeView, PodView, noting_unknown_names
+from ksched.tables.known_names import KnownNames
 from ksched.testing import make_node, make_pod, make_table
 from tests.unit.messages import Mentions
 
@@ -99,3 +101,32 @@ def test_limits_add_up_as_requests_do_and_overhead_needs_a_limit():
         assert NodeView(table).limits("cpu").tolist() == [3200, 0]
         assert PodView(pods[0]).limit("memory") == 0
     assert list(noted) == [("limit", "memory")]
+
+
+@pytest.mark.parametrize(
+    ("read", "present", "meant"),
+    [
+        ("disk", "ephemeral-storage", "ephemeral-storage"),
+        ("disk_gb", "ephemeral-storage", "ephemeral-storage"),
+        ("ephemeral_storage", "ephemeral-storage", "ephemeral-storage"),
+        ("mem", "pods", "memory"),
+        ("CPU", "pods", "cpu"),
+        ("fpga", "example.com/fpga", "example.com/fpga"),
+        ("example.com/fgpa", "example.com/fpga", "example.com/fpga"),
+        ("nvidia.com/gpu", GPU_MILLI, GPU_MILLI),
+        ("nvidia.com/gpus", GPU_MILLI, GPU_MILLI),
+        (GPU_MILLI, "nvidia.com/gpu", "nvidia.com/gpu"),
+        ("disk", "pods", None),
+        ("gpu", "pods", None),
+        ("nvidia.com/gpu", "pods", None),
+        ("amd.com/gpu", "nvidia.com/gpu", None),
+        ("example.com/gpu-memory", GPU_MILLI, None),
+        ("nvidia.com/mig-1g.5gb", "nvidia.com/mig-2g.10gb", None),
+        ("hugepages-1Gi", "hugepages-2Mi", None),
+    ],
+)
+def test_a_resource_is_misnamed_only_if_the_input_has_a_similar_one(read, present, meant):
+    known = KnownNames(TABLE)
+    known.names["resource"] = {"cpu", "memory", present}
+    fix = known.resource_correction(read)
+    assert f'"{meant}"' in fix if meant else fix == ""

@@ -6,6 +6,7 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
+from ksched.errors import InputError
 from ksched.framework.diagnostics.mistakes import misspelt
 from ksched.framework.diagnostics.plugin_watch import ScoreRange
 
@@ -58,7 +59,7 @@ def printed_warnings(capsys):
 
 
 @pytest.mark.parametrize(
-    ("calls", "warns"),
+    ("calls", "is_mistake"),
     [
         ([[0.25], [0.5]], True),
         ([[0.5], [1]], True),
@@ -71,11 +72,11 @@ def printed_warnings(capsys):
         ([[]], False),
     ],
 )
-def test_only_scores_that_differ_by_fractions_alone_warn(calls, warns):
+def test_only_scores_that_differ_by_fractions_alone_are_a_mistake(calls, is_mistake):
     scores = ScoreRange()
     for call in calls:
         scores.add(np.array(call))
-    assert (scores.warning(object, "score") is not None) == warns
+    assert (scores.mistake(object, "score") is not None) == is_mistake
 
 
 def test_a_typo_is_told_from_a_helper():
@@ -97,9 +98,6 @@ def test_a_typo_is_told_from_a_helper():
 @pytest.mark.parametrize(
     ("plugin", "expected"),
     [
-        ("Share", "multiply by 100"),
-        ("Cached", "multiply by 100"),
-        ("Halved", "(mine.py:18)"),
         ("Misspelt", "did you mean plan_jobs"),
         ("Rank", "rank (mine.py:27) returned NaN"),
         ("Key", "queue_sort_key (mine.py:32) returned NaN"),
@@ -110,6 +108,23 @@ def test_evaluate_warns_once_also_of_reused_runs(source, capsys, plugin, expecte
         ksched.evaluate([f"mine.py:{plugin}"], JOBS, nodes=NODES, seed=[1, 2], output="out")
         (warning,) = printed_warnings(capsys)
         assert expected in warning
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("plugin", "expected"), [("Share", "multiply by 100"), ("Cached", "multiply by 100"), ("Halved", "mine.py:18")]
+)
+def test_evaluate_refuses_scores_that_are_cut_to_zero(source, plugin, expected):
+    with pytest.raises(InputError, match=expected):
+        ksched.evaluate([f"mine.py:{plugin}"], JOBS, nodes=NODES)
+
+
+@pytest.mark.slow
+def test_an_objective_gives_such_scores_no_value(source):
+    with ksched.Objective(JOBS, nodes=NODES) as objective:
+        refused, scaled = objective.map(["mine.py:Share", "mine.py:Scaled"], jobs=1)
+    assert "multiply by 100" in refused.error and not refused.metrics
+    assert not scaled.error
 
 
 @pytest.mark.slow
@@ -128,7 +143,7 @@ def test_capacity_warns(source):
 @pytest.mark.slow
 def test_an_objective_returns_each_warning_and_prints_it_once(source, capsys):
     with ksched.Objective(JOBS, nodes=NODES) as objective:
-        outcomes = objective.map(["mine.py:Share", "mine.py:Share", "BestFit"], jobs=1)
+        outcomes = objective.map(["mine.py:Misspelt", "mine.py:Misspelt", "BestFit"], jobs=1)
     assert [len(outcome.warnings) for outcome in outcomes] == [1, 1, 0]
     assert printed_warnings(capsys) == [f"warning: {outcomes[0].warnings[0]}"]
 
@@ -142,11 +157,11 @@ def test_the_plugin_check_finds_a_nan_rank(source):
 def test_compare_prints_a_warning_once_with_new_and_with_reused_runs(source, tmp_path):
     (tmp_path / "e.yaml").write_text(
         "name: e\nseed: 1\nfigures: false\ntrace: {generate: {nodes: 6, pods: 40}}\n"
-        "axes: {policy: {default: {}, mine: {score: {'mine.py:Share': 1}}}}"
+        "axes: {policy: {default: {}, mine: {score: {'mine.py:Misspelt': 1}}}}"
     )
     for is_new in (True, False):
         output = " ".join(
             CliRunner().invoke(app, ["compare", "e.yaml", "-j", "1"], catch_exceptions=False).output.split()
         )
-        assert output.count("multiply by 100") == 1
+        assert output.count("did you mean plan_jobs") == 1
         assert ("checking Share on synthetic pods" in output) == is_new
