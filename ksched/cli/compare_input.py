@@ -28,8 +28,9 @@ from ksched.experiments.study.loading import is_experiment_file
 from ksched.experiments.study.overrides import Overridden
 from ksched.experiments.sweep import default_output
 from ksched.experiments.table_replicates import OTHER_TABLES, shared_name
-from ksched.traces import Trace, from_jobs, write_trace
+from ksched.traces import Trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.jobs.shared_nodes import import_together
 from ksched.traces.known_files import expand_wildcards, is_job_table, is_pipe, refuse_known_file
 from ksched.traces.kubernetes.recorded import require_nodes
 from ksched.traces.schema import Manifest
@@ -161,7 +162,7 @@ def _check_replicates(tables: Sequence[Path], options: TableOptions, study: Trac
 
 def _read_tables(tables: Sequence[Path], options: TableOptions) -> list[Trace]:
     with Console(stderr=True).status("reading the tables"):
-        return [from_jobs(table, **options) for table in tables]
+        return list(import_together(tables, **options))
 
 
 def _require_a_fitting_job(manifest: Manifest, table: Path) -> None:

@@ -108,7 +108,10 @@ class Inputs(PolicyInputs):
         given = {key: keys.pop(key) for key in IMPORT_OPTIONS if key in keys}
         files = {key: given.pop(key) for key in list(given) if IMPORT_OPTIONS[key].names_files}
         checked = import_options(validated(ImportKeys, Document(self.plain(given))))
-        paths = [self._store_trace(traces.from_jobs(table, **files, **checked)) for table in tables]
+
+        from ksched.traces.jobs.shared_nodes import import_together  # it imports pandas
+
+        paths = [self._store_trace(trace) for trace in import_together(tables, **files, **checked)]
         return {"path": paths if len(paths) > 1 else paths[0], **self.plain(keys)}
 
     def plain(self, value: Any) -> Any:

@@ -32,7 +32,8 @@ def with_size_axis(experiment: Experiment, workloads: Workloads) -> Experiment:
         by_size.setdefault(len(jobs(trace).submit), []).append(table)
 
     at = experiment.axes["trace"].values[0].at  # errors in a table point to the trace
-    values = tuple(AxisValue(str(size), {key: by_size[size]}, at) for size in sorted(by_size))
+    shared = {"propose_for": first.data.get("propose_for", first.data[key])} if key == "jobs" else {}
+    values = tuple(AxisValue(str(size), {key: by_size[size], **shared}, at) for size in sorted(by_size))
     # Seed n selects the n-th table of each size.
     most_tables = max(map(len, by_size.values()))
     seeds = experiment.axes[SEED]

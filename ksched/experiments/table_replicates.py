@@ -1,4 +1,4 @@
-"""Several job tables as the replicates of one workload: their names, and the checks that they are a sample."""
+"""Several job tables as the replicates of one workload: their names and seeds, and checks that they are a sample."""
 
 from __future__ import annotations
 
@@ -43,6 +43,12 @@ def table_label(paths: Sequence[object], seed: int) -> str:
     return stems[seed - 1] if len(set(stems)) == len(stems) else f"table {seed}"
 
 
+def table_seed(trace: Trace) -> int:
+    """Derive the seed of a table's replay from its jobs, so that its name, its position and its nodes do not count."""
+    jobs = trace.pods.select(["t_submit", "run_us", "cpu_milli", "gpu_count"])
+    return int(content_hash({"pods": jobs})[:7], 16)
+
+
 class _Table(NamedTuple):
     label: str
     content_hash: str
@@ -72,6 +78,4 @@ class TableSample:
         if len(clusters) != 1 or new.nodes_hash in clusters:
             return []
         text = "the tables run on different nodes, so the intervals also vary over clusters"
-        if trace.manifest.has_proposed_nodes:
-            text = "each table runs on its own proposed nodes, and these differ; for one cluster, give --nodes FILE"
         return [WarningRecord("different-nodes", text, rank=Rank.DECISIVE)]

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from pydantic import Field
@@ -24,7 +24,7 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
 from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
-from ksched.experiments.table_replicates import TableSample, listed_tables, shared_name, table_label
+from ksched.experiments.table_replicates import TableSample, listed_tables, shared_name, table_label, table_seed
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
@@ -49,10 +49,20 @@ from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.replaying.service_identity import recorded_calls
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.signals.coverage import earliest_end, require_series, require_span
-from ksched.traces.table_source import import_options, refuse_job_options, table_source, with_import_keys
+from ksched.traces.table_source import (
+    import_options,
+    import_source,
+    on_proposal,
+    refuse_job_options,
+    table_source,
+    with_import_keys,
+)
 from ksched.traces.times import first_submission, start_unix_us
 from ksched.traces.trace import per_trace
 from ksched.traces.usage_windows import has_pod_usage
+
+if TYPE_CHECKING:
+    from ksched.traces.jobs.node_list import Proposal
 
 _MAX_WINDOWS = 12
 """The separate periods of a trace stay in memory while its policies are resolved. Together, they are about its size."""
@@ -71,6 +81,9 @@ class TraceFragment(Options):
     jobs: str | list[str] | None = Field(
         None, description="a job table, read with the keys from `nodes` on; several are replicates"
     )
+    propose_for: list[str] | None = Field(
+        None, description="without `nodes`, the job tables that share the proposed ones; default: those of `jobs`"
+    )
     by_size: bool = Field(
         False, description="make the number of jobs in several tables the axis `jobs`; equal sizes are its replicates"
     )
@@ -83,6 +96,13 @@ class TraceFragment(Options):
         """The job tables or traces that it names by path. Seed *n* selects the *n*-th of several."""
         named = self.jobs or self.path or []
         return [named] if isinstance(named, str) else named
+
+    def keys_of_table(self, file: str) -> dict[str, Any]:
+        """Return the keys that select one of its ``files``, on the nodes that they all share."""
+        if self.jobs:
+            sharing = self.files if self.propose_for is None else self.propose_for
+            return {"jobs": file, "by_size": False, "propose_for": sharing}
+        return {"path": file, "by_size": False}
 
     def edits(self, folder: Path) -> TraceEdits:
         """Return its edits, with absolute paths. They give a workload other than a job table its cluster."""
@@ -159,6 +179,8 @@ class Workloads:
         self._scheduler_names = cache(lambda source: scheduler_names(replicates.build_trace(source, "", data)))
         self._summary = cache(self._summarize)
         self._table_source = cache(lambda jobs, options: table_source(jobs, json.loads(options), folder))
+        self._proposal = cache(self._shared_proposal)
+        self._table_seed = cache(lambda source: table_seed(self._build(source, "")))
         self._samples: defaultdict[str, TableSample] = defaultdict(TableSample)
         self.nodes = cache(self._all_nodes)
 
@@ -168,6 +190,8 @@ class Workloads:
         found = self._resolved.get(keys[0]) or self._resolved.get(keys[1]) or self._resolve(fragment, seed)
         windows = (found.replicate or {}).get("windows")
         self._resolved[keys[bool(found.replicate and not windows)]] = found
+        if (found.replicate or {}).get("kind") == TABLE:  # it has a seed of its own
+            return found
         if not windows:
             return replace(found, seed=seed)
         with _located(fragment):
@@ -208,13 +232,20 @@ class Workloads:
         return replicates.cut_window(self._build(source, edits), window.begin_us, window.end_us, window.keeps_times)
 
     def unedited(self, model: TraceFragment, where: str) -> Trace:
-        """Load the trace that a fragment names."""
+        """Load the trace that a fragment names, or the one that stands for its tables."""
         _require_one_source(model, where)
-        return self._build(self._source(model, None), "")
+        return self._build(self._typical_source(model), "")
 
     def edited(self, model: TraceFragment) -> Trace:
-        """Load the trace that a fragment names, and apply its edits."""
-        return self._build(self._source(model, None), _as_json(model.edits(self._folder)))
+        """Load that trace, and apply the fragment's edits."""
+        return self._build(self._typical_source(model), _as_json(model.edits(self._folder)))
+
+    def _typical_source(self, model: TraceFragment) -> str:
+        """Choose among several tables by their content, so that their order decides no default."""
+        if len(model.files) < 2:
+            return self._source(model, None)
+        tables = (model.model_copy(update=model.keys_of_table(file)) for file in model.files)
+        return min((self._source(table, None) for table in tables), key=self._table_seed)
 
     def release(self) -> None:
         """Free the trace that was loaded last."""
@@ -282,13 +313,14 @@ class Workloads:
             hint = "leave it out: the test is across the tables"
             raise InputError("several tables are replicates already", where=fragment.where(("replicates",)), hint=hint)
         _check_seed(seed, len(model.files), "tables", fragment.where((key,)))
-        whole = self._resolve(fragment.with_keys({key: model.files[seed - 1], "by_size": False}), seed)
+        whole = self._resolve(fragment.with_keys(model.keys_of_table(model.files[seed - 1])), seed)
         label = table_label(model.files, seed)
         # The tables of all sizes are checked together: a curve over them should not also vary the nodes.
         sample = self._samples[canonical_json(fragment.data | {key: None} if model.by_size else fragment.data)]
         warnings = sample.add(label, self.load(whole.trace), fragment.where((key,)))
         summary = replace(whole.trace, name=shared_name(model.files), records=(*whole.trace.records, *warnings))
-        return replace(whole, trace=summary, replicate={"kind": TABLE, "index": seed, "label": label})
+        replicate = {"kind": TABLE, "index": seed, "label": label}
+        return replace(whole, trace=summary, replicate=replicate, seed=self._table_seed(summary.source))
 
     def is_replayed_whole(self, fragment: Fragment) -> bool:
         """Return whether a trace is replayed beside its replicates. A mistake is left to :meth:`resolve`."""
@@ -314,10 +346,20 @@ class Workloads:
         if model.generate is not None:
             return replicates.generated_source(model.generate, draw)
         if model.jobs:
-            return self._table_source(model.files[0], canonical_json(import_options(model)))
+            options = import_options(model)
+            source = self._table_source(model.files[0], canonical_json(options))
+            if "nodes" in options or not model.propose_for:
+                return source
+            tables = tuple(dict.fromkeys([*model.propose_for, model.files[0]]))
+            return on_proposal(source, self._proposal(tables, canonical_json(options)))
         source = model.name or self._trace_at("".join(model.files[:1]))
         generator = None if draw is None else self._generator(source)
         return source if generator is None else replicates.generated_source(generator, draw)
+
+    def _shared_proposal(self, tables: Sequence[str], options: str) -> Proposal | None:
+        from ksched.traces.jobs.shared_nodes import shared_proposal  # it imports pandas
+
+        return shared_proposal([partial(import_source, self._table_source(table, options)) for table in tables])
 
     def _trace_at(self, path: str) -> str:
         """Resolve a path against the experiment's folder. If no trace is there, treat it as a trace name."""

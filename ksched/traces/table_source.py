@@ -7,7 +7,7 @@ import json
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Annotated, Any, TypeVar, get_origin
+from typing import TYPE_CHECKING, Annotated, Any, TypeVar, get_origin
 
 from pydantic import BeforeValidator, Field, create_model
 
@@ -16,6 +16,9 @@ from ksched.common.import_options import CLUSTER_OPTIONS, IMPORT_OPTIONS, Import
 from ksched.common.options import Options
 from ksched.errors import InputError
 from ksched.traces.trace import Trace
+
+if TYPE_CHECKING:
+    from ksched.traces.jobs.node_list import Proposal
 
 TABLES = "tables:"
 """Prefix of a trace source that consists of a job table, its options and the hashes of their files, as JSON."""
@@ -87,12 +90,23 @@ def table_source(jobs: str, options: Mapping[str, Any], folder: Path) -> str:
     return TABLES + json.dumps({"jobs": jobs, "options": located, "hashes": dict(_hashes(jobs, located))})
 
 
-def import_source(source: str) -> Trace:
+def on_proposal(source: str, proposal: Proposal | None) -> str:
+    """Return the source of the same job table on nodes that it shares with others."""
+    if proposal is None:
+        return source
+    return TABLES + json.dumps(json.loads(source.removeprefix(TABLES)) | {"proposal": proposal})
+
+
+def import_source(source: str, proposal: Proposal | None = None) -> Trace:
     """Import the tables of a source. Raise InputError if one has changed, since runs are identified by its content."""
     from ksched.traces.jobs.from_jobs import from_jobs  # imports pandas
+    from ksched.traces.jobs.node_list import Proposal
 
-    described = json.loads(source.removeprefix(TABLES))
-    trace = from_jobs(described["jobs"], **described["options"])
+    described = json.loads(on_proposal(source, proposal).removeprefix(TABLES))
+    options = described["options"]
+    if "proposal" in described:
+        options = options | {"nodes": Proposal(*described["proposal"])}
+    trace = from_jobs(described["jobs"], **options)
     for path, digest in _hashes(described["jobs"], described["options"]):
         if digest != described["hashes"].get(path):
             raise InputError("changed after the experiment was started", where=path, hint="start it again")

@@ -57,9 +57,9 @@ def tables_of(seed):
 
 
 @cache
-def study(seed, names=("a", "b", "c"), label="mine", tie_break=None):
+def study(seed, names=("a", "b", "c"), label="mine"):
     """Compare a copy of FirstFit on tables with these file names, which are listed in their alphabetical order."""
-    folder = scratch_folder() / f"laws-{seed}-{label}-{names[0]}-{tie_break}"
+    folder = scratch_folder() / f"laws-{seed}-{label}-{names[0]}"
     for name, scenario in zip(names, tables_of(seed), strict=True):
         write_trace(scenario._trace(), folder / name)
     (folder / "mine.py").write_text(PLACEBO)
@@ -70,8 +70,6 @@ def study(seed, names=("a", "b", "c"), label="mine", tie_break=None):
         "axes": {"policy": {label: "mine.py"}, "load": [1, 2]},
         "trace": {"path": sorted(names), "edit": {"load": "${load}"}},
     }
-    if tie_break:
-        keys["cluster"] = {"scheduler": {"tie_break": tie_break}}
     (folder / "experiment.yaml").write_text(yaml.safe_dump(keys, sort_keys=False))
     sweep = ksched.run_experiment(folder / "experiment.yaml", folder / "results", jobs=1, progress=False)
     sweep.raise_failures()
@@ -182,10 +180,14 @@ def test_the_names_of_files_and_policies_change_no_verdict(seed):
 
 @pytest.mark.sample(2, release=3)
 @pytest.mark.parametrize("seed", range(36))
-def test_the_order_of_files_changes_no_verdict_unless_chance_breaks_ties(seed):
-    """A table's position is its seed, so another order would draw other nodes among equally good ones."""
-    in_order = study(seed, tie_break="name")
-    assert verdicts(in_order) == verdicts(study(seed, ("z", "y", "x"), tie_break="name"))
+def test_the_order_of_files_changes_no_value_or_verdict(seed):
+    in_order = study(seed)
+    reordered = study(seed, ("z", "y", "x"))
+    assert verdicts(in_order) == verdicts(reordered)
+    means = [
+        one.per_run.groupby(["policy", "workload", "metric", "part"])["value"].mean() for one in (in_order, reordered)
+    ]
+    assert means[0].to_dict() == pytest.approx(means[1].to_dict(), nan_ok=True)
 
 
 @seeds

@@ -129,13 +129,49 @@ def test_conflicts_are_refused_before_the_run(cli, words, message):
 
 
 @pytest.mark.slow
-def test_few_tables_give_no_verdict_and_name_differing_nodes(cli):
+def test_few_tables_give_no_verdict_and_share_their_proposed_nodes(cli):
     drawn_jobs(3).assign(cpu=64).to_csv("seed3.csv", index=False)
     text = succeed(cli, "compare", "seed*.csv", *SJF, *QUICK)
     assert len(run_ids()) == 3 * 2
     assert "3 tables cannot give a verdict" in text
     assert "varies over 3 job tables" in text
-    assert "its own proposed nodes" in text
+    assert "different nodes" not in text
+    clusters = {tuple(run.table("nodes")["cpu_milli"]) for run in ksched.open_results("out").finished}
+    (cores,) = clusters
+    assert min(cores) >= 64_000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("entry", ["evaluate", "file", "by_size"])
+def test_tables_share_nodes_that_suit_each_in_any_order(entry):
+    wide = pd.DataFrame({"submit": 0, "run": [60, 70], "cpu": 40, "mem_gb": 1})
+    many = pd.DataFrame({"submit": 0, "run": range(60, 70), "cpu": 1, "mem_gb": 100})
+    wide.to_csv("wide.csv", index=False)
+    many.to_csv("many.csv", index=False)
+    clusters = set()
+    for tables in (["wide.csv", "many.csv"], ["many.csv", "wide.csv"]):
+        if entry == "evaluate":
+            runs = ksched.evaluate("FirstFit", tables, progress=False, jobs=1).results.finished
+        else:
+            trace = {"jobs": tables, "by_size": entry == "by_size"}
+            Path("shared.yaml").write_text(json.dumps({"name": "shared", "policy": "default", "trace": trace}))
+            runs = ksched.run_experiment("shared.yaml", tables[0][:4], jobs=1, progress=False).results.finished
+        for run in runs:
+            assert (run.table("jobs")["wait_s"] == 0).all()
+            clusters.add(tuple(run.table("nodes")[["cpu_milli", "memory_b"]].itertuples(index=False)))
+    assert len(clusters) == 1
+
+
+@pytest.mark.slow
+def test_a_table_is_explained_with_its_own_seed(cli):
+    pd.DataFrame([{"name": f"n{number}", "cpu": 4, "mem_gb": 8} for number in range(9)]).to_csv("nine.csv", index=False)
+    succeed(cli, "compare", "seed1.csv", "seed2.csv", "--nodes", "nine.csv", *SJF, *QUICK)
+    (run,) = (
+        run for run in ksched.open_results("out").finished if run.axes | {"policy": "default", "seed": "2"} == run.axes
+    )
+    pod = run.table("pods").iloc[-1]
+    text = succeed(cli, "explain", "out", "--only", "policy=default", "--only", "seed=2", "--pod", pod["job"])
+    assert pod["node"] in text.splitlines()[0] and "warning" not in text
 
 
 @pytest.mark.slow

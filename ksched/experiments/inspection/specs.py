@@ -20,7 +20,7 @@ from ksched._version import __version__
 from ksched.common.documents import Document, merge
 from ksched.common.files import read_json
 from ksched.common.power.options import EnergyOptions
-from ksched.common.result_directory.layout import ORIGIN, kubernetes_of, possible_places
+from ksched.common.result_directory.layout import ORIGIN, TABLE, kubernetes_of, possible_places
 from ksched.common.result_directory.migrations import has_comparable_prices, implied_config, implied_trace_keys
 from ksched.common.result_directory.named_code import moved_file, with_moved_files
 from ksched.errors import InputError
@@ -180,8 +180,11 @@ def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
     cluster = cell.cluster.data | {"kubernetes": kubernetes_of(facts)}
     trace = merge(cell.trace.data, implied_trace_keys(facts))
     seed = facts["seed"]
-    if "windows" in (facts["config"].get("replicate") or {}):
+    replicate = facts["config"].get("replicate") or {}
+    if "windows" in replicate:
         seed = 1  # every window selects the same run
+    elif replicate.get("kind") == TABLE:
+        seed = replicate["index"]  # the seed of its run follows from its content
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
@@ -200,7 +203,7 @@ def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
 
 def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     planned = replace(planned, axes=dict(run.axes), uncached=tuple(run.facts.get("uncached_plugins", ())))
-    planned = replace(planned, keeps_starts=bool(run.facts.get("keeps_starts")))
+    planned = replace(planned, seed=run.facts["seed"], keeps_starts=bool(run.facts.get("keeps_starts")))
     if planned.run_id == run.run_id:
         # Another ID tells the callers that this is not exactly the recorded run.
         return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned

@@ -92,8 +92,8 @@ class FirstReplays:
             waits = waits._replace(crowded_out=max(map(crowded_out_share, replays)))
         if share:
             return waits
-        profiles = map(workload_profile, replays)
-        loads = [load for profile in profiles if profile.span_s for load in profile.load.values()]
+        streams = [profile for profile in map(workload_profile, replays) if profile.span_s and not profile.is_batch]
+        loads = [load for profile in streams for load in profile.load.values()]
         any_started = any(replay.held_node.any() for replay in replays)
         return waits._replace(offered_load=max(loads, default=0.0), any_started=any_started)
 
@@ -210,7 +210,9 @@ def describe_first_saving(replays: list[RunTables], metric: Metric, part: str) -
     """Give each policy's value, and the service that loses most. The first replay is the baseline's."""
     limits = RiskLimits(replays[0])
     harms = [harm for replay in replays[1:] for harm in mean_harms([limits.harms(replay)]) if harm.is_notable]
-    risk = no_loss(risks_of(replays[0]), has_rollout=True)
+    risks = [risks_of(replay) for replay in replays[1:]]
+    highest = {name: max((one.get(name, 0.0) for one in risks), default=0.0) for name in risks_of(replays[0])}
+    risk = no_loss(highest, "the baseline", has_rollout=True)
     if harms:
         risk = harm_text(max(harms, key=lambda harm: harm.severity))
     values = f"first replay, {describe_values(replays, metric, part)}"

@@ -192,7 +192,7 @@ def figures(comparison: Comparison, workload: str) -> list[Figure]:
     every = [replay for runs in comparison.runs[workload].values() for replay in _replays(comparison, runs)]
     worst = max(every, key=lambda run: (_total(run, "outage_s"), _total(run, "degraded_s")))
     frame = binned(comparison, workload, "availability", _PANELS, _affected, until=max, seed=worst.run.seed)
-    note = f"Of the replay with the most outages (seed {worst.run.seed})."
+    note = f"Of the replay with the most outages ({worst.run.replicate_label or f'seed {worst.run.seed}'})."
     return time_figures(comparison, workload, frame, "outages", "Outages over time", note, _marks(worst))
 
 

@@ -25,7 +25,7 @@ from ksched.traces.jobs.identities import named_containers, with_containers, wit
 from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
-from ksched.traces.jobs.node_list import NodeFit, listed_nodes, proposed_nodes
+from ksched.traces.jobs.node_list import NodeFit, Proposal, listed_nodes, proposed_nodes
 from ksched.traces.jobs.node_speeds import on_usable_nodes, with_matrix
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.queue_column import settle_queue
@@ -149,7 +149,7 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
     constants: dict[str, Signal] = {}
     reading = None
     if listed is None:
-        nodes = _propose_nodes(jobs, measured.samples, at_least=jobs.fewest_nodes())
+        nodes = _propose_nodes(jobs, measured.samples, options.proposal)
     else:
         _check_assumed_usage(jobs, measured, listed.largest)
         nodes, constants, notes, reading = listed_nodes(
@@ -181,7 +181,7 @@ def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str
             raise InputError(text, where=where, hint=f"{column.unit_hint(*others)}, or confirm {column.unit} that way")
 
 
-def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -> pa.Table:
+def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, shared: Proposal | None) -> pa.Table:
     """Propose nodes, and drop the job constraints that identical nodes cannot satisfy."""
     models = work.texts("gpu_model")
     requests = {name: getattr(work, name)[work.row] for name in REQUESTS}
@@ -193,7 +193,13 @@ def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, at_least: int) -
     run = work.known_run() if work.last else np.ones(len(work.rows), dtype=np.int64)
     is_endless = ~work.has_run[work.row]
     nodes, summary = proposed_nodes(
-        work.submit[work.row], run[work.row], requests, models, at_least, is_endless=is_endless
+        work.submit[work.row],
+        run[work.row],
+        requests,
+        models,
+        work.fewest_nodes(),
+        is_endless=is_endless,
+        shared=shared,
     )
     if nodes.column("gpu_model").null_count and models.null_count < len(models):
         work.changes["GPU models: left out, the nodes are proposed"] = len(models) - models.null_count

@@ -19,6 +19,7 @@ from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.edges import read_edges
 from ksched.traces.jobs.import_notes import import_notes
 from ksched.traces.jobs.kept_columns import check_dropped
+from ksched.traces.jobs.node_list import Proposal
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.table_files import Table
@@ -27,7 +28,7 @@ from ksched.traces.trace import Trace
 
 def from_jobs(
     jobs: Table,
-    nodes: Table | None = None,
+    nodes: Table | Proposal | None = None,
     *,
     name: str | None = None,
     columns: Mapping[str, str] | None = None,
@@ -102,6 +103,10 @@ def from_jobs(
         >>> ksched.traces.from_jobs([{"submit": 0, "run": 60, "cpu": 2, "mem_gb": 1}] * 3).pods.num_rows
         3
     """
+    proposal = None
+    if isinstance(nodes, Proposal):
+        proposal = nodes
+        nodes = None
     options = ImportOptions(
         name=name,
         node_columns=node_columns or {},
@@ -115,6 +120,7 @@ def from_jobs(
         drop_faulty=drop_faulty,
         drop_columns=(drop_columns,) if isinstance(drop_columns, str) else tuple(drop_columns),
         manifest=manifest or {},
+        proposal=proposal,
     )
     options.check(has_usage=usage is not None)
     clock = Clock(time_format, timezone, strict=options.infers)

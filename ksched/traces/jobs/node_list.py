@@ -260,6 +260,20 @@ def _whole(rows: Rows, taken: Mapping[str, Taken], name: str, default: int) -> A
     return np.where(present, values, default)
 
 
+class Proposal(NamedTuple):
+    """Identical nodes that several job tables share.
+
+    Attributes:
+        shape: A node's cpu (millicores), memory (bytes) and gpu, and perhaps its disk (bytes) and extended resources.
+        model: The model of its GPUs, if the tables name a single one.
+        nodes: Their least number.
+    """
+
+    shape: dict[str, float]
+    model: str | None
+    nodes: int
+
+
 def proposed_nodes(
     start: Array,
     run: Array,
@@ -268,35 +282,33 @@ def proposed_nodes(
     at_least: int = 1,
     slots: int = DEFAULT_MAX_PODS,
     is_endless: Array | None = None,
+    shared: Proposal | None = None,
 ) -> tuple[pa.Table, str]:
     """Propose identical nodes that fit the largest pod, and mostly the whole demand; also describe them.
 
     ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu, and perhaps its disk (bytes) and extended
     resources. The demand for all GPU models is pooled. A node takes ``slots`` pods. The nodes hold all pods that
-    ``is_endless`` marks at once, since one that waits might wait for ever.
+    ``is_endless`` marks at once, since one that waits might wait for ever. A ``shared`` proposal
+    replaces their shape.
     """
-    most = {name: float(np.nanmax(values, initial=0.0)) for name, values in asked.items()}
-    gpus = next((size for size in GPUS if size >= most["gpu"]), int(np.ceil(most["gpu"]))) if most["gpu"] else 0
-    gpus = max(gpus, 8) if gpus > 2 else gpus
-    total = {name: float(np.nansum(values * run)) for name, values in asked.items()}
-    cores = next((size for size in CORES if size * 1000 >= max(4 * _usual(asked["cpu"]), most["cpu"])), 0)
-    cores = cores or int(np.ceil(most["cpu"] / 1000))
-    ratio = total["memory"] / total["cpu"] if total["cpu"] else 4 * GIB / 1000
-    memory = max(2 ** int(np.ceil(np.log2(max(ratio * cores * 1000, GIB)))), int(np.ceil(most["memory"])))
-    shape = {"cpu": cores * 1000.0, "memory": float(memory), "gpu": float(gpus)}
-    for name in (name for name in asked if name not in shape and most[name] > 0):
-        share = total[name] / total["cpu"] * shape["cpu"] if total["cpu"] else 0
-        shape[name] = 2 ** np.ceil(np.log2(max(share, most[name], GIB if name == "disk" else 1)))
+    shape = _node_shape(asked, run)
+    kinds = models.drop_null().unique().to_pylist()
+    model = valid_label(kinds[0].split("|")[0]) if len(kinds) == 1 else None
+    if shared is not None:
+        shape = shared.shape
+        model = shared.model
+        at_least = max(at_least, shared.nodes)
+    cores = int(shape["cpu"] / 1000)
+    memory = int(shape["memory"])
+    gpus = int(shape["gpu"])
     others = {name: amount for name, amount in shape.items() if name not in (*RESOURCES, "disk")}
-    shares = [asked[name] / shape[name] for name in shape if shape[name]]
+    shares = [asked[name] / shape[name] for name in shape if shape[name] and name in asked]
     for_requests = nodes_needed(start, run, shares)
     for_slots = nodes_needed(start, run, [np.full(len(start), 1 / slots)])
     if is_endless is not None:
         for_requests = max(for_requests, *(_nodes_to_hold(share[is_endless]) for share in shares))
         for_slots = max(for_slots, math.ceil(is_endless.sum() / slots))
     count = max(for_requests, for_slots, at_least)
-    kinds = models.drop_null().unique().to_pylist()
-    model = valid_label(kinds[0].split("|")[0]) if len(kinds) == 1 else None
     node = {"node_id": 0, "name": "node", "count": count, "cpu_milli": shape["cpu"], "memory_b": memory}
     node |= {"gpu_count": gpus, "gpu_model": model}
     summary = f"{nouns.count(count, 'node')} of {nouns.count(cores, 'core')}, {memory / GIB:,.0f} GiB"
@@ -313,6 +325,23 @@ def proposed_nodes(
     if for_slots > max(for_requests, at_least):
         summary += f"; their {slots:,} pod slots each decide the number, and {for_requests:,} would hold the requests"
     return table_of(NODES, {name: [value] for name, value in node.items()}), f"nodes: none given, proposed {summary}"
+
+
+def _node_shape(asked: Mapping[str, Array], run: Array) -> dict[str, float]:
+    """Size a node that fits the largest pod, with its resources in the ratio of the demand."""
+    most = {name: float(np.nanmax(values, initial=0.0)) for name, values in asked.items()}
+    gpus = next((size for size in GPUS if size >= most["gpu"]), int(np.ceil(most["gpu"]))) if most["gpu"] else 0
+    gpus = max(gpus, 8) if gpus > 2 else gpus
+    total = {name: float(np.nansum(values * run)) for name, values in asked.items()}
+    cores = next((size for size in CORES if size * 1000 >= max(4 * _usual(asked["cpu"]), most["cpu"])), 0)
+    cores = cores or int(np.ceil(most["cpu"] / 1000))
+    ratio = total["memory"] / total["cpu"] if total["cpu"] else 4 * GIB / 1000
+    memory = max(2 ** int(np.ceil(np.log2(max(ratio * cores * 1000, GIB)))), int(np.ceil(most["memory"])))
+    shape = {"cpu": cores * 1000.0, "memory": float(memory), "gpu": float(gpus)}
+    for name in (name for name in asked if name not in shape and most[name] > 0):
+        share = total[name] / total["cpu"] * shape["cpu"] if total["cpu"] else 0
+        shape[name] = 2 ** np.ceil(np.log2(max(share, most[name], GIB if name == "disk" else 1)))
+    return shape
 
 
 def _usual(values: Array) -> float:

@@ -16,7 +16,7 @@ from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.dependencies import settle_dependencies
 from ksched.traces.jobs.edges import EdgeColumns
 from ksched.traces.jobs.kept_columns import EVERY_COLUMN
-from ksched.traces.jobs.node_list import largest_node, read_nodes
+from ksched.traces.jobs.node_list import Proposal, largest_node, read_nodes
 from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.placement import has_preferences
@@ -52,6 +52,7 @@ class ImportOptions:
     drop_faulty: bool
     drop_columns: tuple[str, ...]
     manifest: Mapping[str, Any]
+    proposal: Proposal | None = None
 
     @property
     def infers(self) -> bool:
