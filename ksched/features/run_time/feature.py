@@ -15,7 +15,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work, checked_speed
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
-from ksched.common.warning_record import Rank, WarningRecord, of_kind
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError, KschedError
 from ksched.features.run_time.models import (
     GPU_MODEL,
@@ -170,12 +170,17 @@ class RunTimeFeature(Feature[RunTimeOptions]):
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         if self._repeated is not None and self._repeated.node is not None:
             return [self._repeated.warning(self.setup.trace(), "factors" if self.options.factors else "model")]
+        return ()
+
+    def why_unused(self) -> str | None:
         if self.options == RunTimeOptions(overload=True) and self._has_usage:  # a good policy overloads no node
-            return ()
+            return None
         # Whether jobs grow or are spread is up to the policy.
         if self.options.span or self.options.scaling or not self._has_options:
-            return ()
-        return of_kind("unused-run-time", self._log.warnings(), Rank.DECISIVE)
+            return None
+        if self._log.is_without_effect():
+            return "nothing that it names is in this trace, or no node is so full"
+        return ""
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         tables = {"run_times": self._log.to_arrow()}
@@ -327,12 +332,10 @@ class RunTimeLog:
         for column, value in zip(self._columns.values(), row, strict=True):
             column.append(value)
 
-    def warnings(self) -> tuple[str, ...]:
-        """Warn if the options have no effect, for example because no node has the named GPU model."""
+    def is_without_effect(self) -> bool:
+        """Return whether pods ran, and all of them at their nominal speed."""
         times = zip(self._columns["run_s"], self._columns["work_s"], strict=True)
-        if not self._columns["run_s"] or any(abs(float(run) - float(work)) > 1e-6 for run, work in times):
-            return ()
-        return ("pods run as fast as without run_time, as nothing it names is in this trace or no node is so full",)
+        return bool(self._columns["run_s"]) and all(abs(float(run) - float(work)) <= 1e-6 for run, work in times)
 
     def to_arrow(self) -> pa.Table:
         table = pa.table({name: pa.array(self._columns[name], kind) for name, kind in _KINDS.items()})

@@ -53,7 +53,7 @@ from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
-from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, WorkBySeed
+from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, Shortfall, WorkBySeed
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import since_release
@@ -75,7 +75,7 @@ COLUMNS = [
     "value", "baseline", "diff", "lo", "hi", "relative", "relative_lo", "relative_hi",
     "effect", "rank_biserial", "p", "p_wilcoxon", "p_permutation", "p_holm", "n", "method", "family", "verdict", "note",
     "comparable", "typical", "typical_lo", "typical_hi", "typical_is_relative", "p_typical",
-    "n_better", "n_tied", "n_worse", "p_variants",
+    "n_better", "n_tied", "n_worse", "p_variants", "why_incomparable",
 ]  # fmt: skip
 PAIR_COLUMNS = ["policy", "workload", "seed", "metric", "part", "value", "baseline", "diff"]
 OVERLAP_COLUMNS = [
@@ -724,7 +724,9 @@ def _mark_incomparable(
 
     rule_note = check(policy, "").conflict
     for row in family:
+        row["why_incomparable"] = ""
         if rule_note and row["diff"] != 0:
+            row["why_incomparable"] = f"{policy} and {baseline} {rule_note}"
             row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], rule_note]))
             row["verdict"] = INCOMPARABLE if row["family"] == PRIMARY else row["verdict"]
             continue
@@ -736,7 +738,10 @@ def _mark_incomparable(
         gap = check(favoured, counting).with_claim(claim).bar
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gap is None
         if not row["comparable"] and gap:
-            row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} {gap.fault}"]))
+            row["why_incomparable"] = f"{favoured} {gap.fault}"
+            if isinstance(gap, Shortfall) and gap.measure == "load":  # the same jobs may have run later
+                row["why_incomparable"] += " in the measured time"
+            row["note"] = "; ".join(filter(None, [row["note"], row["why_incomparable"]]))
             if row["verdict"] in ("better", "worse"):
                 row["verdict"] = INCOMPARABLE
 

@@ -16,8 +16,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import features
+from ksched.common.accounting.states import WAITING_FOR_DEPENDENCY
 from ksched.common.files import read_json
-from ksched.report.data.counting import arrivals_us
+from ksched.report.data.counting import arrivals_us, planned_end_us
 from ksched.report.data.given_cluster import is_bought, largest_cluster, node_sizes
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST
@@ -110,7 +111,8 @@ class Refusals:
 
     def add(self, run: RunTables) -> None:
         """Count the decisions of one more run."""
-        reasons = Counter(run.pods["reason"].dropna())
+        reasons = Counter(run.replicas["reason"].dropna())
+        del reasons[WAITING_FOR_DEPENDENCY]
         # Replicates repeat the same pods, so their counts do not add up.
         if reasons.total() > self.reasons.total():
             self.reasons = reasons
@@ -144,8 +146,8 @@ class Refusals:
 
 
 def placed_nothing(run: RunTables) -> bool:
-    """Test whether pods were created and none ever got a node."""
-    return bool(len(run.pods)) and not run.pods["t_scheduled_us"].notna().any()
+    """Test whether pods were submitted and none ever got a node."""
+    return bool(len(run.replicas)) and not run.pods["t_scheduled_us"].notna().any()
 
 
 class WorkloadProfile(NamedTuple):
@@ -154,10 +156,11 @@ class WorkloadProfile(NamedTuple):
     Attributes:
         nodes: Their number. Here and in ``load``, a node group counts with its limit.
         span_s: Length of the arrival period; 0 for a single burst and for a replay without times.
-        load: Resource -> requested resource-seconds over the capacity of that period. Without a period, requests
-            over capacity.
+        load: Resource -> requested resource-seconds over the capacity of that period. Without a period, and for a
+            batch, requests over capacity.
         immediate: Share of the pods that never waited; NaN in a replay without times.
         sizes: The CPU (millicores), memory (bytes) and GPUs of each kind of node.
+        is_batch: Whether most jobs run mainly after the last arrival, so that their arrivals have no rate.
     """
 
     jobs: int
@@ -167,12 +170,14 @@ class WorkloadProfile(NamedTuple):
     load: Mapping[str, float]
     immediate: float
     sizes: frozenset[tuple[int, int, int]] = frozenset()
+    is_batch: bool = False
 
 
 def workload_profile(run: RunTables) -> WorkloadProfile:
     """Measure the jobs of a run. A service counts for its lifetime within the arrival period."""
     replicas = run.replicas
     span, immediate, weights = 0.0, math.nan, np.ones(len(replicas))
+    is_batch = False
     if run.run.pending_time_meaningful and len(replicas):
         submitted = arrivals_us(run.run, replicas) / 1e6
         begin, end = float(np.nanmin(submitted)), float(np.nanmax(submitted))
@@ -182,8 +187,9 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
         elif run.run.replicate.get("measure_to_us") is not None:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
             submitted = np.maximum(submitted, run.interval_us[0] / 1e6)  # a service may be running already
-        if span:
-            nominal = replicas["nominal_s"].to_numpy(dtype="float64")
+        nominal = replicas["nominal_s"].to_numpy(dtype="float64")
+        is_batch = planned_end_us(run) is not None and not np.isnan(nominal).all()
+        if span and not is_batch:
             lifetime = np.fmin(seconds(replicas["t_end_us"]), end) - submitted
             weights = np.where(np.isnan(nominal), lifetime, nominal) / span
         immediate = float(((replicas["wait_s"] == 0) & replicas["t_start_us"].notna()).mean())
@@ -192,7 +198,7 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
         resource: float(np.nansum(weights * replicas[REQUEST[resource]].to_numpy())) / capacity
         for resource, capacity in capacities.items()
     }
-    return WorkloadProfile(len(run.job_records), len(replicas), nodes, span, load, immediate, node_sizes(run))
+    return WorkloadProfile(len(run.job_records), len(replicas), nodes, span, load, immediate, node_sizes(run), is_batch)
 
 
 def is_synthetic(results: Results, run: Run) -> bool | None:

@@ -203,7 +203,7 @@ def difference_in_rules(a: Rules, b: Rules) -> str:
     """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
     if lacked := a.lacked | b.lacked:
         inputs = " and ".join(sorted(lacked)) if lacked.issubset(INPUT_ADVICE) else "an input"
-        return f"one side reads {inputs} that the replay lacks"
+        return f"were not both replayed as written: one reads {inputs} that the replay lacks"
     if preempt_differently(a, b):
         return DIFFERENT_RULES
     if move_differently(a, b):

@@ -18,12 +18,23 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
 from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
-from ksched.report.answer.record import Assumptions, Finding, GuessedBound, MetricColumn, Mismatch, Rollout
+from ksched.report.answer.record import (
+    Assumptions,
+    EnergyPeriod,
+    Finding,
+    GuessedBound,
+    MetricColumn,
+    Mismatch,
+    Rollout,
+)
 from ksched.report.data.billing import window_end_us
-from ksched.report.data.counting import planned_end_us
+from ksched.report.data.counting import longest_run, planned_end_us
 from ksched.report.data.given_cluster import is_bought
+from ksched.report.data.power import energy_periods
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes, recorded
+from ksched.report.data.windows import horizon_us
+from ksched.report.metrics.energy import OVER_COMMON_PERIOD
 from ksched.units import SECOND, US_PER_HOUR
 
 _NOTICEABLE_SHARE = 0.1
@@ -32,8 +43,10 @@ _REACTION_US = 60_000_000
 """An autoscaler takes a few scans to act, so a shorter wait shows no limit."""
 
 
-def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Sequence[Finding]) -> Assumptions:
-    """Gather the assumptions of an answer in one metric."""
+def assumptions_of(
+    comparison: Comparison, column: MetricColumn, findings: Sequence[Finding], rows: Sequence[MetricColumn]
+) -> Assumptions:
+    """Gather the assumptions of an answer in one metric, whose summary table has some ``rows``."""
     scaled = {run.run_id: run for run in _all_runs(comparison) if "recorded_groups" in run.counts}
     assumptions = Assumptions(
         foresight=foresight(comparison.results),
@@ -43,6 +56,7 @@ def assumptions_of(comparison: Comparison, column: MetricColumn, findings: Seque
         rollout=_rollout(comparison, findings),
         cell_nodes=_cell_nodes(comparison),
         power=_power_model(comparison),
+        energy_period=energy_period(comparison, rows),
         deciding_input=_deciding_input(comparison, column),
         outranked=_outranked(comparison, findings),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
@@ -83,6 +97,19 @@ def _outranked(comparison: Comparison, findings: Sequence[Finding]) -> tuple[str
 def _power_model(comparison: Comparison) -> PowerModel | None:
     firsts = [runs[0] for by_policy in comparison.runs.values() for runs in by_policy.values() if runs]
     return power_model(comparison.tables(run) for run in firsts)
+
+
+def energy_period(comparison: Comparison, rows: Sequence[MetricColumn]) -> EnergyPeriod | None:
+    """Describe the time over which some of the ``rows`` sum power; None if none does."""
+    nouns = tuple(comparison.metrics[row.metric].noun() for row in rows if row.metric in OVER_COMMON_PERIOD)
+    if not nouns:
+        return None
+    runs = list(_all_runs(comparison))
+    if all(energy_periods(run) != [(0, longest_run(run).t_end_us)] for run in runs):
+        return EnergyPeriod(nouns, "window")
+    if any(run.t_end_us == horizon_us(run) for run in runs):
+        return EnergyPeriod(nouns, "horizon")
+    return EnergyPeriod(nouns, "slowest")
 
 
 def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:

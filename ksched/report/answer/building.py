@@ -22,7 +22,7 @@ from ksched.report.answer.columns import (
     columns_of,
 )
 from ksched.report.answer.crossings import curves_of
-from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
+from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again, with_own_end
 from ksched.report.answer.grid_estimates import GridEstimates, withdrawn
 from ksched.report.answer.guardrails import largest_gain, regressions, summary_rows, trade_off_metrics
 from ksched.report.answer.leaders import (
@@ -89,7 +89,7 @@ def build_answer(comparison: Comparison) -> Answer:
         bars=tuple(_bars(comparison, column)),
         refusals=comparison.refusals,
         leading=estimates.leading() if is_grid else (),
-        assumptions=assumptions_of(comparison, column, findings),
+        assumptions=assumptions_of(comparison, column, findings, rows),
         compared=() if POLICY_AXIS in comparison.compared else comparison.compared,
         columns=rows,
         key_columns=rows,
@@ -171,7 +171,9 @@ def _grid_results(
             is_stronger = estimates.gain(rivals[0]) > 0 and not estimates.is_barred(rivals[0])
             if is_stronger and not result.difference.is_worse:
                 results.reverse()
-        yield from results
+        for result in results:
+            workloads = [cell.workload for cell in result.cells]
+            yield result._replace(difference=with_own_end(comparison, result.difference, workloads))
 
 
 def _without_winner(result: GridResult) -> GridResult:
@@ -241,6 +243,8 @@ def _subjects(comparison: Comparison, column: MetricColumn, studied: Sequence[st
 def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
     if comparison.metrics[column.metric].better == "none":
         return False
+    if comparison.results.failed:  # a policy without values may be better
+        return False
     baseline = comparison.baseline
     for workload in comparison.workloads:
         if gaps_beside(comparison, baseline, workload, column) or has_nothing_to_judge(comparison, workload):
@@ -251,7 +255,11 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
             if gain > 0 and not gaps_beside(comparison, policy, workload, column):
                 return False
             result = from_baseline(comparison, policy, workload, column)
-            if result is not None and (_opposite(comparison, result) or _contrary_bill(comparison, result)):
+            if result is None:
+                continue
+            if _opposite(comparison, result) or _contrary_bill(comparison, result):
+                return False
+            if with_own_end(comparison, result).own_end:
                 return False
     return True
 
@@ -273,9 +281,9 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
     if rival and not rival.is_worse:
         rival_costs = costs_against(comparison, result.policy, rival.other, result.workload, result.column)
     return Finding(
-        result,
+        with_own_end(comparison, result),
         costs,
-        rival,
+        rival and with_own_end(comparison, rival),
         is_offset,
         _outlasts_periods(comparison, result),
         _opposite(comparison, result),
@@ -301,8 +309,9 @@ def _is_stronger(comparison: Comparison, rival: str, result: Difference) -> bool
     return gains(comparison, result.workload, result.column)[rival] > 0
 
 
-def _measured_risks(comparison: Comparison, result: Difference) -> tuple[str, ...]:
-    return tuple(name for name in risk_metrics() if comparison.row(result.policy, result.workload, name))
+def _measured_risks(comparison: Comparison, result: Difference) -> dict[str, float]:
+    rows = {name: comparison.row(result.policy, result.workload, name) for name in risk_metrics()}
+    return {name: row["value"] for name, row in rows.items() if row}
 
 
 def _harms(comparison: Comparison, result: Difference) -> tuple[Harm, ...] | None:
@@ -315,7 +324,9 @@ def _contrary_bill(comparison: Comparison, result: Difference) -> Difference | N
     """Return the change in the whole bill if the hourly one goes the other way, as when lost work is repeated late."""
     for column in columns_of(comparison, [(WHOLE_BILLS.get(result.metric.name, ""), "")]):
         bill = from_baseline(comparison, result.policy, result.workload, column)
-        if bill is not None and not (bill.is_noise or result.is_zero) and bill.is_worse != result.is_worse:
+        if bill is None or bill.is_noise or not bill.is_comparable:
+            continue
+        if not result.is_zero and bill.is_worse != result.is_worse:
             return bill
     return None
 

@@ -10,20 +10,24 @@ from statistics import fmean
 from typing import Any
 
 from ksched.common.significance import SIGNIFICANT
-from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between, change_on_shared_scale
+from ksched.question import FILL
+from ksched.report.analysis.comparison import INCOMPARABLE, PRIMARY, Comparison, change_between, change_on_shared_scale
+from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.reasons import NO_INTERVAL, Reason
 from ksched.report.analysis.risks import Risk
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p
+from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
 from ksched.report.data.measurements import kept
 from ksched.report.data.opening import runs_placed_again
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import pool_windows
+from ksched.report.metrics.energy import UNTIL_OWN_END
 from ksched.report.metrics.registry import part_of, unaltered_names
-from ksched.report.page.numbers import Change, has_typical
+from ksched.report.page.numbers import Change, has_typical, rounds_away
 from ksched.report.statistics import trace_bootstrap
 
 Row = Mapping[str, Any]
@@ -97,6 +101,43 @@ def is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
         if not (math.isclose(own, value, abs_tol=1e-9) or is_tie(comparison.metrics[row["metric"]], own, value)):
             return True
     return False
+
+
+def is_marked_incomparable(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
+    """Return whether tables mark a change as incomparable. No sentence then states it as a trade-off.
+
+    Where idle capacity is the primary metric, it is the work, and the headline has already weighed it.
+    """
+    if row["comparable"]:
+        return False
+    if row["family"] == PRIMARY:
+        return True
+    if rounds_away(row["value"], row["baseline"]):
+        return False
+    if comparison.question.topic is not FILL:
+        return True
+    favoured, other = (comparison.work[side, row["workload"]] for side in (row["policy"], comparison.baseline))
+    if (row["diff"] > 0) != (row["better"] == "higher"):
+        favoured, other = other, favoured
+    check = check_win(favoured, other)
+    return bool(check.conflict) or not isinstance(check.gap, Shortfall)
+
+
+def with_own_end(comparison: Comparison, difference: Difference, workloads: Sequence[str] = ()) -> Difference:
+    """Add the difference with each policy measured until its own end, if that has the other sign.
+
+    An overall difference needs the ``workloads`` that it averages.
+    """
+    name = UNTIL_OWN_END.get(difference.metric.name, "")
+    if name not in comparison.metrics or difference.is_zero:
+        return difference
+    workloads = workloads or [difference.workload]
+    value = fmean(comparison.mean(difference.policy, workload, name) for workload in workloads)
+    other_value = fmean(comparison.mean(difference.other, workload, name) for workload in workloads)
+    own_end = replace(difference, value=value, other_value=other_value, evidence=Evidence(Significance.UNTESTED))
+    if math.isnan(value - other_value) or own_end.is_noise or own_end.is_worse == difference.is_worse:
+        return difference
+    return replace(difference, own_end=replace(own_end, verdict="exploratory"))
 
 
 def differs_visibly(comparison: Comparison, workload: str, column: MetricColumn) -> bool:

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ksched.common import features
-from ksched.question import IDLE, MEAN_JCT, MEAN_WAIT, NODES_IN_USE, UNSCHEDULED
+from ksched.question import FILL, IDLE, MEAN_JCT, MEAN_WAIT, NODES_IN_USE, UNSCHEDULED
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.answer.columns import PREFERENCES, cells_of, columns_of
-from ksched.report.answer.differences import between
+from ksched.report.answer.differences import between, is_marked_incomparable, with_own_end
 from ksched.report.answer.leaders import gaps_beside
 from ksched.report.answer.record import Difference, MetricColumn, Significance
 from ksched.report.metrics.outcomes import is_since_release
@@ -187,16 +187,29 @@ def _is_tested_apart(comparison: Comparison, row: MetricColumn, headline: Metric
 def regressions(
     comparison: Comparison, policy: str, other: str, workload: str, rows: Sequence[MetricColumn]
 ) -> list[Difference]:
-    """List the rows in which a policy is worse than another, however slightly, the largest loss first."""
+    """List the rows in which a policy is worse than another, however slightly, the largest loss first.
+
+    A change that is incomparable is no regression.
+    """
     worse = []
     for row in rows:
         difference = between(comparison, policy, other, workload, row)
         if difference is None:
             continue
         counted = difference.overall or difference
-        if counted.is_worse:
+        if counted.is_worse and _can_decide(comparison, difference):
             worse.append(_with_share(comparison, difference))
     return sorted(worse, key=lambda difference: -difference.share)
+
+
+def _can_decide(comparison: Comparison, loss: Difference) -> bool:
+    """Return whether the other side may win the row in which a policy has a loss."""
+    if loss.other != comparison.baseline:
+        is_barred = loss.policy in gaps_beside(comparison, loss.other, loss.workload, loss.column)
+        return comparison.question.topic is FILL or not is_barred
+    row = comparison.row(loss.policy, loss.workload, loss.metric.name, loss.part)
+    assert row is not None
+    return not is_marked_incomparable(comparison, row)
 
 
 def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[MetricColumn]) -> Difference | None:
@@ -217,7 +230,7 @@ def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[Metr
 def _with_share(comparison: Comparison, difference: Difference) -> Difference:
     counted = difference.overall or difference
     whole = reference_size(comparison, difference.workload, difference.column, [counted.value, counted.other_value])
-    return replace(difference, share=abs(counted.value - counted.other_value) / whole)
+    return replace(with_own_end(comparison, difference), share=abs(counted.value - counted.other_value) / whole)
 
 
 def reference_size(comparison: Comparison, workload: str, row: MetricColumn, values: Sequence[float]) -> float:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord, warning_line
@@ -106,6 +106,7 @@ class Difference:
         overall: The same over all jobs, if those that are not measured undo it.
         share: The size of a regression or gain, on the scale of the trade-off chart; NaN for other differences.
         is_of_subset: Whether the values leave out jobs that only one side started or finished.
+        own_end: The same with each policy measured until its own end, if that has the other sign.
     """
 
     policy: str
@@ -121,6 +122,7 @@ class Difference:
     overall: Difference | None = None
     share: float = field(default=math.nan, compare=False)
     is_of_subset: bool = field(default=False, compare=False)
+    own_end: Difference | None = field(default=None, compare=False)
 
     def __getstate__(self) -> dict[str, Any]:
         # A metric's function may be a closure, or live in a file that another process lacks.
@@ -234,7 +236,7 @@ class Finding:
         chosen_from: The number of variants of which it is the best.
         harms: The services that are worse off than under the baseline, the most harmed first; None without services.
         patches: What its requests alone give, if it rolled out any.
-        measured_risks: The risk metrics that have a value. Only these can be said not to have risen.
+        measured_risks: The policy's value in each risk metric that has one. Only these can be said not to have risen.
         gain: The row in which a policy under study gains most, if its result is worse or unchanged.
         is_rival_stronger: Whether the rival beats the baseline too, so that a gain has to be stated against the rival.
     """
@@ -252,7 +254,7 @@ class Finding:
     chosen_from: int = 1
     harms: tuple[Harm, ...] | None = None
     patches: Patches | None = None
-    measured_risks: tuple[str, ...] = ()
+    measured_risks: Mapping[str, float] = field(default_factory=dict)
     gain: Difference | None = None
     is_rival_stronger: bool = False
 
@@ -380,6 +382,13 @@ class Rollout(NamedTuple):
     replaced: Mapping[str, float]
 
 
+class EnergyPeriod(NamedTuple):
+    """The ``nouns`` of the rows that sum power over time, and where that time ends."""
+
+    nouns: tuple[str, ...]
+    end: Literal["slowest", "horizon", "window"]
+
+
 @dataclass(frozen=True, order=True)
 class GuessedBound:
     """The ``key`` "min" or "max" of a node group, which was derived from the trace."""
@@ -430,6 +439,7 @@ class Assumptions:
         traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
         columns_read: The own columns that each policy read, by "job" or "node".
         power: What the power model assumed, if there is one.
+        energy_period: The time that energy, its cost and its carbon cover, if the summary table has one of them.
         deciding_input: The input of the policies under study that chose the primary metric, as a noun.
         outranked: The policies of the summary whose order of jobs gave way to pod priorities.
     """
@@ -472,6 +482,7 @@ class Assumptions:
     power: PowerModel | None = None
     deciding_input: str = ""
     outranked: tuple[str, ...] = ()
+    energy_period: EnergyPeriod | None = None
 
 
 class Obstacle(Enum):

@@ -30,6 +30,7 @@ from ksched.report.answer.record import (
     Bar,
     Curve,
     Difference,
+    EnergyPeriod,
     Evidence,
     Finding,
     GridResult,
@@ -74,6 +75,11 @@ _OBSTACLES = {
     Obstacle.NO_DIFFERENCE: "No difference: every metric is equal under all policies.",
     Obstacle.OTHER_RULES: "No winner: {details}",
     Obstacle.UNDEFINED: "No winner: fewer than two policies have a value of {details}.",
+}
+_ENERGY_PERIODS = {
+    "slowest": "until the slowest policy has finished",
+    "horizon": "until the horizon",
+    "window": "over the same windows under all policies",
 }
 _FORESIGHT = {
     "exact": "the exact run times",
@@ -297,7 +303,7 @@ def _risk(answer: Answer, finding: Finding) -> list[str]:
     for difference in (finding.result, *finding.costs):
         if difference.metric.allowance is not None and difference.is_worse and difference.is_notable:
             return []
-    denial = no_loss(finding.measured_risks, has_rollout=finding.patches is not None)
+    denial = no_loss(finding.measured_risks, finding.result.other, has_rollout=finding.patches is not None)
     return [f"{capitalised(denial)}."] if denial else []
 
 
@@ -422,10 +428,21 @@ def _failed_test(result: Difference) -> bool:
 
 def _qualified_result(answer: Answer, result: Difference, scope: str = "", values: str = "") -> str:
     """State a result. One that is not significant says so before its size can impress a reader."""
+    if result.own_end:
+        return _depends_on_period(result, result.own_end, scope)
     text = _result(answer, result, values)
     if _failed_test(result):
         return f"{capitalised(caveat(result))}: {scope}{text}"
     return capitalised(scope) + text
+
+
+def _depends_on_period(result: Difference, own_end: Difference, scope: str) -> str:
+    """State both results. That over the common period comes last, since the evidence that follows is about it."""
+    separately = f"{result.policy} has {clause(own_end)} than {result.other} ({_values(own_end)})"
+    together = f"{clause(result)} ({_values(result)})"
+    text = f"It depends on the period: {scope}{separately} if each is measured until its own end"
+    text += f", but {together} until the slowest has finished"
+    return f"{text}: {caveat(result)}" if _failed_test(result) else text
 
 
 def _result(answer: Answer, result: Difference, values: str = "") -> str:
@@ -584,6 +601,9 @@ def costs_text(
         if with_values:
             beside = (f"; {one.other}: {_value_texts(one)[1]}" for one in rivals if one.column == regression.column)
             text += f" ({_values(counted)}{''.join(beside)})"
+        if regression.own_end:
+            text += " that reverses if each is measured until its own end"
+            text += f" ({_values(regression.own_end)})" if with_values else ""
         texts.append(text)
     return listed(texts)
 
@@ -599,6 +619,8 @@ def _change(difference: Difference, change: Change) -> str:
 
 
 def _rival(answer: Answer, rival: Difference, is_only: bool) -> str:
+    if rival.own_end:
+        return _depends_on_period(rival, rival.own_end, "")
     opening = f"Against {_opponent(answer, rival.other, _value_texts(rival)[1])}"
     subject = "it" if is_only else rival.policy
     if rival.verdict == "equal":
@@ -698,6 +720,9 @@ def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str
     if gains := [finding.gain for finding in findings if finding.gain]:
         largest = max(gains, key=lambda gain: gain.share)
         yield f"The largest gain of {first.policy} is {costs_text([largest])} on {_places(answer, [largest.workload])}."
+    reversed_on = [finding.result.workload for finding in findings if finding.result.own_end]
+    if reversed_on and not any(result.difference.own_end for result in _grid_results_of(answer, first.policy)):
+        yield f"On {_places(answer, reversed_on)}, the change reverses if each is measured until its own end."
     if undone := [finding.result.workload for finding in findings if finding.result.overall]:
         yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
 
@@ -1015,6 +1040,8 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.routing:
         condition = "Depending on the Service, " if len(assumptions.routing) > 1 else ""
         yield f"{condition}kube-proxy sends requests to {'; or to '.join(assumptions.routing)} (`traffic.service`)."
+    if assumptions.energy_period is not None:
+        yield energy_period_sentence(assumptions.energy_period)
     if assumptions.power is not None:
         yield from power_sentences(assumptions.power)
     yield from _traces(answer)
@@ -1031,6 +1058,11 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
         yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
+
+
+def energy_period_sentence(period: EnergyPeriod) -> str:
+    """Name the time that energy and its carbon cover."""
+    return f"The table sums {listed(period.nouns)} {_ENERGY_PERIODS[period.end]}."
 
 
 def power_sentences(model: PowerModel) -> Iterator[Sentence]:

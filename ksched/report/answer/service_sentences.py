@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from ksched.common.nouns import count
@@ -48,12 +48,14 @@ def harm_text(harm: Harm) -> str:
     return f"{harm.service} {_HARMS[harm.metric].format(shown.value(harm.value))}{before}"
 
 
-def no_loss(measured_risks: Collection[str], *, has_rollout: bool) -> str:
-    """Deny only the losses that were measured: "no service loses uptime"; "" if none was."""
-    losses = [noun for metric, noun in _LOSSES.items() if metric in measured_risks]
+def no_loss(risks: Mapping[str, float], other: str, *, has_rollout: bool) -> str:
+    """Deny only the losses that are among a policy's measured ``risks``: "no service loses uptime"; "" if none was."""
+    losses = {noun: risks[metric] for metric, noun in _LOSSES.items() if metric in risks}
     if not losses:
         return ""
     text = f"no service loses {' or '.join(losses)}"
+    if any(losses.values()):
+        text = f"each service keeps about as much {' and '.join(losses)} as under {other}"
     # No trace says how long an application takes to start.
     return f"{text}, except while restarting" if has_rollout else text
 

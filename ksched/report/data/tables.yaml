@@ -330,6 +330,7 @@ report:
       n_tied: [integer, "Replicates in which both are equal.", pairs]
       n_worse: [integer, "Replicates in which the policy is worse; lower if no direction is better.", pairs]
       p_variants: [number, "p_typical of a primary metric, corrected for the number of variants; NaN with only one.", 0 to 1]
+      why_incomparable: [string, "The reason, if `comparable` is false."]
 
   overall:
     row: "One row per comparison in the summary of a grid: two policies' means over all workloads. Empty for one workload."

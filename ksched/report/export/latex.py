@@ -220,7 +220,7 @@ def _notes(comparison: Comparison, columns: Sequence[_Column]) -> list[str]:
         " pp": "pp: percentage points.",
         "95% CI": f"CI: confidence interval of the {interval}, unadjusted.",
         "*": "*: significant; only primary metrics are tested.",
-        **{text[0]: f"{text}." for text in legends(comparison)},
+        **{text[0]: f"{text}." for text in legends(comparison, all_rows(comparison, comparison.workloads))},
     }
     used = [note for mark, note in notes.items() if mark in printed]
     return [*used, *metric_notes(comparison, [one for one in comparison.answer.columns if one.title in printed])]

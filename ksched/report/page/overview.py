@@ -14,7 +14,9 @@ from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
 from ksched.report.analysis.reasons import Reason
+from ksched.report.answer.assumptions import energy_period
 from ksched.report.answer.record import MetricColumn
+from ksched.report.answer.sentences import energy_period_sentence
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
@@ -88,7 +90,8 @@ def _load(profiles: Sequence[WorkloadProfile], baseline: str) -> str:
     text = ""
     loads = {name: fmean(p.load.get(resource, 0.0) for p in profiles) for resource, name in RESOURCE_NAMES.items()}
     if shares := ", ".join(f"{name} {load:,.0%}" for name, load in loads.items() if load):
-        text += f" {'Offered load' if any(p.span_s for p in profiles) else 'Demand over capacity'}: {shares}."
+        has_rate = any(profile.span_s and not profile.is_batch for profile in profiles)
+        text += f" {'Offered load' if has_rate else 'Demand over capacity'}: {shares}."
     if immediate := sum(p.immediate * p.pods for p in profiles if p.immediate > 0):
         text += f" Under {baseline}, {immediate / sum(p.pods for p in profiles):.1%} of pods never waited."
     return text
@@ -204,6 +207,8 @@ def table_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list
 def metric_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:
     """Explain those metrics of a table that are easily misread."""
     notes = _percentile_note(comparison, columns)
+    if summed := energy_period(comparison, columns):
+        notes.append(energy_period_sentence(summed))
     for column in columns:
         if column.metric == "makespan":
             if any(math.isnan(comparison.mean(*cell, "makespan")) for cell in comparison.cells):

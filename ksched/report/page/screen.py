@@ -143,7 +143,8 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
 
 def _footnotes(comparison: Comparison, table: Sequence[Text]) -> Iterator[str]:
     printed = "".join(line.plain for line in table)
-    for legend in ("* significant; only primary metrics are tested", *legends(comparison)):
+    rows = [row for rows in _shown_rows(comparison, _shown_policies(comparison)) for row in rows]
+    for legend in ("* significant; only primary metrics are tested", *legends(comparison, rows)):
         if legend[0] in printed:
             yield f"{legend}."
     if len(_shown_policies(comparison)) < len(comparison.policies):

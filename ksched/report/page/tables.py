@@ -5,19 +5,16 @@ from __future__ import annotations
 import itertools
 import math
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pandas as pd
 
 from ksched.common.result_directory.layout import CELL
-from ksched.question import FILL
 from ksched.report.analysis.comparison import Comparison, all_frame_rows
-from ksched.report.analysis.eligibility import check_win
-from ksched.report.analysis.work import Shortfall
 from ksched.report.answer.columns import columns_of, headline_columns
-from ksched.report.answer.differences import VERDICTS, from_baseline, is_of_subset
+from ksched.report.answer.differences import VERDICTS, from_baseline, is_marked_incomparable, is_of_subset
 from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.charts.figure import Figure
@@ -27,7 +24,6 @@ from ksched.report.page.numbers import (
     change_text,
     p_text,
     range_text,
-    rounds_away,
     scale,
     separating,
     shared_scale,
@@ -36,10 +32,7 @@ from ksched.report.page.numbers import (
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
-UNEQUAL_WORK_LEGEND = (
-    f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work, took longer, "
-    "risked too much or had other rules"
-)
+_MAX_REASONS = 4
 
 
 @dataclass(frozen=True)
@@ -173,7 +166,7 @@ def metric_cell(
     # So would an estimate with the other sign, which means only that the replicates disagree.
     if evidence.typical is not None and evidence.typical.size * difference.change.size < 0:
         typical = f"[{range_text(evidence.typical, difference.unit)}]"
-    work_mark = _work_mark(comparison, row)
+    work_mark = UNEQUAL_WORK if is_marked_incomparable(comparison, row) else ""
     interval = f"95% CI: {range_text(evidence.typical, difference.unit)}" if evidence.typical else ""
     hint = "; ".join(filter(None, [verdict, interval, _hint(row)]))
     cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical)
@@ -198,32 +191,21 @@ def replicate_counts(difference: Difference) -> str:
     return f"{evidence.wins}/{evidence.ties}/{evidence.losses}"
 
 
-def _work_mark(comparison: Comparison, row: Mapping[Any, Any]) -> str:
-    """Return the mark of a difference that favours the side that did less work.
-
-    Where idle capacity is the question, it is the work, and the headline has already weighed it.
-    """
-    if row["comparable"]:
-        return ""
-    if row["family"] != "primary" and rounds_away(row["value"], row["baseline"]):
-        return ""
-    if comparison.question.topic is not FILL or row["family"] == "primary":
-        return UNEQUAL_WORK
-    favoured, other = (comparison.work[side, row["workload"]] for side in (row["policy"], comparison.baseline))
-    if (row["diff"] > 0) != (row["better"] == "higher"):
-        favoured, other = other, favoured
-    check = check_win(favoured, other)
-    return "" if isinstance(check.gap, Shortfall) and not check.conflict else UNEQUAL_WORK
-
-
-def legends(comparison: Comparison) -> list[str]:
-    """Explain the marks that the comparison's cells carry."""
+def legends(comparison: Comparison, shown: Collection[tuple[str, MetricColumn]] | None = None) -> list[str]:
+    """Explain the marks of all cells, or of those in the ``shown`` rows, which are workloads with a metric."""
     rows = [row for row in all_frame_rows(comparison) if row["metric"] != "unscheduled_by_reason"]
-    used = {
-        OTHER_PODS_LEGEND: any(is_of_subset(comparison, row) for row in rows),
-        UNEQUAL_WORK_LEGEND: any(_work_mark(comparison, row) for row in rows),
-    }
-    return [legend for legend, is_used in used.items() if is_used]
+    if shown is not None:
+        keys = {(workload, column.metric, column.part) for workload, column in shown}
+        rows = [row for row in rows if (row["workload"], row["metric"], row["part"]) in keys]
+    texts = []
+    if any(is_of_subset(comparison, row) for row in rows):
+        texts.append(OTHER_PODS_LEGEND)
+    reasons = list(dict.fromkeys(row["why_incomparable"] for row in rows if is_marked_incomparable(comparison, row)))
+    if len(reasons) > _MAX_REASONS:
+        reasons[_MAX_REASONS:] = ["comparison.csv has the reason for each"]
+    if reasons:
+        texts.append(f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}incomparable: {'; '.join(reasons)}")
+    return texts
 
 
 def _hint(row: Mapping[str, Any]) -> str:

@@ -68,6 +68,7 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     found += _of_imports(comparison, select)
     found += of_kind("unequal-rules", rule_warnings(comparison), Rank.DECISIVE)
     found += of_runs(comparison, select)
+    found += of_kind("unused-option", _unused_options(results), Rank.DECISIVE)
     found += of_kind("missed-fault", _missed_faults(comparison), Rank.DECISIVE)
     found += of_kind("different-sizes", _different_sizes(comparison), Rank.DECISIVE)
     found += of_kind("different-periods", _different_periods(comparison, answer), Rank.DECISIVE)
@@ -181,10 +182,20 @@ def _busier_workload(comparison: Comparison) -> str:
     return advice
 
 
+def _unused_options(results: Results) -> list[str]:
+    """Warn of the options that had no effect in any run that has them. A good policy may avoid one."""
+    unused: dict[str, list[str]] = {}
+    for run in results.finished:
+        for key, reason in run.facts.get("unused_options", {}).items():
+            unused.setdefault(key, []).append(reason)
+    return [f"`{key}` has no effect under any policy: {reasons[0]}." for key, reasons in unused.items() if all(reasons)]
+
+
 def disclosures(results: Results) -> list[str]:
     """Name policies' advantages and silent mistakes, for a caller that gets values and may never read an answer."""
     mistakes = [*preference_warnings(results), *effect_warnings(results)]
-    return [*sentences.foresight(foresight(results)), *(warning.text for warning in mistakes)]
+    texts = [warning.text for warning in mistakes]
+    return [*sentences.foresight(foresight(results)), *texts, *_unused_options(results)]
 
 
 def search_warnings(results: Results, by_run: Iterable[Iterable[WarningRecord]]) -> list[str]:
@@ -350,6 +361,9 @@ def _same_outcome(comparison: Comparison) -> list[str]:
     ):
         return []
     if overlap[["finished_here_only", "finished_there_only"]].to_numpy().any():
+        return []
+    # A pod that moves keeps its first start and its end.
+    if any(comparison.mean(*cell, "lost_pods") > 0 for cell in comparison.cells):
         return []
     frame = comparison.frame
     for name, part in comparison.primary[:1]:

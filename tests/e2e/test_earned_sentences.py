@@ -1,0 +1,108 @@
+"""The summary's sentences agree with its table, and a policy that did not act as written gets none."""
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.errors import InputError
+from ksched.framework import BestOnlyNormalizer
+from ksched.report.answer.service_sentences import no_loss
+from ksched.report.export.latex import main_table
+from ksched.report.page.overview import describe_workload
+
+pytestmark = pytest.mark.slow
+
+ONCE = ("--baseline", "default", "--rival", "none", "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
+QUIET = {"progress": False, "jobs": 1}
+TWO_NODES = [{"name": name, "cpu": 4, "mem_gb": 8, "disk_gb": 100} for name in "ab"]
+
+
+def summary(cli, jobs, nodes, *words):
+    Path("jobs.csv").write_text(jobs)
+    Path("nodes.csv").write_text(nodes)
+    done = cli("compare", "jobs.csv", "--nodes", "nodes.csv", *words, *ONCE)
+    assert done.code == 0, done.err
+    return " ".join(done.out.split())
+
+
+def score_file(expression):
+    Path("mine.py").write_text(
+        "from ksched.framework import BestOnlyNormalizer\n\n"
+        'class Mine:\n    name = "Mine"\n    normalizer = BestOnlyNormalizer()\n\n'
+        f"    def score(self, cycle, pod, nodes):\n        return {expression}\n"
+    )
+    return "mine.py"
+
+
+def test_an_incomparable_change_is_no_trade_off_and_its_mark_says_why(cli):
+    """The default puts the small pod on the large node, so its gang starts late and holds less in the window."""
+    jobs = "job,task,submit_s,run_s,cpu\ng,small,0,600,5\ng,large,0,600,13\n"
+    text = summary(cli, jobs, "name,cpu\nbig,16\nlittle,6\n", "--gangs", "--policy", "MostAllocated")
+    assert "‡ incomparable: default did less work in the measured time" in text
+    assert "Trade-off" not in text
+    assert "default did less work in the measured time" in Path("out/report/tables/main.tex").read_text()
+
+
+@pytest.mark.parametrize(("full_watts", "depends"), [(200, True), (400, False)])
+def test_energy_names_its_period_and_says_if_the_result_depends_on_it(cli, full_watts, depends):
+    """Both nodes idle at 100 W. The job takes an hour on the one, which adds 40 W, and half of that on the other."""
+    nodes = f"name,cpu,speed,idle_watts,max_watts\nslow,8,1,100,180\nquick,4,2,100,{full_watts}\n"
+    policy = score_file("nodes.speed(pod)")
+    text = summary(cli, "job,submit_s,run_s,cpu\na,0,3600,4\n", nodes, "--policy", policy, "--metric", "energy")
+    common_wh = 200 + (full_watts - 100) / 2
+    own_wh = common_wh - 100
+    assert f"({common_wh:.1f} Wh against 240.0 Wh)" in text
+    assert text.startswith("It depends on the period") == depends
+    assert (f"({own_wh:.1f} Wh against 240.0 Wh) if each is measured until its own end" in text) == depends
+    period = "sums energy and job energy until the slowest policy has finished"
+    assert period in text
+    printed = [line for line in Path("out/report/tables/main.tex").read_text().splitlines() if not line.startswith("%")]
+    assert period in " ".join(printed)
+
+
+def test_a_grid_depends_on_the_period_too(cli):
+    Path("jobs.csv").write_text("job,submit_s,run_s,cpu\na,0,3600,4\nb,4000,3600,4\n")
+    Path("nodes.csv").write_text("name,cpu,speed,idle_watts,max_watts\nslow,8,1,100,180\nquick,4,2,100,200\n")
+    Path("grid.yaml").write_text(
+        "name: grid\nprimary: [energy]\nfocus: [mine]\nseed: 1\n"
+        f"axes: {{policy: {{default: {{}}, mine: {score_file('nodes.speed(pod)')}}}, load: [0.5, 1]}}\n"
+        "trace: {jobs: jobs.csv, nodes: nodes.csv, edit: {load: '${load}'}}"
+    )
+    comparison = ksched.compare(ksched.run_experiment("grid.yaml", "out", **QUIET).results)
+    assert str(comparison.answer).startswith("It depends on the period: over both settings, mine has")
+    assert "own end" in main_table(comparison)
+
+
+def test_no_loss_is_denied_beside_an_outage():
+    assert no_loss({"service_outage_worst": 0.0}, "default", has_rollout=False) == "no service loses uptime"
+    assert "no service" not in no_loss({"service_outage_worst": 4800.0}, "default", has_rollout=False)
+
+
+@pytest.mark.parametrize(("jobs", "is_unused"), [("a,0,600,2\nb,1,600,2\n", False), ("a,0,600,2\n", True)])
+def test_a_model_is_called_unused_only_if_it_slows_no_policy(cli, jobs, is_unused):
+    model = ("--set", "run_time.neighbours={slowdown: 4, by: requests}", "--metric", "job_completion_mean")
+    policy = score_file('-nodes.requested("pods")')
+    text = summary(cli, f"job,submit_s,run_s,cpu\n{jobs}", "name,cpu\nbig,16\nlittle,4\n", "--policy", policy, *model)
+    assert ("`run_time` has no effect" in text) == is_unused
+
+
+def test_a_batch_has_a_demand_and_no_offered_load():
+    jobs = pd.DataFrame({"submit": range(3), "run": 600, "cpu": 1, "mem_gb": 1})
+    comparison = ksched.compare(ksched.evaluate(["default", "FirstFit"], jobs, nodes=TWO_NODES, **QUIET).results)
+    assert "Demand over capacity: CPU 38%" in describe_workload(comparison, comparison.workloads[0])
+
+
+class ByDisk:
+    name = "ByDisk"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return nodes.requested("disk")
+
+
+def test_a_misnamed_resource_is_refused_with_the_right_name():
+    jobs = pd.DataFrame({"submit": range(3), "run": 600, "cpu": 1, "disk_gb": 10})
+    with pytest.raises(InputError, match=r'(?s)resource "disk".*write "ephemeral-storage"'):
+        ksched.evaluate(ByDisk, jobs, nodes=TWO_NODES, **QUIET)
