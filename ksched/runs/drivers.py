@@ -30,6 +30,7 @@ from ksched.runs.jobs.run_end import RunEnd
 from ksched.runs.node_changes import NodeChanges
 from ksched.runs.owner_scale import OwnerScales
 from ksched.runs.recorded_start import RecordedStart
+from ksched.runs.recording.failure_log import renew_reasons
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
 from ksched.runs.source import Source
@@ -155,6 +156,30 @@ class TimedDriver(Driver):
         self._end = RunEnd(
             cluster, cluster.features, self._ledger, self._stop, horizon=horizon, last_node_change=last_change
         )
+        if self._source.rejected:
+            last_rejected, _ = self._source.rejected[-1]
+            self._run_until(last_rejected.time_ns)
+
+    def _run_until(self, time_ns: int) -> None:
+        """Keep the run from ending before a time, except at its horizon."""
+
+        def reached() -> None:
+            self._end.expected -= 1
+            self._end.changed()
+
+        self._end.expected += 1
+        self.kernel.call_at(max(time_ns, self.kernel.now), reached, priority=OBSERVE)
+
+    def _finish_ledger(self) -> None:
+        """Enter the rejected jobs, and give the pods that still wait their lasting reasons."""
+        for arrival, reason in self._source.rejected:
+            if arrival.time_ns <= self.end_ns:
+                self._ledger.reject(arrival, reason)
+                self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
+        scheduler = self.cluster.scheduler
+        # Stored decisions have each attempt's reason, and a job policy gives its own.
+        if not self.recorder.keeps_decisions and scheduler.jobs is None:
+            renew_reasons(self.recorder.pods, self._ledger.waiting_pods(), scheduler.frameworks, self.kernel.now)
 
     def _begin_samples(self) -> None:
         last = self.replay.last_ns() or self._end.observed_until
@@ -217,19 +242,10 @@ class Timestamp(TimedDriver):
             ledger.on_closed.append(lambda arrival: self._held_arrivals.replica_ended(arrival.workload_id))
         self._held_arrivals = HeldArrivals(self.replay, self.kernel, self._release, self._end, ledger.on_awaited_ended)
         self._wait_for_next()
-        self._wait_for_end_of_history()
+        # The services and nodes of a history cost for as long as it was observed.
+        if (observed_us := observed_span(cluster.setup.trace())) is not None:
+            self._run_until(1000 * observed_us)
         self._begin_samples()
-
-    def _wait_for_end_of_history(self) -> None:
-        """Keep the run going for as long as its cluster was observed, since its services and nodes cost until then."""
-
-        def reached() -> None:
-            self._end.expected -= 1
-            self._end.changed()
-
-        if (observed_us := observed_span(self.cluster.setup.trace())) is not None:
-            self._end.expected += 1
-            self.kernel.call_at(max(1000 * observed_us, self.kernel.now), reached, priority=OBSERVE)
 
     def _schedule_daemon_sets(self) -> None:
         """Create and delete DaemonSets at their times. Those that exist from the start are stored already."""
@@ -311,6 +327,7 @@ class Timestamp(TimedDriver):
     def finish(self) -> None:
         super().finish()
         self._ledger.finish(self._held_arrivals.held())
+        self._finish_ledger()
 
     def notes(self) -> tuple[str, ...]:
         counts = self._recovery.restarts + Counter({PREEMPTION.reason: self._ledger.suspensions})

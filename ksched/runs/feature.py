@@ -192,6 +192,10 @@ class Feature(Generic[OptionsT]):
         """Change the initial objects and the replay."""
         return source
 
+    def nodes_on_offer(self) -> Sequence[tuple[Node, int]]:
+        """List the machines that it may add, each with their greatest number. A job that needs them waits."""
+        return ()
+
     def start(self, cluster: Cluster) -> None:
         """Begin to act, now that the initial objects are stored."""
 
@@ -215,6 +219,13 @@ class Feature(Generic[OptionsT]):
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         """Return warnings about settings that may not do what the author intended."""
         return ()
+
+    def why_unused(self) -> str | None:
+        """Return why its options changed nothing in this run, "" if they did, and None if it cannot tell.
+
+        A report warns only if they changed nothing under any policy.
+        """
+        return None
 
     def plugin_effects(self) -> list[dict[str, Any]]:
         """Return the rows of the table ``plugin_effects`` for the plugins that it calls."""

@@ -47,6 +47,11 @@ class ReplayOptions(Options):
         description="timestamp: the policy places every pod (empty, the default), or the pods that are older than the "
         "trace begin on their recorded nodes (recorded)",
     )
+    unfit_jobs: Literal["reject", "wait"] | None = Field(
+        None,
+        description="timestamp: a job that the empty cluster cannot run is rejected at its submission, as in a batch "
+        "system (reject, the default), or stays pending, as in Kubernetes (wait)",
+    )
     ratio: float | None = Field(
         None, gt=0, le=10, description="inflate: demand at the end, as a multiple of capacity; default: 1.3"
     )
@@ -108,6 +113,9 @@ class ReplayOptions(Options):
                 continue
             if name == "start" and mode == "timestamp":
                 if value == "recorded":
+                    options[name] = value
+            elif name == "unfit_jobs" and mode == "timestamp":
+                if value == "wait":
                     options[name] = value
             elif name == "order" and mode != "inflate":
                 if value == "shuffle":

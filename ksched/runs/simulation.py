@@ -41,6 +41,7 @@ from ksched.runs.drivers import MODES, Driver
 from ksched.runs.feature import Setup, feature_classes
 from ksched.runs.input_names import inputs_read, trace_names
 from ksched.runs.jobs.ledger import JobLedger
+from ksched.runs.jobs.rejection import without_rejected
 from ksched.runs.recording.plugin_effects import count_effects, effects_table, sampled_share
 from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
@@ -201,6 +202,7 @@ def _complete(
             scheduler.omit_explanations()
     with ignoring_division_by_zero, simulation.unknown_names, watching_plugins(simulation.plugins()) as watch:
         simulation.run()
+    simulation.check_resource_names()
     warnings = simulation.warnings()
     if not meters:
         warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
@@ -210,7 +212,8 @@ def _complete(
     inputs = inputs_read(simulation.trace, simulation.unknown_names)
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
-    records = (*watch.warnings(output.tables["nodes"].num_rows), *warnings, *output.records)
+    watch.check_scores(output.tables["nodes"].num_rows)
+    records = (*watch.warnings(), *warnings, *output.records)
     records += tuple(of_kind("private-change", changes, Rank.NOTE))
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
@@ -218,7 +221,7 @@ def _complete(
         "inputs_read": inputs,
         "was_outranked": was_outranked,
         "own_plugins": watch.deciding_points(),
-        "warned_plugins": sorted(warned | watch.warned | simulation.unknown_names.warned),
+        "warned_plugins": sorted(warned | simulation.unknown_names.warned),
     }
     disclosures = {**output.disclosures, **{key: value for key, value in facts.items() if value}}
     return replace(output, notes=(*output.notes, *changes), records=records, disclosures=disclosures)
@@ -301,6 +304,7 @@ class Simulation:
         client = cluster.api.client("trace")
         with self.showing_features():  # the first pods of DaemonSets are scheduled here
             source = cluster.populate(setup_source(setup, direct=direct), client)
+        source = without_rejected(source, cluster)
         for feature in cluster.features:
             feature.record(cluster, self.recorder)
         self._mode = options["mode"]
@@ -342,6 +346,8 @@ class Simulation:
     def _feature_facts(self) -> dict[str, Any]:
         """Collect the inputs that the policy lacked, and what the features disclose about this run."""
         facts: dict[str, Any] = {"lacked_inputs": self.unknown_names.lacked_inputs(self._known_names)}
+        reasons = {feature.key: feature.why_unused() for feature in self.cluster.features}
+        facts["unused_options"] = {key: reason for key, reason in reasons.items() if reason is not None}
         for feature in feature_classes():
             facts.update(feature.run_facts(self._setup, self.cluster, self.unknown_names))
         return facts
@@ -379,6 +385,10 @@ class Simulation:
         """Run to completion."""
         with self.showing_features():
             self._driver.run()
+
+    def check_resource_names(self) -> None:
+        """Raise PluginError if a plugin has read a resource under a wrong name."""
+        self.unknown_names.check_resources(self._known_names)
 
     def missing_input(self) -> list[WarningRecord]:
         """Describe what plugins have read within ``unknown_names`` since the last call, and the input lacks."""

@@ -32,7 +32,7 @@ from ksched.traces.kubernetes.scheduler_names import with_profiles
 from ksched.traces.recorded.scaled_pools import recorded_autoscaler
 from ksched.traces.replaying.gpu_claims import claimable, claimable_node
 from ksched.traces.replaying.nodes import NodeChange, cluster_nodes, node_changes, published_objects
-from ksched.traces.replaying.replay import Replay
+from ksched.traces.replaying.replay import Arrival, Replay
 from ksched.traces.replaying.specs import priority_classes, shapes_of
 from ksched.traces.replicates import build_trace, cut_window
 from ksched.traces.times import starts_late
@@ -51,6 +51,8 @@ class Source(NamedTuple):
     budget_changes: tuple[BudgetChange, ...] = ()
     predecessors: Mapping[str, str] = {}
     """For each first machine of a node group, the recorded node whose place it takes."""
+    rejected: tuple[tuple[Arrival, str], ...] = ()
+    """The arrivals that have left the replay since they could never run, in order, each with the reason."""
 
     def budget_specs(self) -> list[PodDisruptionBudget]:
         """List a budget for each spec that applies at any time. They are numbered, since several may share a name."""

@@ -222,6 +222,8 @@ def taints(s, rng):
 def infeasible_job(s, rng):
     job = rng.choice(s.jobs)
     job.cpu, job.feasible = 16, False
+    if job.submit % 20:  # a draw would change the scenarios of all seeds
+        s.replay["unfit_jobs"] = "wait"
 
 
 @feature(0.3)

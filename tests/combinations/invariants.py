@@ -166,8 +166,12 @@ def racks(run: Observed):
 
 def submissions(run: Observed):
     """A job is submitted when the trace says, or when the last job that it depends on ends."""
+    by_name = {job.name: job for job in run.submitted}
     for job in run.submitted:
-        due = max([job.submit * US, *(end_of(run.jobs[name]) + job.think * US for name in job.after)])
+        ends = (math.inf if run.is_rejected(by_name[name]) else end_of(run.jobs[name]) for name in job.after)
+        due = (
+            job.submit * US if run.is_rejected(job) else max([job.submit * US, *(end + job.think * US for end in ends)])
+        )
         if any(pod["t_create_us"] < due for pod in run.pods(job)):
             yield f"{job.name} has a pod before it is due at {due / US} s"
         submitted = run.jobs[job.name]["t_submit_us"]

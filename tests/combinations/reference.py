@@ -56,6 +56,9 @@ class Observed:
         """Return the rows of the run's own table ``jobs`` by name."""
         return {row["job"]: row for row in self.tables["jobs"]}
 
+    def is_rejected(self, job: Job) -> bool:
+        return (self.recorded[job.name]["reason"] or "").startswith("Rejected")
+
     @cached_property
     def submitted(self) -> list[Job]:
         return [job for job in self.scenario.jobs if job.submit * US <= self.end_us]
@@ -116,6 +119,8 @@ def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str
     """Apply the restart rules to find the state of a replica that started, and when it ended."""
     if finishes := [pod["t_finished_us"] for pod in pods if pod["t_finished_us"] is not None]:
         return "completed", min(finishes)
+    if run.is_rejected(job):  # another invariant checks that no feasible job is
+        return "never_started", submit
     deleted = math.inf
     if job.deleted is not None and run.recorded[job.name]["reason"] != "WaitingForDependency":
         deleted = job.deleted * US + (submit - job.submit * US if job.after else 0)

@@ -100,7 +100,7 @@ def test_waiting_gangs_are_retried_in_bulk(tmp_path):
     singles = [{"workload_id": 60 + number, "t_submit": 20 * S * (number + 1), "run_us": S} for number in range(100)]
     make_trace(tmp_path, gangs + singles, [{}], gangs=True)
     with patch.object(Framework, "schedule", autospec=True, side_effect=Framework.schedule) as schedule:
-        output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods"})
+        output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait"})
     assert output.tables["decisions"].num_rows > 6000
     assert schedule.call_count < 1500
 

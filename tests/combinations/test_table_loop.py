@@ -309,7 +309,9 @@ def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, key
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("decisions", ["none", "all"])
+@pytest.mark.parametrize(
+    "replay", [{"decisions": "none"}, {"decisions": "all"}, {"decisions": "none", "unfit_jobs": "wait"}]
+)
 @pytest.mark.parametrize(
     ("policy", "first_job", "unstarted"),
     [
@@ -323,11 +325,11 @@ def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, key
         ({}, {"gpus": 1}, 1),
     ],
 )
-def test_one_change_to_a_plain_table_keeps_it_in_the_loop(policy, first_job, unstarted, decisions, tmp_path):
-    spec = plan_run(tmp_path, plain_tables(**first_job), policy, replay={"decisions": decisions})
+def test_one_change_to_a_plain_table_keeps_it_in_the_loop(policy, first_job, unstarted, replay, tmp_path):
+    spec = plan_run(tmp_path, plain_tables(**first_job), policy, replay=replay)
     output = run(spec)
     assert output.path_reason == LOOPED
-    assert output.tables["pods"]["node"].null_count == unstarted
+    assert output.tables["replicas"]["t_start_us"].null_count == unstarted
     assert list(differences(spec, output)) == []
 
 

@@ -84,7 +84,7 @@ def test_an_experiment_goes_on_in_its_stored_results(version: Path, tmp_path: Pa
     runs = ksched.open_results(folder / "results").finished
     _, (_, workloads, _) = TRACES[version.name]
     assert len(runs) == 4
-    assert len({name for run in runs for name in run.table("pods")["workload"]}) == workloads
+    assert len({name for run in runs for name in run.table("replicas")["workload"]}) == workloads
 
 
 def test_a_stored_trace_opens_with_its_content_unchanged(version: Path) -> None:

@@ -27,6 +27,8 @@ GANG_RESTART: Final = "GangRestart"
 EVICTED: Final = "Evicted"
 """Evicted by the kubelet under node pressure, or by a client that is not known."""
 WAITING_FOR_DEPENDENCY: Final = "WaitingForDependency"
+REJECTED: Final = "Rejected"
+"""Begins the reason of a job that was rejected at its submission, since the empty cluster could not run it."""
 
 REJECTIONS: Final = "^(OutOf.*|NodeAffinity|NodePorts|TaintToleration|UnexpectedAdmissionError)$"
 """Pattern of the reasons with which a kubelet rejects a pod that was bound to its node."""

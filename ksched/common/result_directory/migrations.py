@@ -126,6 +126,8 @@ def implied_trace_keys(facts: Mapping[str, Any]) -> dict[str, Any]:
     replicate = facts["config"].get("replicate") or {}
     if "windows" in replicate:
         return {}
+    if replicate.get("kind") == "table" and _release(facts) < (0, 17):  # each had its own proposed nodes
+        return {"propose_for": []}
     if replicate.get("kind") == "window":  # windows were replayed separately, without being asked to
         return {"replicates": {"separate": True}}
     if facts["seed"] and replicate.get("resampled") and "parts" not in replicate:  # 0.5.0 drew as the edit does
@@ -199,11 +201,18 @@ def _unset_overhead(config: dict[str, Any]) -> None:
                 energy["overhead"] = None
 
 
+def _keep_unfit_jobs(config: dict[str, Any]) -> None:
+    """No job was rejected at its submission."""
+    if config["replay"]["mode"] == "timestamp":
+        config["replay"]["unfit_jobs"] = "wait"
+
+
 _CONFIG_MIGRATIONS = (
     ((0, 3), _move_job_policies),
     ((0, 11), _fix_scalers_order),
     ((0, 12), _enable_proxies),
     ((0, 13), _restore_controllers),
     ((0, 15), _unset_overhead),
+    ((0, 17), _keep_unfit_jobs),
 )
 """Each applies to the runs of the releases before its own."""

@@ -211,6 +211,10 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             source = source._replace(autoscaler=None)
         return source._replace(objects=(*source.objects, *machines), predecessors=predecessors)
 
+    def nodes_on_offer(self) -> Sequence[tuple[Node, int]]:
+        fleet = self._fleet
+        return [(shape, fleet.groups[name].max) for name, shape in fleet.shapes.items()] if self._has_scaler else ()
+
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
         self._ledger = recorder.ledger

@@ -287,6 +287,18 @@ class JobLedger:
             t_us = arrival.time_ns // 1000
             self.log.append(arrival, *_job_and_spec(arrival), arrival.indexes, t_us, states.WAITING_FOR_DEPENDENCY)
 
+    def reject(self, arrival: Arrival, reason: str) -> None:
+        """Enter an arrival that was rejected at its submission, and so never had a pod."""
+        t_us = arrival.time_ns // 1000
+        first = self.log.append(arrival, *_job_and_spec(arrival), arrival.indexes, t_us)
+        for row in range(first, first + len(arrival.run_ns)):
+            self.log.close(row, t_us, states.NEVER_STARTED, reason)
+
+    def waiting_pods(self) -> list[PodView]:
+        """List the pods that have no node, after :meth:`finish`."""
+        followed = [PodView(attempt.pod) for attempt in self.attempts.values() if not attempt.node]
+        return [*followed, *self.counted_pods.waiting_pods()]
+
     def _close(self, replica: Replica, state: str) -> None:
         reason = None
         if replica.lost_to is not None and state != states.COMPLETED:

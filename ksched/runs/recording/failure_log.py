@@ -7,14 +7,14 @@ others only increment a counter, which is added to those rows when the streak en
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable, Mapping
 from itertools import count
 
 import numpy as np
 import pyarrow as pa
 
 from ksched.common.row_store import RowStore
-from ksched.framework import Decision
+from ksched.framework import Decision, Framework
 from ksched.runs.recording.decision_log import DecisionLog, FailedAttempts, main_reason
 from ksched.runs.recording.pod_log import PodLog
 from ksched.runs.recording.request_rate import RequestRate
@@ -213,6 +213,7 @@ class CauseLog:
 
     The *cause* of a failure is the set of filters that rejected nodes, or else the message of PreFilter. A pod's reason
     changes only with its cause, so an attempt that is certain to fail again need not be evaluated.
+    :func:`renew_reasons` brings the reasons up to date when the run ends.
     """
 
     needs_rejections = False
@@ -288,3 +289,23 @@ class CauseLog:
         """Return the table ``events``, which has no rows."""
         numbers, texts = np.zeros(0, dtype=np.int64), pa.array([], pa.string())
         return _event_table(numbers, texts, texts, numbers)
+
+
+def renew_reasons(log: PodLog, waiting: Iterable[PodView], frameworks: Mapping[str, Framework], now: int) -> None:
+    """Give the pods that have been tried and still wait the reason that holds in the final state of the cluster."""
+    codes: dict[Hashable, int | None] = {}
+    for pod in waiting:
+        row = log.row(pod.uid)
+        framework = frameworks.get(pod.scheduler_name)
+        if row is None or framework is None or not log.is_unschedulable(row):
+            continue
+        key = pod.info, pod.workload
+        if key not in codes:
+            # Another filter may have a state, which a further call would change.
+            filters = framework.at["filter"]
+            impure = frozenset(plugin.name for plugin in filters if not (plugin.is_shipped or plugin.node_local))
+            decision = framework.rejection(pod, framework.new_cycle(pod, now=now), without=impure)
+            reason = decision and main_reason(decision.rejections)
+            codes[key] = log.reason_code(reason) if reason else None
+        if (code := codes[key]) is not None:
+            log.change_reasons(np.array([row]), np.array([code]))

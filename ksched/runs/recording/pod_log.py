@@ -489,6 +489,10 @@ class PodLog:
         waits = self._have_not_ended(rows) & (numbers(self._outcome.codes)[rows] == self._outcome.code("unschedulable"))
         numbers(self._reason.codes)[rows[waits]] = reasons[waits]
 
+    def is_unschedulable(self, row: int) -> bool:
+        """Return whether a pod's last attempt has failed."""
+        return self._outcome[row] == "unschedulable"
+
     def _have_not_ended(self, rows: Ints) -> npt.NDArray[np.bool_]:
         exists: npt.NDArray[np.bool_] = (rows >= 0) & (numbers(self._t_end)[rows] == NEVER)
         return exists

@@ -48,7 +48,7 @@ class EmptyCluster:
         for shape, spec in enumerate(specs):
             wanted = repr((spec.node_selector, spec.affinity, spec.tolerations)) if _choosy(spec) else ""
             if wanted not in rows:
-                rows[wanted] = [_tolerated(spec, node) and spec.selects(node) for node in self.kinds]
+                rows[wanted] = [is_tolerated(spec, node) and spec.selects(node) for node in self.kinds]
             result[shape] = rows[wanted]
         return result
 
@@ -119,7 +119,7 @@ def obstacle(spec: PodSpec, nodes: Sequence[Node]) -> str:
         return f"needs {wanted}, which no node has{known}"
     if not any(_has_room(spec, node) for node in selected):
         return f"requests {amounts}, which no node{f' with {wanted}' if wanted else ''} has together"
-    if any(_tolerated(spec, node) and _has_room(spec, node) for node in selected):
+    if any(is_tolerated(spec, node) and _has_room(spec, node) for node in selected):
         return "is rejected by another filter, such as topology spread; see `ksched explain` after a run"
     return "does not tolerate the taints of the nodes that are large enough"
 
@@ -129,7 +129,8 @@ def _has_room(spec: PodSpec, node: Node) -> bool:
     return all(value <= free.get(name, 0) for name, value in {**pod_requests(spec), "pods": 1}.items())
 
 
-def _tolerated(spec: PodSpec, node: Node) -> bool:
+def is_tolerated(spec: PodSpec, node: Node) -> bool:
+    """Return whether a pod tolerates a node's taints, and its cordon."""
     taints = (*node.spec.taints, _CORDON) if node.spec.unschedulable else node.spec.taints
     return find_untolerated(taints, spec.tolerations, BLOCKING_EFFECTS) is None
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from itertools import chain, pairwise
@@ -193,6 +193,33 @@ class PlainJobs(NamedTuple):
     run_ns: Array
     is_bare: bool
 
+    def of_jobs(self, jobs: Array) -> PlainJobs:
+        """Select the jobs at some ascending positions."""
+        pods = np.isin(self.job, jobs)
+        return self._replace(
+            names=[self.names[job] for job in jobs.tolist()],
+            submit_ns=self.submit_ns[jobs],
+            sizes=self.sizes[jobs],
+            labels=self.labels[jobs],
+            job=jobs.searchsorted(self.job[pods]),
+            indexes=self.indexes[pods],
+            rows=self.rows[pods],
+            run_ns=self.run_ns[pods],
+        )
+
+
+class Demands(NamedTuple):
+    """For each arrival: the ``shape`` of its pods, their number, and its row in the trace's ``workloads``.
+
+    A Kubernetes cluster keeps a service's pods pending, so only its jobs ``may_be_rejected``. Nor may a pod that
+    begins on a node.
+    """
+
+    shape: Array
+    size: Array
+    workload: Array
+    may_be_rejected: Array
+
 
 def _no_part(arrivals: slice) -> list[Arrival]:
     raise LookupError("only a replay by timestamp is built in parts")
@@ -204,8 +231,9 @@ class Replay:
 
     ``awaited`` has the pod count of each workload that others depend on, and ``think_ns`` each workload's least delay
     after its dependencies end. ``node_ranks`` is for :func:`cluster_nodes`. In mode timestamp, ``last_ns()`` is when
-    the last pod would end if none waited, ``part`` builds some of the arrivals, and ``plain_jobs()`` has all of them
-    as columns if they are that simple. ``owners`` have to exist before the pods, and are not in the trace.
+    the last pod would end if none waited, ``part`` builds some of the arrivals, ``demands()`` has what they ask for,
+    and ``plain_jobs()`` has all of them as columns if they are that simple. ``owners`` have to exist before the pods,
+    and are not in the trace.
     """
 
     mode: ReplayMode
@@ -219,6 +247,7 @@ class Replay:
     owners: tuple[KubeObject, ...] = ()
     part: Callable[[slice], list[Arrival]] = _no_part
     plain_jobs: Callable[[], PlainJobs | None] = lambda: None
+    demands: Callable[[], Demands | None] = lambda: None
 
     def __len__(self) -> int:
         return self._arrivals
@@ -230,6 +259,28 @@ class Replay:
         """Return a replay that builds its arrivals once. Each pass gets copies, for the draws of its own seed."""
         arrivals = cache(lambda: list(self._make()))
         return replace(self, _make=lambda: [arrival.with_objects(arrival.objects) for arrival in arrivals()])
+
+    def without(self, positions: Collection[int]) -> Replay:
+        """Return a timed replay without the arrivals at some positions."""
+        kept = np.delete(np.arange(len(self)), list(positions))
+
+        def part(arrivals: slice) -> list[Arrival]:
+            wanted = kept[arrivals].tolist()
+            built = self.part(slice(wanted[0], wanted[-1] + 1))
+            return [built[position - wanted[0]] for position in wanted]
+
+        def plain_jobs() -> PlainJobs | None:
+            plain = self.plain_jobs() if len(kept) else None
+            return None if plain is None else plain.of_jobs(kept)
+
+        return replace(
+            self,
+            _arrivals=len(kept),
+            _make=lambda: (arrival for position, arrival in enumerate(self) if position not in positions),
+            part=part,
+            plain_jobs=plain_jobs,
+            demands=lambda: None,
+        )
 
     def changed(self, change: Callable[[Arrival], Arrival], *, only_annotates: bool = False) -> Replay:
         """Return a replay with ``change`` applied to each arrival.
@@ -292,6 +343,7 @@ def timestamp(
         owners=work.derived.objects,
         part=partial(groups.arrivals, bare=expand == "pods", rows=rows),
         plain_jobs=cache(partial(groups.plain_jobs, bare=expand == "pods")),
+        demands=groups.demands,
     )
 
 
@@ -619,6 +671,14 @@ class _Submissions:
         """Return when the last pod would end if none had to wait."""
         time, lasts = (np.maximum(ns, 0).astype(np.uint64) for ns in (self._time, self._lasts))
         return int((time + lasts).max(initial=0))
+
+    def demands(self) -> Demands:
+        """Return what the arrivals ask for."""
+        work = self.work
+        may_be_rejected = ~np.isin(work.workload_id[self._workload], list(self._with_nodes))
+        if work.origins is not None:
+            may_be_rejected &= self._completes
+        return Demands(work.shapes.code[self._row], self._stop - self._start, self._workload, may_be_rejected)
 
     def chunks(self, *, bare: bool, rows: bool) -> Iterator[list[Arrival]]:
         """Build the arrivals a chunk at a time, which bounds their memory and keeps this code in the CPU caches."""

@@ -57,7 +57,7 @@ def test_a_second_job_waits_until_the_first_has_left(tmp_path):
 @pytest.mark.slow
 def test_pods_that_can_never_run_end_the_run_as_censored(tmp_path):
     make_trace(tmp_path, [{}, {"cpu_milli": 2000.0}])
-    output = run_one(tmp_path, {"mode": "timestamp"})
+    output = run_one(tmp_path, {"mode": "timestamp", "unfit_jobs": "wait"})
     assert columns(output, "pods", "workload", "outcome", "reason", "censored") == [
         ("w0", "scheduled", None, False),
         ("w1", "unschedulable", "Insufficient cpu", True),
@@ -298,7 +298,6 @@ def test_dependencies_that_cannot_end_do_not_hang_a_run(tmp_path):
     assert columns(output, "pods", "workload", "outcome") == [
         ("w0", "scheduled"),
         ("w1", "scheduled"),
-        ("w2", "unschedulable"),
     ]
     assert output.notes == (Mentions("1", "never submitted"),)
     assert output.warnings == (Mentions("2", "cycle", "w0", "w1"), Mentions("1", "w1", "77"))
@@ -375,4 +374,4 @@ def test_pods_that_their_node_refuses_are_tried_again(tmp_path, expand):
 def test_run_times_that_change_no_pod_are_told(tmp_path, speeds, is_told):
     make_trace(tmp_path, [{}], nodes=[{"gpu_count": 1, "gpu_model": "T4"}])
     output = run_one(tmp_path, {"mode": "timestamp"}, cluster={"run_time": {"factors": speeds}})
-    assert any("pods run as fast as without run_time" in text for text in output.warnings) == is_told
+    assert bool(output.disclosures["unused_options"]["run_time"]) == is_told

@@ -200,11 +200,11 @@ def test_accepted_traces_replay_and_the_check_agrees_with_the_scheduler(tmp_path
     traces = list(accepted(range(20, 40), tmp_path))
     assert len(traces) >= 5
     for number, trace in enumerate(traces[part::4]):
-        pods = replay(trace, tmp_path / str(number)).table("pods")
+        replicas = replay(trace, tmp_path / str(number)).table("replicas")
         assert check(trace, schedulable) == check(trace)
         infeasible = sum(finding.numbers["pods"] for finding in check(trace) if finding.code == "infeasible")
-        assert pods.t_scheduled_us.isna().sum() == infeasible
-        assert pods.t_finished_us.notna().sum() == len(trace.pods) - infeasible
+        assert replicas.t_start_us.isna().sum() == infeasible
+        assert (replicas.state == "completed").sum() == len(trace.pods) - infeasible
 
 
 @pytest.mark.parametrize(

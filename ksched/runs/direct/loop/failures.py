@@ -69,8 +69,7 @@ class Failures:
     def _record_decision(self, pod: TablePod, choice: Rejected) -> None:
         passed_pre_filter = choice.status is None and not choice.evaluation.outcome.narrowing
         is_shortage = choice.rejecting == self._only_fit or (passed_pre_filter and not self._jobs.fits_somewhere(pod))
-        # The table of pods shows the reason only for one that never starts.
-        if is_shortage and not self._jobs.is_too_large.item(pod.number):
+        if is_shortage:
             decision = self._shortage(pod, choice)
         else:
             decision = self._explain(choice)

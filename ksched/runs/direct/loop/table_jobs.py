@@ -101,7 +101,6 @@ class TableJobs:
         self._usage = self._table.logs[USAGE]
         self._known_free: tuple[int, Int64Array] = -1, self._allocatable
         """With the position of the table's log at which it was computed."""
-        self.is_too_large = self._fit_no_node()
 
     def _read_template(self, number: int, job: int) -> Template:
         arrival = self._replay.part(slice(job, job + 1))[0]
@@ -158,15 +157,6 @@ class TableJobs:
         allowed = self._allowed[:, row]
         fits &= allowed if len(allowed) == 1 else allowed[self._template[pods]]
         return fits
-
-    def _fit_no_node(self) -> BoolArray:
-        """Mark the pods that fit on no node, before any is placed."""
-        _, unfit = np.unique(self._shape, return_index=True)
-        kinds = np.vstack([self._allocatable, self._allowed])
-        _, examples = np.unique(kinds, axis=1, return_index=True)
-        for row in reversed(examples.tolist()):  # the largest first
-            unfit = unfit[~self.fit_on(unfit, row)]
-        return np.isin(self._shape, self._shape[unfit])
 
     def shortages(self, pods: IntArray) -> Iterator[Hashable]:
         """Yield all that the rejections depend on, for each of some pods that lack resources on every node.

@@ -218,6 +218,7 @@ class TableLoop(TimedDriver):
         self._log.fill(columns)
         self._ledger.log.fill(columns)
         super().finish()
+        self._finish_ledger()
 
 
 def _allow_only_starts(event: JobEvent) -> None:

@@ -23,7 +23,7 @@ def results(tmp_path_factory: pytest.TempPathFactory) -> Path:
     make_trace(folder, [{}, {"t_submit": 2 * S}, {"t_submit": 3 * S, "cpu_milli": 2000.0}])
     path = experiment_file(
         folder,
-        trace={"path": "trace", "replay": {"mode": "timestamp", "expand": "pods"}},
+        trace={"path": "trace", "replay": {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait"}},
         cluster={"runtime": {"pull_image": "1500ms", "start_container": "500ms"}},
         axes={"seed": [1, 2]},
     )
