@@ -58,7 +58,8 @@ def test_the_counts_equal_those_worked_out_by_hand(monkeypatch, declares):
     small = plugin('10 * (nodes.allocatable("cpu") == 2000)', name="Small", declares=declares)
     picky = plugin('{"no": nodes.allocatable("cpu") * (pod.request("cpu") == 5000) > 0}', hook="filter", name="Picky")
     policy = {"score": {large: 1, small: 1}, "filter": [picky]}
-    result = evaluate(policy, jobs, nodes=nodes, cluster={"scheduler": {"tie_break": "name"}})
+    workload = {"jobs": jobs, "nodes": nodes, "replay": {"unfit_jobs": "wait"}}
+    result = evaluate(policy, workload, cluster={"scheduler": {"tie_break": "name"}})
     counts = result.table("plugin_effects").set_index("plugin")
     filters = counts[["decisions", "rejected_some", "rejected_all"]]
     assert filters.loc["NodeResourcesFit"].tolist() == [4, 3, 1]
