@@ -275,8 +275,11 @@ class _Tuning:
             self.remarks += (f"{less_work} and were rejected",)
         self.remarks += self._breaches(search.trials, has_best=bool(best))
         if not best:
+            problem = f"none of the {self.number} trials had a result for {', '.join(self.keys.goal)}"
+            if failed := open_results(self.directory).failed:
+                problem += f"; the first run that failed: {failed[0].error}"
             raise InputError(
-                f"none of the {self.number} trials had a result for {', '.join(self.keys.goal)}",
+                problem,
                 where=str(self.directory),
                 hint=f"ksched results {quoted(self.directory)} shows the status of the runs",
             )

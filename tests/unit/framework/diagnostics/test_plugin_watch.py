@@ -120,6 +120,17 @@ def test_evaluate_refuses_scores_that_are_cut_to_zero(source, plugin, expected):
 
 
 @pytest.mark.slow
+def test_a_search_over_such_scores_names_the_fix(source, tmp_path):
+    (tmp_path / "e.yaml").write_text(
+        "name: e\ntrace: {generate: {nodes: 6, pods: 40}}\n"
+        "axes: {policy: {default: {}, mine: {score: {'mine.py:Share': '${w}'}}}}\n"
+        "tune: {trials: 1, arguments: {w: {from: 1, to: 3}}, goal: nodes_in_use_mean, train: {seed: [11]}}"
+    )
+    with pytest.raises(InputError, match="multiply by 100"):
+        ksched.tune(tmp_path / "e.yaml", tmp_path / "out", jobs=1)
+
+
+@pytest.mark.slow
 def test_an_objective_gives_such_scores_no_value(source):
     with ksched.Objective(JOBS, nodes=NODES) as objective:
         refused, scaled = objective.map(["mine.py:Share", "mine.py:Scaled"], jobs=1)
