@@ -1,7 +1,7 @@
 """The question of a comparison: its metrics, and the replicates and picture that suit them.
 
-The user's metrics come first, and otherwise the workload chooses. A study with ``defaults: auto`` asks before its runs,
-and stores the choice. For any other, a report asks after them. A metric names its own topic where it is declared.
+The user's metrics come first, and otherwise the workload chooses. A study stores that choice. Under
+``defaults: fixed``, a report makes it by the same rules. A metric names its own topic where it is declared.
 """
 
 from __future__ import annotations
@@ -75,9 +75,6 @@ TOPICS: Mapping[TopicName, Topic] = {
     for topic in (WAITS, FILL, PLACEMENT, PREFERENCES, COST, SNAPSHOT, OVERLOAD, OUTAGES, TRAFFIC, OTHER)
 }
 
-FIRST_IF_AUTO = ("service_outage", "startup_mean")
-"""The metrics of features that come last under fixed defaults, which are older than these questions."""
-_OF_ENERGY = ("energy", "power_final")
 WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
 _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
@@ -224,7 +221,7 @@ class Workload(NamedTuple):
         clusters: The options of each run's cluster.
         has_waits: False if replays have shown that nearly no job waits under the baseline.
         is_batch: Whether replays have shown that most jobs run after the last arrival.
-        has_fixed_defaults: Whether its experiment lacks ``defaults: auto``.
+        changes_run_times: Whether a job's run time depends on its node, or on suspensions.
         is_overfull: Whether replays have left pods without a node, because others took the space.
         has_horizon: Whether its replays end at a set time.
     """
@@ -238,7 +235,7 @@ class Workload(NamedTuple):
     clusters: tuple[Mapping[str, Any], ...]
     has_waits: bool
     is_batch: bool = False
-    has_fixed_defaults: bool = False
+    changes_run_times: bool = False
     is_overfull: bool = False
     has_horizon: bool = False
 
@@ -266,6 +263,7 @@ def workload_of(
     groups = [group for config in configs for group in autoscaling_of(config).get("groups", {}).values()]
     if groups and not any(autoscaling_of(config).get("recorded") for config in configs):
         traits = _with_groups(traits, groups)
+    clusters = tuple(config.get("cluster") or {} for config in configs)
     return Workload(
         traits,
         is_timed="timestamp" in modes,
@@ -273,10 +271,17 @@ def workload_of(
         filled=resources.pop() if is_filled else "",
         has_node_groups=all(map(has_node_groups, configs)),
         keys=frozenset(key for key, value in settings.items() if value),
-        clusters=tuple(config.get("cluster") or {} for config in configs),
+        clusters=clusters,
         has_waits=waiting_share >= FEW_WAITING,
+        changes_run_times=traits.has_run_times and (traits.has_speeds or any(map(_has_run_time_model, clusters))),
         has_horizon=any(config["replay"].get("horizon") is not None for config in configs),
     )
+
+
+def _has_run_time_model(cluster: Mapping[str, Any]) -> bool:
+    """Return whether a placement decides run times. An overload does too, but is a risk with a limit of its own."""
+    options = cluster.get("run_time") or {}
+    return isinstance(options, Mapping) and any(value for key, value in options.items() if key != "overload")
 
 
 def has_node_groups(config: Mapping[str, Any]) -> bool:
@@ -333,23 +338,20 @@ def choose_question(
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)
     if workload.is_batch:  # periods divide only the time of the arrivals
         question = question._replace(replicates="draws")
+    if workload.changes_run_times and question.metric == MEAN_JCT:  # periods test only waits
+        question = question._replace(replicates="draws")
     return question
 
 
 def usual_metrics(workload: Workload) -> tuple[str, ...]:
     """Return the metrics that a workload asks about, if the user names none."""
-    metrics = [*metrics_of_features(workload), *_own_metrics(workload)]
-    if workload.has_fixed_defaults:
-        metrics.sort(key=lambda metric: metric in FIRST_IF_AUTO)
-    return tuple(metrics)
+    return tuple(dict.fromkeys((*metrics_of_features(workload), *metrics_of_replay(workload))))
 
 
 def metrics_of_features(workload: Workload) -> tuple[str, ...]:
     """Return what an experiment is about by what it adds to the model."""
     metrics: list[str] = []
-    if "energy" in workload.keys and workload.has_fixed_defaults:
-        metrics += _OF_ENERGY
-    elif "energy" in workload.keys:
+    if "energy" in workload.keys:
         metrics.append("energy" if workload.takes_time else "power_final")
     for feature in features.modules():
         if hasattr(feature, "question"):
@@ -357,7 +359,8 @@ def metrics_of_features(workload: Workload) -> tuple[str, ...]:
     return tuple(metrics)
 
 
-def _own_metrics(workload: Workload) -> tuple[str, ...]:
+def metrics_of_replay(workload: Workload) -> tuple[str, ...]:
+    """Return what an experiment is about by its trace, and by how that is replayed."""
     if workload.filled:
         return (f"{IDLE}.{workload.filled}",)
     if workload.has_node_groups:
@@ -368,6 +371,8 @@ def _own_metrics(workload: Workload) -> tuple[str, ...]:
         return (UNSCHEDULED,)
     if not workload.is_timed:
         return ()
+    if workload.changes_run_times and not workload.traits.own_metric:
+        return (workload.traits.workflow_metric or MEAN_JCT,)
     own = workload.traits.own_metric or (MEAN_WAIT if workload.has_waits else NODES_IN_USE)
     return _weighed(IN_USE, workload.traits) if own == NODES_IN_USE else (own,)
 

@@ -119,6 +119,7 @@ def plan_scenario(
         fragments = {label: _under_queue_policy(one, scenario.queue_policy) for label, one in fragments.items()}
     keys: dict[str, Any] = {
         "name": f"benchmark-{name}",
+        "defaults": "fixed",
         "question": f"{scenario.description} ({suite.title}).",
         "axes": {"policy": fragments},
         "primary": [scenario.metric],

@@ -98,7 +98,6 @@ def capacity(
     from ksched import sizing
     from ksched.experiments.file import FILE
     from ksched.report.export.load_curves import to_csv
-    from ksched.runs.policies.names import implied_estimates
     from ksched.traces.formats.kubectl import dump_name
     from ksched.traces.known_files import dump_paths
 
@@ -109,9 +108,7 @@ def capacity(
         raise InputError("an experiment file names its own policies", where="--policy")
     workload = dump or trace[0]
     inputs = (workload,) if is_experiment else ({name: name for name in policy or ["default"]}, workload)
-    estimates = None if dump else implied_estimates(policy or (), "--policy")
-    keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
-    keys |= reading
+    keys: dict[str, Any] = dict(reading)
     if price:
         keys["prices"] = parse_prices(price)
     folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", dump_name(dump or [path])))

@@ -87,7 +87,7 @@ EXPERIMENT = """\
 #   ksched compare my_experiment.yaml
 #
 name: my-experiment
-# ksched chooses the keys that this file leaves out, such as a rival. --dry-run lists them.
+# Add a rival, and replicates unless the trace has some. --dry-run lists all that ksched chooses.
 defaults: auto
 question: Does my policy place this workload better than the default profile?
 baseline: {policy: default}

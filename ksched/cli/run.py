@@ -408,7 +408,7 @@ def _first_plan(planner: Planner, output: Path | None, only: list[str] | None, d
         if only or dry_run:
             planner.recall(output or default_output(planner.experiment.name))
         plan = planner.plan(only or ())
-    if (only or dry_run) and planner.open_facts:
+    if (only or dry_run) and planner.needs_first_replays:
         _inform(f"the automatic defaults may change once a first replay has shown {planner.open_facts[0].value}")
     return plan
 
@@ -460,7 +460,7 @@ def _run(
         run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
         if not only:
             run_early = partial(run_first, is_last=False)
-            planner.settle(run_early, output or default_output(planner.experiment.name))
+            planner.settle_runs(run_early, output or default_output(planner.experiment.name))
             planner.try_requests(run_early, options["jobs"] or default_jobs())
             planner.preview(run_early)
         plan = planner.plan(only or ())

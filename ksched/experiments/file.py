@@ -118,7 +118,7 @@ class Experiment:
     defaults: Literal["auto", "fixed"] | None = None
     rivals: tuple[str, ...] | None = None
     choices: tuple[Choice, ...] = ()
-    """What ``defaults: auto`` chose."""
+    """What its defaults chose."""
     asks: tuple[str, ...] = ()
     """The metrics of its question, if that was chosen before the runs."""
     energy: EnergyOptions | None = None
@@ -157,8 +157,8 @@ class ExperimentKeys(Options):
     question: str = Field("", description="the research question, shown at the top of the report")
     defaults: Literal["auto", "fixed"] | None = Field(
         None,
-        description="`auto` chooses the keys that you leave out as `ksched compare TRACE` does; `fixed` gives them the "
-        "defaults on this page, as does no value, which warns where the two differ",
+        description="ksched [chooses](rules/defaults.md) the model's keys and the primary metric that you leave out; "
+        "`auto` also adds rivals and replicates, and `fixed` chooses nothing, so the defaults on this page apply",
     )
     baseline: dict[str, str] = Field(
         {}, description="axis and value the others are compared with; default: the first policy"
@@ -174,7 +174,7 @@ class ExperimentKeys(Options):
     risk_limits: dict[RiskName, NonNegativeFloat | None] | None = Field(
         None,
         description="risk metric -> its tolerance: how far a policy may exceed the baseline and still win, in the "
-        "metric's unit; null lifts one limit. `{}` and automatic defaults give the [usual "
+        "metric's unit; null lifts one limit. by default and with `{}`, the [usual "
         "ones](../guides/usage.md#risk-has-a-limit)",
     )
     prices: Prices = Field(
@@ -275,7 +275,7 @@ def _rivals(document: Document, top: ExperimentKeys) -> tuple[str, ...] | None:
         return None
     if top.defaults != "auto":
         hint = "add 'defaults: auto', or name the policies under study with 'focus'"
-        raise InputError("this key needs automatic defaults", where=document.where(("rivals",)), hint=hint)
+        raise InputError("this key needs 'defaults: auto'", where=document.where(("rivals",)), hint=hint)
     return tuple(top.rivals)
 
 

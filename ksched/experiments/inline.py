@@ -38,7 +38,7 @@ class Inputs(PolicyInputs):
         keys = dict(keys)
         is_layered = len(_policy_layers(keys)) > 1
         of_policy = self.policy if is_layered else self.submit
-        if keys.get("defaults") == "auto" and not is_layered:
+        if keys.get("defaults") != "fixed" and not is_layered:
             of_policy = self._submit_with_names
         for kind, convert in (("policy", of_policy), ("trace", self.trace)):
             axes = keys.get("axes")

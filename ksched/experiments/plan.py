@@ -29,7 +29,7 @@ from ksched.common.result_directory.layout import (
 )
 from ksched.common.signals import CARBON, PRICE
 from ksched.common.warning_record import NO_POD_FITS, WarningRecord
-from ksched.errors import InputError, PluginWarning
+from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
 from ksched.experiments.external import check_cluster, external_scheduler
 from ksched.experiments.file import SEED, AxisValue, Choice, Experiment
@@ -121,8 +121,6 @@ class Plan:
     """What the policy of its first run was completed for."""
     choices: tuple[Choice, ...] = ()
     """What the completion of its policies chose, besides the choices of the experiment."""
-    ignores_usage: bool = False
-    """Whether a trace has measured usage, and no key says what to do with it."""
     places_again: bool = True
     """False to leave the replays from an empty cluster to a later sweep."""
     follow_ups: tuple[PlannedRun, ...] = ()
@@ -166,7 +164,7 @@ class Plan:
             **({PLACED_AGAIN: [run.to_json() for run in self.placed_again]} if self.placed_again else {}),
             **({FOLLOW_UPS: [run.to_json() for run in self.follow_ups]} if self.follow_ups else {}),
             **({PANEL: self.panel, PANEL_RUNS: [run.to_json() for run in self.panel_runs]} if self.panel else {}),
-            **({"asks": list(experiment.asks)} if experiment.asks else {}),
+            "asks": list(experiment.asks),
             **({"choices": choices} if choices else {}),
             "traits": self.traits._asdict(),
             "runs": [run.to_json() for run in self.runs],
@@ -231,7 +229,6 @@ def make_plan(
         placed_again=placed_again,
         cluster=resolver.first_cluster or ClusterTraits(),
         choices=tuple(resolver.choices),
-        ignores_usage=resolver.ignores_usage,
     )
 
 
@@ -349,7 +346,6 @@ class _Resolver:
         self._clusters = resolved.clusters
         self.imports: dict[str, ImportNotes] = {}
         self.most_pods = 0
-        self.ignores_usage = False
         self.traits: set[TraceTraits] = set()
         self.features: set[str] = set()
         self.first_cluster: ClusterTraits | None = None
@@ -363,11 +359,9 @@ class _Resolver:
         if begin_us := written.measured_from // 1000:
             workload = self.workloads.measured_from(workload, begin_us, written.replayed_from // 1000, cell.trace)
         trace, replay = workload.trace, workload.replay
-        if trace.has_usage and replay["mode"] == "timestamp" and "usage" not in cell.cluster.data:
-            if trace.origin:  # a named workload is made for its usage, whatever the defaults
-                cell = replace(cell, cluster=cell.cluster.with_keys({"usage": {"warm_start": True}}))
-            else:
-                self.ignores_usage = True
+        lacks_usage = trace.has_usage and replay["mode"] == "timestamp" and "usage" not in cell.cluster.data
+        if lacks_usage and trace.origin:  # a named workload is made for its usage, whatever the defaults
+            cell = replace(cell, cluster=cell.cluster.with_keys({"usage": {"warm_start": True}}))
         if trace.calls and replay["mode"] == "timestamp":
             cell, replay = _with_recorded_calls(cell, trace, replay)
         self.most_pods = max(self.most_pods, trace.pods)
@@ -380,9 +374,8 @@ class _Resolver:
             cell = replace(cell, cluster=cell.cluster.with_keys(decision))
         for route in policy.routes:
             self.choices[Choice("schedulerName", route.profile, str(route))] = None
-        lacks_estimates = policy.needs_estimates and not (replay.get("estimates") or trace.has_all_time_limits)
-        if (policy.is_oracle or lacks_estimates) and replay["mode"] == "timestamp":
-            replay = _with_true_run_times(replay, cell)
+        if replay["mode"] == "timestamp":
+            replay = _with_estimates_of(policy, replay, trace)
         self._add_import_notes(trace, trace.records)
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
@@ -550,15 +543,16 @@ def _with_recorded_calls(cell: Cell, trace: TraceSummary, replay: dict[str, Any]
     return replace(cell, cluster=cell.cluster.with_keys({"traffic": traffic})), replay
 
 
-def _with_true_run_times(replay: dict[str, Any], cell: Cell) -> dict[str, Any]:
-    """Give an oracle its estimates, unless the experiment chose those of all policies."""
-    exact = Estimates(source="run-time")
-    if cell.trace.data.get("replay", {}).get("estimates") is None:
-        return replay | {"estimates": exact.model_dump(mode="json")}
-    if (source := replay["estimates"]["source"]) != exact.source:
-        text = f"{cell.policy.where()}: this policy is no oracle, since the replay's estimates are {source}"
-        warnings.warn(text, PluginWarning, stacklevel=2)
-    return replay
+def _with_estimates_of(policy: _Policy, replay: dict[str, Any], trace: TraceSummary) -> dict[str, Any]:
+    """Give an oracle the true run times, and estimates to a policy that needs some. No other policy gets either."""
+    source = (replay.get("estimates") or {}).get("source")
+    if policy.is_oracle and source != "run-time":
+        estimates = Estimates(source="run-time")
+    elif policy.needs_estimates and source is None and not trace.has_all_time_limits:
+        estimates = Estimates(source="requested", missing="longest") if trace.asks_run_times else Estimates()
+    else:
+        return replay
+    return replay | {"estimates": estimates.model_dump(mode="json")}
 
 
 def _warn_of_random_ties(policy: _Policy, where: str) -> None:

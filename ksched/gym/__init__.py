@@ -33,7 +33,7 @@ def make(
     action: str = "node",
     nodes: Any = None,
     policy: Any = None,
-    reward: str | Callable[[Step], float] = "waiting",
+    reward: str | Callable[[Step], float] | None = None,
     candidates: int | None = None,
     window: int | None = None,
     only: Iterable[str] = (),
@@ -54,16 +54,16 @@ def make(
         nodes: For a workload, as in :func:`ksched.evaluate`.
         policy: For a workload, a policy as in :func:`ksched.evaluate`. Its filters define the mask of nodes, and it
             places the pods of chosen jobs. For an experiment, a policy's name (default: the first).
-        reward: "waiting" (per step; sums to minus the mean wait in seconds), a function of a :class:`Step`, or a metric
-            such as "pending_p99" or "imbalance_mean.gpu" (at the end; negated if lower is better). "step:" before a
-            part of imbalance_mean or usage_imbalance pays the same sum step by step, as in "step:usage_imbalance.cpu".
+        reward: By default, the rewards of an episode add up to the primary metric, negated if lower is better. Another
+            metric, such as "imbalance_mean.gpu", is paid at the end, or step by step with "step:" before its name.
+            "waiting" is the mean wait of the pods. A function gets each :class:`Step`.
         candidates: Limit the choice of nodes to this many with the policy's highest scores.
         window: The number of waiting jobs to choose from (default: 32).
         only: ``axis=value`` selectors for an experiment; each episode samples one matching run.
         replay: Replay options for a workload.
         cluster: Cluster options for a workload.
         data: The folder of public traces (default: $KSCHED_DATA).
-        defaults: For a workload, "auto" makes the choices of ``ksched compare``, such as replaying measured usage.
+        defaults: For a workload, as in :func:`ksched.evaluate`.
         extra_observations: Further parts of the state, such as "usage:cpu" or "run_times": see :class:`JobChooser`.
         node_slots: With jobs, the most nodes that the cluster will have (default: those of the trace).
         signals: For a workload, as in :func:`ksched.evaluate`.

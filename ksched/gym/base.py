@@ -15,19 +15,21 @@ import numpy.typing as npt
 from ksched.common.documents import merge
 from ksched.common.power.options import energy_config
 from ksched.common.signals import CARBON, PRICE
-from ksched.common.warning_record import Rank, print_warning, unseen, warning_line
+from ksched.common.warning_record import Rank, unseen, warning_line
 from ksched.errors import InputError
-from ksched.experiments.evaluation.search import plan_search, search_experiment
-from ksched.experiments.file import FILE, Experiment
+from ksched.experiments.evaluation.search import primary_metric, search_experiment
+from ksched.experiments.file import FILE
 from ksched.experiments.identity import canonical_json
 from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.study.loading import load_experiment
+from ksched.experiments.study.facts import Purpose
+from ksched.experiments.study.loading import given_experiment
+from ksched.experiments.study.planner import Planner, run_in_scratch
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.extra_observations import LARGEST, Extra
 from ksched.framework.jobs.job_choice import is_valid
-from ksched.gym.imbalance import Imbalance
-from ksched.gym.rewards import WAITING, Episode, OfResults, Reference, Step, StepImbalance, imbalance_reward, reward_of
+from ksched.gym.levels import Level
+from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
 from ksched.runs.direct.cluster import full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
 from ksched.runs.feature import Setup
@@ -64,7 +66,8 @@ class Episodes:
         only: Iterable[str],
         policy: Mapping[str, Any] | str | None,
         data: Path | str | None,
-        reward: str | Callable[[Step], float] = WAITING,
+        purpose: Purpose,
+        reward: str | Callable[[Step], float] | None = None,
         extras: Iterable[Extra] = (),
     ) -> None:
         chosen = [*only]
@@ -77,19 +80,25 @@ class Episodes:
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
-            experiment = load_experiment(path, data=None if data is None else Path(data))
+            planner = Planner(given_experiment(path), data=data)
             if policy is not None or not any(one.startswith("policy=") for one in chosen):
-                chosen.append(f"policy={policy or experiment.axes['policy'].names[0]}")
+                chosen.append(f"policy={policy or planner.experiment.axes['policy'].names[0]}")
         else:
             if chosen:
                 raise InputError("only= chooses among the runs of an experiment file", where=str(source))
-            experiment = _workload_experiment(source, nodes, policy, given, data)
+            unresolved = search_experiment(_AGENT, policy, source, nodes, given | {"name": "gym"}, CALLER)
+            planner = Planner(unresolved, data=data, purpose=purpose)
+        if reward is None:
+            planner.settle(run_in_scratch)
+        else:
+            planner.settle_runs(run_in_scratch)
+        experiment = planner.experiment
         plan = make_plan(experiment, only=chosen, only_draws=True, data=None if data is None else Path(data))
-        if plan.ignores_usage and experiment.defaults is None:
-            text = 'episodes ignore the measured usage: defaults="auto" replays it, and "fixed" ends this warning'
-            print_warning("fixed-defaults", text)
         _require_inputs(extras, plan)
-        self.reward = reward_of(reward, plan)
+        if reward is None:
+            self.reward = primary_reward(primary_metric(planner, CALLER, "reward="), plan)
+        else:
+            self.reward = reward_of(reward, plan)
         self.keys = dict(experiment.document.data)
         """Those of the experiment."""
         self.imported = [record for imported in plan.imports.values() for record in imported.records]
@@ -119,17 +128,8 @@ def _require_inputs(extras: Iterable[Extra], plan: Plan) -> None:
     """Raise InputError for an observation that would always be zero."""
     for extra in extras:
         if extra.kind == "usage" and "usage" not in plan.features:
-            hint = 'defaults="auto" replays the measured usage of a trace, and cluster={"usage": {}} takes the requests'
+            hint = 'import the measured usage, or pass cluster={"usage": {}} to take the requests'
             raise InputError(f"{extra.key} needs usage, which these episodes lack", where=CALLER, hint=hint)
-
-
-def _workload_experiment(
-    workload: Any, nodes: Any, policy: Any, keys: dict[str, Any], data: Path | str | None
-) -> Experiment:
-    given = search_experiment(_AGENT, policy, workload, nodes, keys | {"name": "gym"}, CALLER)
-    if keys.get("defaults") != "auto":
-        return given
-    return plan_search(given, data).experiment
 
 
 class PausedRun:
@@ -139,7 +139,7 @@ class PausedRun:
         mask: The valid actions, or None once the run is over.
         decision: The result of the last action, if that was to choose a node.
         job: The job that the last action started.
-        imbalance: Follows the run, if the reward needs that.
+        level: Follows the run, if the reward needs that.
     """
 
     def __init__(self, simulation: Simulation) -> None:
@@ -151,7 +151,7 @@ class PausedRun:
         self._since, self._waited = self._kernel.now, 0
         self.decision: Decision | None = None
         self.job: str | None = None
-        self.imbalance: Imbalance | None = None
+        self.level: Level | None = None
         simulation.retry_in_bulk()
         jobs, recorder = simulation.scheduler.jobs, simulation.recorder
         if jobs is not None and not (recorder.takes_samples or jobs.reports.as_attempts):
@@ -168,8 +168,8 @@ class PausedRun:
     def _next_event(self) -> bool:
         """Process an event, and return whether the run goes on. The events that pause it take no time."""
         waiting, before = self.waiting(), self._kernel.now
-        if self.imbalance is not None:
-            self.imbalance.before_event()
+        if self.level is not None:
+            self.level.before_event()
         goes_on = self.simulation.step()
         self._waited += waiting * (self._kernel.now - before)
         return goes_on
@@ -238,7 +238,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         """
         super().reset(seed=seed)
         number, spec = self._episodes.choose(seed, self.np_random)
-        if not isinstance(self._reward, OfResults):  # nothing will read the table
+        if not self._reward.reads_decisions:
             spec = replace(spec, config=spec.config | {"replay": spec.config["replay"] | {"decisions": "none"}})
         self._taken, self._earned = list[int](), 0.0
         return self._begin(number, spec)
@@ -312,8 +312,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 self._run = run = self._paused(simulation)
                 for action in self._taken:
                     run.advance(action)
-        if isinstance(self._reward, StepImbalance):
-            run.imbalance = self._reward.follow(simulation)
+        if isinstance(self._reward, Stepwise):
+            run.level = self._reward.follow(simulation)
         return run
 
     def _step(self, run: RunT, action: int) -> Transition:
@@ -333,8 +333,9 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 job=run.job,
             )
             reward = self._reward.after(step)
-            if run.imbalance is not None:
-                reward = imbalance_reward(run.imbalance, self._reference)
+            if run.level is not None:
+                assert isinstance(self._reward, Stepwise)
+                reward += self._reward.accrued(run.level, step, self._reference)
         (state, info), over = self._observe(run), run.mask is None
         info["invalid_action"] = invalid
         truncated = over and simulation.reached_horizon

@@ -11,13 +11,14 @@ import numpy as np
 from ksched.cluster.scheduler.attempt import Considered
 from ksched.cluster.scheduler.stepper import Stepper
 from ksched.errors import InputError
+from ksched.experiments.study.facts import Purpose
 from ksched.framework import Cycle, Outcome, Status
 from ksched.framework.decisions import Ranking
 from ksched.framework.extra_observations import Extra, parse_extras
 from ksched.framework.jobs.job_choice import is_valid
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
-from ksched.gym.rewards import WAITING, Step
+from ksched.gym.rewards import Step
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod
@@ -131,7 +132,7 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
         *,
         nodes: Any = None,
         policy: Any = None,
-        reward: str | Callable[[Step], float] = WAITING,
+        reward: str | Callable[[Step], float] | None = None,
         candidates: int | None = None,
         only: Iterable[str] = (),
         replay: Mapping[str, Any] | None = None,
@@ -147,7 +148,15 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
             raise InputError(f"candidates={candidates}: must be at least 1", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
         episodes = Episodes(
-            source, keys, nodes=nodes, only=only, policy=policy, data=data, reward=reward, extras=self._extras
+            source,
+            keys,
+            nodes=nodes,
+            only=only,
+            policy=policy,
+            data=data,
+            purpose=Purpose.NODE_AGENT,
+            reward=reward,
+            extras=self._extras,
         )
         self._by_rank, slots = candidates is not None, candidates or episodes.nodes
         super().__init__(episodes, slots, render_mode)

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.experiments.study.facts import Purpose
 from ksched.framework import JobTable
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.extra_observations import parse_extras
@@ -24,7 +25,7 @@ from ksched.framework.jobs.job_choice import (
 )
 from ksched.framework.jobs.node_observer import NODE_COLUMNS
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
-from ksched.gym.rewards import WAITING, Step
+from ksched.gym.rewards import Step
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeView
@@ -137,7 +138,7 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         *,
         nodes: Any = None,
         policy: Any = None,
-        reward: str | Callable[[Step], float] = WAITING,
+        reward: str | Callable[[Step], float] | None = None,
         window: int = WINDOW,
         only: Iterable[str] = (),
         replay: Mapping[str, Any] | None = None,
@@ -157,7 +158,15 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
         episodes = Episodes(
-            source, keys, nodes=nodes, only=only, policy=policy, data=data, reward=reward, extras=extras
+            source,
+            keys,
+            nodes=nodes,
+            only=only,
+            policy=policy,
+            data=data,
+            purpose=Purpose.JOB_AGENT,
+            reward=reward,
+            extras=extras,
         )
         for run in episodes.runs:
             _check_run(run)

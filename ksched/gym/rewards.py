@@ -10,9 +10,10 @@ from typing import Any
 
 from ksched.errors import InputError
 from ksched.experiments.plan import Plan
-from ksched.experiments.study.metrics import require_values
+from ksched.experiments.study.metrics import experiment_metrics, require_values
 from ksched.framework import Decision
-from ksched.gym.imbalance import Imbalance, UsageImbalance
+from ksched.gym import levels
+from ksched.question import MEAN_JCT, MEAN_WAIT, NODES_IN_USE
 from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.means import depends_on_period, search_values
 from ksched.report.analysis.primary import NamedMetrics, find_name
@@ -21,15 +22,15 @@ from ksched.report.analysis.work import WorkMeter, did_all_work
 from ksched.report.data.counting import common_periods, is_measured, measured_alike
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.needs import TIMED
-from ksched.report.metrics.registry import Metric, all_metrics, find_metric
+from ksched.report.metrics.registry import Metric, all_metrics, find_metric, is_shipped
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, simulate
 from ksched.tables import NodeView
+from ksched.units import SECOND
 
 WAITING = "waiting"
 _PENALTY = 10
 _EACH_STEP = "step:"
-_IMBALANCES = {"imbalance_mean": Imbalance, "usage_imbalance": UsageImbalance}
 
 
 @dataclass(frozen=True)
@@ -109,6 +110,11 @@ class Episode:
 class Reward:
     """The rewards of an episode; by default there are none."""
 
+    @property
+    def reads_decisions(self) -> bool:
+        """Whether it may need the table of decisions, which takes time to record."""
+        return False
+
     def after(self, step: Step) -> float:
         """Return the reward for one choice."""
         return 0.0
@@ -155,6 +161,11 @@ class OfResults(Reward):
     metric: Metric
     part: str
 
+    @property
+    def reads_decisions(self) -> bool:
+        """Only a user's metric may."""
+        return not is_shipped(self.metric)
+
     def at_end(self, episode: Episode) -> float:
         """The value over the finished run, with a penalty for less work and a charge for unmeasured jobs."""
         if not episode.did_less_work():
@@ -193,33 +204,77 @@ class OfResults(Reward):
         return -value if self.metric.better == "lower" else value
 
 
-class StepImbalance(OfResults):
-    """A mean imbalance, of which each step gets the part that falls into its time: see :func:`imbalance_reward`."""
+class Stepwise(OfResults):
+    """A metric of which each step gets the part that falls into its time. The sum is that of :class:`OfResults`."""
 
-    def follow(self, simulation: Simulation) -> Imbalance:
-        """Begin to measure a run."""
-        return _IMBALANCES[self.metric.name](simulation, self.part)
+    def follow(self, simulation: Simulation) -> levels.Level | None:
+        """Begin to measure a run, if the steps themselves do not show what the metric needs."""
+        level = _STEPWISE[self.metric.name][1]
+        return None if level is None else level(simulation, self.part)
+
+    def accrued(self, level: levels.Level, step: Step, reference: Reference) -> float:
+        """Return the reward for the level since the last step."""
+        raise NotImplementedError
 
     def at_end(self, episode: Episode) -> float:
-        """Settle what no step has covered, such as a penalty, or the time until a slower reference ends."""
+        """Settle what no step has covered, such as a penalty, gangs, or the time until a slower reference ends."""
         return super().at_end(episode) - episode.earned
 
 
-def imbalance_reward(imbalance: Imbalance, reference: Reference) -> float:
-    """Return minus the imbalance (%) since the last step, weighted by its share of the reference's measured time.
+class _TimeAverage(Stepwise):
+    def accrued(self, level: levels.Level, step: Step, reference: Reference) -> float:
+        """Weigh the level by its share of the reference's measured time, so that no agent gains by taking longer."""
+        run = reference.tables.run
+        period_us = sum(end - begin for begin, end in common_periods(run))
+        times_ns, areas_ns = level.take()
+        measured_us = float(areas_ns[is_measured(run, times_ns // 1000)].sum()) / 1000
+        return -measured_us / max(period_us, 1)
 
-    That time is the same for every agent, so none can dilute its imbalance by taking longer.
-    """
-    run = reference.tables.run
-    period_us = sum(end - begin for begin, end in common_periods(run))
-    times_ns, areas_ns = imbalance.take()
-    measured_us = float(areas_ns[is_measured(run, times_ns // 1000)].sum()) / 1000
-    return -100 * measured_us / max(period_us, 1)
+
+class _TimeOfJobs(Stepwise):
+    def after(self, step: Step) -> float:
+        """Share the waits out over all pods."""
+        return -step.waited_s / step.pods
+
+    def accrued(self, level: levels.Level, step: Step, reference: Reference) -> float:
+        """Do so with the time that pods ran."""
+        _, areas_ns = level.take()
+        return -float(areas_ns.sum()) / SECOND / step.pods
+
+
+class _Makespan(Stepwise):
+    def after(self, step: Step) -> float:
+        """Charge the time that has passed."""
+        return -step.elapsed_s
+
+
+_STEPWISE: dict[str, tuple[type[Stepwise], type[levels.Level] | None]] = {
+    MEAN_WAIT: (_TimeOfJobs, None),
+    MEAN_JCT: (_TimeOfJobs, levels.PlacedPods),
+    "makespan": (_Makespan, None),
+    NODES_IN_USE: (_TimeAverage, levels.NodesInUse),
+    "capacity_in_use": (_TimeAverage, levels.CapacityInUse),
+    "cost_in_use": (_TimeAverage, levels.CostInUse),
+    "imbalance_mean": (_TimeAverage, levels.Imbalance),
+    "usage_imbalance": (_TimeAverage, levels.UsageImbalance),
+}
+"""The metrics that can be paid at each step, and what a run has to follow for that."""
 
 
 def _penalized(own: float, reference: float) -> float:
     """Return a value far below both the agent's return and that of the policy's own scores."""
     return min(own, reference) - _PENALTY * max(abs(own), abs(reference), 1.0)
+
+
+def primary_reward(name: str, plan: Plan) -> Reward:
+    """Return the reward for a study's primary metric, at each step if the metric and the replay allow that."""
+    known, (resolved,) = experiment_metrics(plan.experiment, named=[name], where="reward")
+    metric_name, _, part = resolved.partition(".")
+    metric = known[metric_name]
+    is_timed = all(spec.config["replay"]["mode"] == "timestamp" for spec in plan.selected)
+    if is_timed and metric.name in _STEPWISE and is_shipped(metric):
+        return _stepwise(metric, part, plan)
+    return _of_metric(metric, part, plan)
 
 
 def reward_of(given: str | Callable[[Step], float], plan: Plan) -> Reward:
@@ -231,8 +286,12 @@ def reward_of(given: str | Callable[[Step], float], plan: Plan) -> Reward:
     if not isinstance(given, str | Metric):
         raise InputError(f"expected {WAITING!r}, a metric or a function of the step, not {given!r}", where="reward")
     if isinstance(given, str) and given.startswith(_EACH_STEP):
-        return _step_imbalance(given.removeprefix(_EACH_STEP), plan)
+        return _stepwise(*_metric_named(given.removeprefix(_EACH_STEP)), plan)
     metric, part = _metric_named(given) if isinstance(given, str) else (given, "")
+    return _of_metric(metric, part, plan)
+
+
+def _of_metric(metric: Metric, part: str, plan: Plan) -> OfResults:
     if metric.better == "none":
         raise InputError(
             f"the metric {metric.name!r} does not declare whether lower or higher is better",
@@ -243,12 +302,11 @@ def reward_of(given: str | Callable[[Step], float], plan: Plan) -> Reward:
     return OfResults(metric, part)
 
 
-def _step_imbalance(name: str, plan: Plan) -> StepImbalance:
-    metric, part = _metric_named(name)
-    if metric.name not in _IMBALANCES:
-        raise InputError(f"only {' and '.join(_IMBALANCES)} can be paid at each step", where="reward")
+def _stepwise(metric: Metric, part: str, plan: Plan) -> Stepwise:
+    if metric.name not in _STEPWISE:
+        raise InputError(f"only {', '.join(_STEPWISE)} can be paid at each step", where="reward")
     _require_value(replace(metric, needs=(*metric.needs, TIMED)), part, plan)
-    return StepImbalance(metric, part)
+    return _STEPWISE[metric.name][0](metric, part)
 
 
 def _require_value(metric: Metric, part: str, plan: Plan) -> None:

@@ -23,24 +23,18 @@ from ksched.experiments.expand import expand_first_seed
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.study.fixed_defaults import (
-    default_scores,
-    fixed_defaults_warning,
-    traits_in,
-    unscored_policies,
-    warning_of,
-)
 from ksched.experiments.study.metrics import require_values
+from ksched.experiments.study.policy_traits import policy_traits
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
-from ksched.question import FEW_WAITING
+from ksched.question import FEW_WAITING, MEAN_JCT, MEAN_WAIT
 from ksched.report.analysis.eligibility import Eligibility
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, question_of, resolve_metrics
+from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, resolve_metrics
 from ksched.report.analysis.risks import has_limits
 from ksched.report.analysis.rules import (
     DIFFERENT_MOVES,
@@ -54,7 +48,7 @@ from ksched.report.analysis.rules import (
 from ksched.report.analysis.work import Gap, Shortfall, did_all_work, rules_by_seed
 from ksched.report.data.counting import measured_alike
 from ksched.report.data.missed_faults import with_missed_faults
-from ksched.report.data.queueing import backlog_share, waiting_share
+from ksched.report.data.queueing import backlog_share, has_changed_jobs
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.metrics.registry import all_metrics
 from ksched.report.page.validity import search_warnings
@@ -106,18 +100,18 @@ class Judge:
         limited = self._names[len(texts) - len(problem.limits) :]
         worst_values = zip(limited, problem.limits.values(), strict=True)
         self._limits = [Limit(known[name], part, worst) for (name, part), worst in worst_values]
-        self._metrics = list({name: known[name] for name, _ in self._names}.values())
+        self._counts_run_times = problem.has_default_metric and self._metric.name == MEAN_WAIT
+        measured = [name for name, _ in self._names] + ([MEAN_JCT] if self._counts_run_times else [])
+        self._metrics = [known[name] for name in dict.fromkeys(measured)]
 
     def measure_baseline(self) -> tuple[bytes, list[str], list[str]]:
         """Return the baseline's pickled values and work, the notes of the workloads' import, and its warnings."""
         self._load_metrics()
         plan = self._plan(self._inputs.experiment(self._problem.keys, CALLER))
-        self._values = Values(self._metrics, BASELINE)
+        self._values = Values(self._metrics, BASELINE, [self._metric.name] if self._problem.has_default_metric else [])
         goal = ".".join(filter(None, self._names[0]))
         require_values(plan, NamedMetrics({self._metric.name: self._metric}, (goal,)), CALLER)
         grid = self._measured(plan, BASELINE)
-        if self._problem.has_default_metric:
-            self._warn_without_waits(grid)
         self._values.add(grid, per_window=[self._metric])
         self._check_metric()
         require_measured(self._values, BASELINE, self._limits, CALLER)
@@ -130,8 +124,7 @@ class Judge:
             )
         rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
         has_rules = any(map(has_rule_tables, _runs_of(grid)))
-        scores = traits_in(plan, expand_first_seed(plan.experiment)[0].policy).scores
-        return pickle.dumps((self._values.with_metrics([]), rules, has_rules, scores)), notes, list(self._warnings)
+        return pickle.dumps((self._values.with_metrics([]), rules, has_rules)), notes, list(self._warnings)
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -154,17 +147,15 @@ class Judge:
         if label == BASELINE:  # a candidate may rightly finish before a fault that the baseline meets
             results = replace(results, finished=tuple(with_missed_faults(results.finished)))
         self._warnings |= dict.fromkeys(choice.reason for choice in plan.choices)
-        goal = NamedMetrics({self._metric.name: self._metric}, (self._metric.name,))
-        chosen = not self._problem.has_default_metric
-        if warning := fixed_defaults_warning(plan, lambda: results, lambda: goal, has_chosen_metric=chosen):
-            self._warnings[warning] = None
         return Grid(results, {"policy": label})
 
-    def _measured_candidate(self, policy: Any, has_baseline_scores: bool) -> Grid:
+    def _measured_candidate(self, policy: Any) -> Grid:
         keys = self._keys_with(_CANDIDATE, policy)
         if (baseline := self._problem.baseline) is not None:
-            given = self._inputs.experiment(keys | {"defaults": "auto"}, _CANDIDATE)
-            traits = traits_in(self._default_plan, expand_first_seed(given)[0].policy)
+            given = self._inputs.experiment(keys | {"defaults": None}, _CANDIDATE)
+            first = self._default_plan
+            kubernetes = first.runs[0].spec.config["cluster"]["kubernetes"]
+            traits = policy_traits(expand_first_seed(given)[0].policy, given.folder, first.cluster, kubernetes)
             if traits.sizing and self._problem.with_rollout is not None:
                 raise InputError(NEEDS_ROLLOUT)
             fragment, _ = baseline.complete(given.axes["policy"].values[0].value, traits.own_keys, traits.lacks_scores)
@@ -174,8 +165,6 @@ class Judge:
         for name, advice in INPUT_ADVICE.items():
             if baseline is not None and any(name in lacked_inputs(run) for run in _runs_of(grid)):
                 raise InputError(f"the candidate needs {name}, which this replay lacks", hint=advice)
-        if has_baseline_scores and plan.experiment.defaults is None and unscored_policies(plan):
-            self._warnings[warning_of([default_scores(["a candidate without a score"])])] = None
         return grid
 
     def _simulate(self, plan: Plan) -> Results:
@@ -208,22 +197,12 @@ class Judge:
             problem = f"{share:.0%} of the jobs queue for the control plane, which {self._metric.name} does not count"
             self._warnings[f"{problem}: to count it, pass metric='job_wait_mean'"] = None
 
-    def _warn_without_waits(self, grid: Grid) -> None:
-        """Warn if the default metric is a time that no node score can change."""
-        groups = (group for name in grid.workloads for group in grid.replays(name, windows=False))
-        runs = [by_policy[BASELINE] for group in groups for by_policy in group.values()]
-        if self._metric.topic != "waits" or any(waiting_share(RunTables(run).replay) >= FEW_WAITING for run in runs):
-            return
-        metric = question_of(grid.results, NamedMetrics(self._installed_metrics(), ()), waiting_share=0.0).metrics[0]
-        problem = f"nearly no job waits under the baseline, so node scores will not differ in {self._metric.noun()}"
-        self._warnings[f"{problem}: to compare them, pass metric={metric!r}"] = None
-
     def judge(self, candidate: Candidate, folder: Path, baseline: bytes) -> Outcome:
         """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or does less work."""
         seed_generators(0)  # for what a candidate draws when it is loaded
         self._load_metrics()
-        stored, self._rules, has_rules, scores = pickle.loads(baseline)
-        grid = self._measured_candidate(_unpack(candidate, folder), bool(scores))
+        stored, self._rules, has_rules = pickle.loads(baseline)
+        grid = self._measured_candidate(_unpack(candidate, folder))
         self._warn_of_backlog(_runs_of(grid))
         needs_work = has_rules or any(map(_may_be_barred, _runs_of(grid)))
         measured: Values = stored.with_metrics(self._metrics)
@@ -247,6 +226,8 @@ class Judge:
         metrics = {name: fmean(each) for name, each in means.items()}
         value = metrics.get(".".join(self._names[0]).removesuffix("."), math.nan)
         charges = measured.charges(_CANDIDATE, BASELINE, self._metric, self._names[0][1])
+        if self._counts_run_times and any(has_changed_jobs(RunTables(run).replay) for run in _runs_of(grid)):
+            value += _added_run_time(measured)
         return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
 
     def _require_eligible(self, grid: Grid, checks: dict[str, Eligibility]) -> None:
@@ -287,6 +268,14 @@ class Judge:
                     where=where,
                     hint="add the plugin GpuShare to the candidate",
                 )
+
+
+def _added_run_time(measured: Values) -> float:
+    """Return how much longer a candidate's jobs ran. With that, waits rank candidates as their mean JCT does."""
+    completion = measured.differences(_CANDIDATE, BASELINE, MEAN_JCT, "")
+    if not completion:
+        return 0.0
+    return fmean(completion) - fmean(measured.differences(_CANDIDATE, BASELINE, MEAN_WAIT, ""))
 
 
 def _unserved_jobs(output: RunOutput) -> Iterator[WarningRecord]:

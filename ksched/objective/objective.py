@@ -7,7 +7,6 @@ import os
 import sys
 import tempfile
 import uuid
-import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import chdir, suppress
 from dataclasses import replace
@@ -23,30 +22,25 @@ from ksched.common.limits import parse_time_limit
 from ksched.common.warning_record import unseen, warning_line
 from ksched.errors import InputError
 from ksched.experiments.dask_cluster import connect
-from ksched.experiments.evaluation.search import plan_search, search_experiment
+from ksched.experiments.evaluation.search import plan_search, primary_metric, search_experiment
 from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
 from ksched.experiments.inline import Inputs
-from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.metrics import experiment_metrics, goal_of
-from ksched.experiments.study.planner import to_stderr
+from ksched.experiments.study.planner import Planner, to_stderr
 from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
-from ksched.question import MEAN_WAIT, TraceTraits, usual_metrics, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
-from ksched.traces import load_trace
-from ksched.traces.analysis.traits import question_traits
 from ksched.traces.edit import edit_trace
 from ksched.traces.edit.own_cluster import OwnCluster
 from ksched.traces.replicates import RECORDED_SEED
 from ksched.traces.sources import load_to_edit
 
 _SOURCE = "candidate.py"
-_MEAN_JCT = "job_completion_mean"
 _MAX_COPIED = 4
 _copied: dict[str, Workers] = {}
 """The workers of the objectives last unpickled here, since Dask and process pools send a copy with every task."""
@@ -62,12 +56,12 @@ class Objective:
     Args:
         workload: As for :func:`ksched.evaluate`.
         nodes: A node table, which replaces the workload's own nodes.
-        metric: The metric to optimize: a name, a reference, or a metric with a direction. The default is the first of
-            ``primary``; else idle capacity for a filled cluster, the metric of a named workload, or mean JCT.
+        metric: The metric to optimize: a name, a reference, or a metric with a direction. By default, it is the
+            primary metric of a comparison of node scores.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
         limits: The worst acceptable value of some metrics, by name: a number, or "baseline" for the baseline's.
             ``{"preferences_met": 90}`` makes it an error to meet fewer than 90% of the preferences.
-        baseline: The policy whose work and quotas a candidate must match (default: the default profile).
+        baseline: The policy whose work and quotas a candidate must match. By default, it is that of a comparison.
         holdout: The number of last seeds that only :attr:`held_out` uses.
         time_limit: The wall-clock time for all runs of a candidate.
         memory_limit: The memory that a candidate's runs may allocate (enforced on Linux).
@@ -75,8 +69,7 @@ class Objective:
             policies of :func:`ksched.evaluate` do. That is faster, by seconds on macOS and Windows, but a candidate
             that patches a library affects later ones.
         data: The folder of public traces (default: $KSCHED_DATA).
-        **keys: As for :func:`ksched.evaluate`. With ``defaults="auto"``, the metric, the baseline and a candidate's
-            difference from it are those of ``ksched compare TRACE``.
+        **keys: As for :func:`ksched.evaluate`. A candidate differs from the baseline as much as in a comparison.
 
     Attributes:
         direction: "minimize" or "maximize".
@@ -90,7 +83,7 @@ class Objective:
         >>> jobs = [{"submit": 0, "run": 60, "cpu": 4, "mem_gb": 1}] * 2
         >>> with ksched.Objective(jobs, nodes=[{"name": "a", "cpu": 4, "mem_gb": 8}], time_limit="1m") as objective:
         ...     print(objective("BestFit").value, objective("NoSuchPlugin").value)
-        90.0 inf
+        30.0 inf
     """
 
     def __init__(
@@ -118,29 +111,23 @@ class Objective:
         texts, functions = _named(given)
         limits = _checked_limits(limits)
         keys = {"name": "objective", **keys}
-        is_auto = keys.get("defaults") == "auto"
-        completer = None
+        if "rivals" in keys:
+            raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
+        is_automatic = metric is None and not keys.get("primary")
+        keys |= {} if metric is None else {"primary": texts[:1]}
+        unresolved = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
+        planner = plan_search(unresolved, data, functions, notify=to_stderr)
+        experiment = _of_baseline(planner, holds_out=bool(holdout))
         with_rollout = None
-        if is_auto:
-            if "rivals" in keys:
-                raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
-            keys |= {} if metric is None else {"primary": texts[:1]}
-            unresolved = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
-            experiment, study = _resolved(unresolved, functions, data, holds_out=bool(holdout))
-            completer = study.baseline
-            if study.unused_rollout:
-                with_rollout = plain_keys(unresolved) | {"right_sizing": study.unused_rollout}
-        else:
-            experiment = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
+        if planner.study and planner.study.unused_rollout:
+            with_rollout = plain_keys(unresolved) | {"right_sizing": planner.study.unused_rollout}
         written = experiment.document.data
         has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, [*texts, *limits]))
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
         self._prepare = partial(_prepared, data=data, keeps_decisions=has_own_metrics)
         keys = _with_traces(_with_price_edit(written), self._prepare)
-        if metric is None and is_auto and keys.get("primary"):
-            texts.insert(0, keys["primary"][0])
-        elif metric is None:
-            texts.insert(0, _default_metric(keys, data, is_auto=is_auto))
+        if metric is None:
+            texts.insert(0, primary_metric(planner, CALLER, "metric="))
         experiment_metrics(experiment, functions, texts, CALLER)
         better = goal_of(experiment, texts[0], functions, CALLER).better
         for text in limits:
@@ -168,9 +155,9 @@ class Objective:
                 time_limit_s=time_limit_s,
                 memory_limit=memory,
                 isolate=isolate,
-                has_default_metric=metric is None and not written.get("primary"),
+                has_default_metric=is_automatic,
                 limits=limits,
-                baseline=completer,
+                baseline=planner.study and planner.study.baseline,
                 with_rollout=with_rollout,
             )
         )
@@ -207,14 +194,14 @@ class Objective:
         assert problem.with_rollout is not None
         with chdir(problem.folder):
             unresolved = Inputs().experiment(dict(problem.with_rollout), CALLER)
-            experiment, study = _resolved(
-                unresolved, cloudpickle.loads(problem.functions), problem.data, holds_out=False
-            )
+            planner = plan_search(unresolved, problem.data, cloudpickle.loads(problem.functions), notify=to_stderr)
+            experiment = _of_baseline(planner, holds_out=False)
             keys = _with_traces(_with_price_edit(experiment.document.data), self._prepare)
         seeds = tuple(experiment.axis_values[SEED])[self._own_seeds]
         if not seeds:
             raise InputError("all seeds of the rollout are held out", where=CALLER, hint="pass seed=range(1, 13)")
-        problem = replace(problem, keys=keys, metric=keys["primary"][0], seeds=seeds, baseline=study.baseline)
+        assert planner.study is not None
+        problem = replace(problem, keys=keys, metric=keys["primary"][0], seeds=seeds, baseline=planner.study.baseline)
         self._for_sizing = self._variant(replace(problem, with_rollout=None), self._own_seeds)
         return self._for_sizing
 
@@ -339,18 +326,16 @@ class Objective:
         return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
 
 
-def _resolved(
-    given: Experiment, metrics: list[Metric], data: Path | str | None, *, holds_out: bool
-) -> tuple[Experiment, Study]:
-    """Choose the defaults as for a comparison. The experiment's only policy is the baseline."""
-    planner = plan_search(given, data, metrics, notify=to_stderr)
+def _of_baseline(planner: Planner, *, holds_out: bool) -> Experiment:
+    """Return the experiment of a settled search, with the baseline as its only policy."""
+    if planner.study is None:
+        return planner.experiment
     resolved = plain_keys(planner.experiment)
     axes = dict(resolved["axes"])
     axes["policy"] = {BASELINE: axes["policy"][resolved.pop("baseline")["policy"]]}
     if holds_out and axes.get(SEED) == [RECORDED_SEED]:  # only replicates can be held out
         del axes[SEED]
-    assert planner.study is not None
-    return Inputs().experiment(resolved | {"axes": axes}, CALLER), planner.study
+    return Inputs().experiment(resolved | {"axes": axes}, CALLER)
 
 
 def _checked_limits(limits: object) -> Limits:
@@ -386,32 +371,6 @@ def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[Metr
             texts.append(added.name)
             custom[added.name] = added
     return texts, list(custom.values())
-
-
-def _default_metric(keys: dict[str, Any], data: Path | str | None, *, is_auto: bool) -> str:
-    """Return the metric of the experiment's question. Where jobs may queue, that is mean JCT, which includes waits."""
-    fragment = keys["trace"] if "trace" in keys else next(iter(keys["axes"]["trace"].values()))
-    traits = TraceTraits()
-    replay = {"mode": "timestamp"}
-    with suppress(InputError, ValidationError):  # the workers report a mistake with its key
-        given = TraceFragment.model_validate(fragment)
-        if given.path:
-            trace = load_trace(Path(given.files[0]), data=data)
-            traits = question_traits(trace)
-            replay["mode"] = trace.manifest.replay_mode
-        replay |= given.replay.model_dump(include={"mode", "resource"}, exclude_none=True)
-    # Only the trace and its mode choose here, so a snapshot and node groups get mean JCT too.
-    if replay["mode"] == "snapshot":
-        replay["mode"] = "timestamp"
-    named = keys.get("primary", ())
-    workload = workload_of(traits, [{"replay": replay}], {})._replace(has_fixed_defaults=not is_auto)
-    metric: str = (named or usual_metrics(workload))[0]
-    if metric == MEAN_WAIT and not named:
-        return _MEAN_JCT
-    if metric != _MEAN_JCT and replay["mode"] == "timestamp":
-        change = f"the objective's metric is {metric}, but up to ksched 0.7 it was {_MEAN_JCT}"
-        warnings.warn(f"{change}: choose one with metric=, and read the objective's direction", stacklevel=3)
-    return metric
 
 
 def _with_traces(keys: dict[str, Any], change: Callable[[dict[str, Any]], dict[str, Any]]) -> dict[str, Any]:

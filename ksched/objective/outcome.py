@@ -22,7 +22,8 @@ class Outcome:
 
     Attributes:
         value: The metric as ``Evaluation.summary`` gives it, averaged over workloads, with a charge for any gain at the
-            cost of unmeasured jobs. After an error it is infinity if lower is better, otherwise minus infinity.
+            cost of unmeasured jobs. If ksched chose mean wait, it includes the run time that suspensions add.
+            After an error it is infinity if lower is better, otherwise minus infinity.
         error: Why the candidate has the worst value, or None.
         metrics: The objective's metrics by name; empty after an error.
         values: The metric on each replicate, by seed, or by "workload/seed" if there are several workloads.
@@ -56,7 +57,7 @@ class Problem:
     has_default_metric: bool = False
     limits: Mapping[str, float | Literal["baseline"]] = field(default_factory=dict)
     baseline: Baseline | None = None
-    """Completes each candidate, under automatic defaults."""
+    """Completes each candidate, unless the defaults are fixed."""
     with_rollout: Mapping[str, Any] | None = None
     """The unresolved keys of the study that measures a candidate which sets requests, if that is another one."""
 

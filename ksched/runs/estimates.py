@@ -42,6 +42,9 @@ class Estimates(Options):
         description="the true run time (run-time), the user's request (requested), or the mean of the most similar "
         "workloads that have completed in this run, by user, app and GPUs, as in Helios QSSF (history)",
     )
+    missing: Literal["none", "longest"] = Field(
+        "none", description="with `requested`, the estimate of a job without a time limit: none, or the longest limit"
+    )
     error: float = Field(0.0, ge=0, lt=1, description="relative error: 0.2 is up to 20 % too low or too high")
     spread: float = Field(
         1.0, ge=1, le=1000, description="log-normal error: two of three estimates are off by less than this factor"
@@ -84,7 +87,7 @@ def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int
     """Annotate pods with the estimates that are known before the run. :class:`LearnedEstimates` adds the others."""
     if estimates.source == "history":
         return replay
-    requested = _requested(trace) if estimates.source == "requested" else None
+    requested = _requested(trace, estimates) if estimates.source == "requested" else None
     bags = _bags_of_tasks(trace)
 
     def estimated(arrival: Arrival) -> Arrival:
@@ -188,10 +191,13 @@ def learned_estimates(trace: Trace, options: Mapping[str, Any], seed: int) -> Le
     return LearnedEstimates(trace, estimates, seed) if estimates.source == "history" else None
 
 
-def _requested(trace: Trace) -> dict[int, float]:
+def _requested(trace: Trace, estimates: Estimates) -> dict[int, float]:
     workloads = trace.workloads
     known = valid(workloads, "requested_runtime_us")
     requested = column(workloads, "requested_runtime_us") / 1e6
+    if estimates.missing == "longest" and known.any():
+        requested = np.where(known, requested, requested[known].max())
+        known = np.ones_like(known)
     if has_derived_speeds(trace):  # an estimate holds at speed 1, and the request on the job's fastest node
         speeds = np.zeros(len(requested))
         np.maximum.at(speeds, workload_rows(trace), top_speeds(trace, True))

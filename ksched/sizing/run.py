@@ -14,8 +14,10 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.loading import given_experiment, is_experiment_file, load_experiment
 from ksched.experiments.study.metrics import experiment_metrics
+from ksched.experiments.study.planner import Planner
 from ksched.experiments.table_replicates import SIZE_AXIS
 from ksched.report.metrics.registry import Function, Metric
 from ksched.sizing.pools.completeness import require_whole_cluster
@@ -135,6 +137,8 @@ def capacity(
         raise InputError(
             f"{'is needed' if where == 'target' else 'cannot be used'}: {obstacle}", where=where, hint=hint
         )
+    if experiment.defaults is None:
+        plan = _plan(Planner(experiment, data=data, purpose=Purpose.SIZING, metrics=functions).experiment, data)
     return search_replays(
         plan,
         trace,

@@ -1,6 +1,7 @@
 """No command changes a file of the user's, whatever its name."""
 
 import json
+import os
 import shlex
 import shutil
 import tarfile
@@ -12,7 +13,6 @@ import typer
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.live import kubectl
 
 JOBS = "job,submit,run,cpu,mem_gb\n" + "".join(f"j{i},{7 * i},{20 + i % 5 * 9},{1 + i % 3},1\n" for i in range(60))
 NODE = {"apiVersion": "v1", "kind": "Node", "status": {"allocatable": {"cpu": "4", "memory": "8Gi", "pods": "9"}}}
@@ -130,7 +130,10 @@ def inputs(tmp_path, monkeypatch):
         ksched.traces.from_jobs(tmp_path / "jobs.csv", nodes=tmp_path / "nodes.csv"), tmp_path / "trace"
     )
     shutil.copy(Path(__file__).parents[1] / "conformance/data/public.jsonl.gz", tmp_path / "cases.jsonl.gz")
-    monkeypatch.setattr(kubectl, "get_command", lambda *_, **__: ["sh", "-c", f"echo '{EMPTY_LIST}'"])
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/kubectl").write_text(f"#!/bin/sh\necho '{EMPTY_LIST}'\n")
+    (tmp_path / "bin/kubectl").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path / 'bin'}{os.pathsep}{os.environ['PATH']}")
     return tmp_path
 
 

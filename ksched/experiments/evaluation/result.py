@@ -156,10 +156,12 @@ class Evaluation:
 
     def _default_metrics(self) -> list[str]:
         """Name the metrics of :meth:`summary`, which include every one that the headline may have."""
-        from ksched.report.analysis.primary import metrics_of, own_metrics, question_of
+        from ksched.report.analysis.primary import chosen_metrics, metrics_of, own_metrics, question_of
         from ksched.report.answer.columns import PREFERENCES, TIE_BREAKERS
 
         named = metrics_of(self._results, self._metrics)
+        if chosen_metrics(self._results):
+            named = named._replace(names=())
         question = question_of(self._results, named)
         names = [*SUMMARY, *(text.partition(".")[0] for text in (*question.metrics, *question.further))]
         if not named.names:

@@ -82,8 +82,9 @@ def evaluate(
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay``, ``replicates`` and ``by_size``.
             ``seed`` may be a list or range.
             A job table also takes its import options, such as ``columns``; its table of ``usage``
-            goes into the mapping, beside ``jobs``. With ``defaults="auto"``, ksched chooses the other keys as
-            ``ksched compare TRACE`` does, and ``baseline`` and ``rivals`` may name policies that are not listed.
+            goes into the mapping, beside ``jobs``. ksched chooses the model's other keys and the primary metric as
+            ``ksched compare TRACE`` does. ``defaults="auto"`` also adds its rivals and replicates, and then
+            ``baseline`` and ``rivals`` may name policies that are not listed.
 
     Returns:
         The results.
@@ -121,7 +122,7 @@ def evaluate(
             outlook=planner.outlook,
         )
         run_first = partial(run, find_divergences=False)
-        planner.settle(run_first)
+        planner.settle_runs(run_first)
         planner.try_requests(run_first, inputs.usable_jobs(jobs) or default_jobs())
         primary = experiment_metrics(planner.experiment, functions)
         if progress and (obstacle := why_no_verdict(planner.plan(), primary)):

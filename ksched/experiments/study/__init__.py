@@ -6,6 +6,6 @@
 4. Some choices depend on a fact, such as whether jobs wait. ``first_replays.py`` measures it, and ``planner.py``
    resolves the study again until no fact is open. ``panel_replays.py`` measures which built-in policy is strongest.
 
-An experiment without ``defaults: auto`` skips these steps. ``fixed_defaults.py`` warns where that matters.
+Only ``defaults: auto`` adds rivals and replicates. ``defaults: fixed`` skips all steps, and is how a study is stored.
 ``outlook.py`` gives a long comparison its first values and the time left.
 """

@@ -60,7 +60,8 @@ class Draft:
         self.keys["defaults"] = "fixed"
         self.keys.pop("rivals", None)
         self.keys.pop("policy", None)
-        self.keys["axes"] = {"policy": {}, **self.keys.get("axes", {})}
+        if "policy" not in self.keys.setdefault("axes", {}):
+            self.keys["axes"] = {"policy": {}, **self.keys["axes"]}
         self.policies = self.fragments("policy") if given.axes["policy"].values[0].at else {}
 
     def fragments(self, axis: str) -> dict[str, dict[str, Any]]:

@@ -19,6 +19,12 @@ class Purpose(Enum):
     """It adds replicates until an interval is narrow enough."""
     SEARCH = auto()
     """It measures candidates that are not known yet, and tests nothing."""
+    NODE_AGENT = auto()
+    """A search whose episodes each have another seed."""
+    JOB_AGENT = auto()
+    """Likewise, for an agent that orders jobs."""
+    SIZING = auto()
+    """It replays the workload on other numbers of nodes, and has targets instead of a question."""
     TABLES = auto()
     """It only stores the runs of shipped policies."""
 
@@ -32,6 +38,7 @@ class Fact(Enum):
     OVERFULL = "whether pods are left without a node"
     BATCH = "whether most jobs run after the last arrival"
     STOPS = "whether the policy suspends or moves jobs"
+    RUN_TIMES = "whether a policy changes how long jobs run"
     OVERLOAD = "whether packing overloads the nodes"
     RECORD = "which scheduler matches the record"
     PANEL = "which built-in policy is the strongest"
@@ -97,7 +104,7 @@ class Facts:
     def __init__(self, measured: Mapping[Fact, Any], purpose: Purpose) -> None:
         self.measured = measured
         self.open: tuple[Fact, ...] = ()
-        self._can_measure = purpose is not Purpose.TABLES
+        self._can_measure = purpose not in (Purpose.TABLES, Purpose.SIZING)
 
     def get(self, fact: Fact, assumed: T) -> T:
         """Return a fact, or else the assumed value."""

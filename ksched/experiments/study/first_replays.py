@@ -25,7 +25,13 @@ from ksched.report.analysis.risks import RiskLimits, mean_harms, overload_of, ri
 from ksched.report.answer.service_sentences import harm_text, no_loss
 from ksched.report.data.billing import batch_end_us
 from ksched.report.data.counting import planned_end_us
-from ksched.report.data.queueing import backlog_share, crowded_out_share, has_lasting_pods, waiting_share
+from ksched.report.data.queueing import (
+    backlog_share,
+    crowded_out_share,
+    has_changed_jobs,
+    has_lasting_pods,
+    waiting_share,
+)
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
 from ksched.report.metrics.interruptions import moved_pods
@@ -56,6 +62,7 @@ class FirstReplays:
             Fact.OVERFULL: self._is_overfull,
             Fact.BATCH: self._is_batch,
             Fact.STOPS: self._stops,
+            Fact.RUN_TIMES: self._changes_run_times,
             Fact.RECORD: self._record,
             Fact.MOVES: self._moves,
             Fact.MATCHED_MOVES: self._moves,
@@ -141,6 +148,10 @@ class FirstReplays:
         suspensions = sum(count_suspensions(replay.run) for replay in replays)
         return Stops(suspensions, sum(_own_moves(replay)[0] for replay in replays))
 
+    def _changes_run_times(self) -> bool:
+        policies = (self._study.baseline.label, *self._study.studied)
+        return any(map(has_changed_jobs, self._replays({"policy": policies, **self._every_table()})))
+
     def _moves(self) -> Moves:
         study = self._study
         replays = self._replays({"policy": (*study.studied, *study.movers)})
@@ -178,17 +189,22 @@ def _overload_in(replays: list[RunTables]) -> str:
     return next(filter(None, map(overload_of, replays)), "")
 
 
+def first_runs(plan: Plan, wanted: Mapping[str, Collection[str]]) -> Plan:
+    """Select the runs whose axes have the ``wanted`` values; of the first seed, unless others are wanted."""
+    selected = tuple(run.spec for run in plan.runs if any(_is_wanted(cell, plan, wanted) for cell in run.cells))
+    return replace(plan, selected=selected, places_again=False)
+
+
 def first_replays(plan: Plan, run: Runner, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
-    """Make the runs whose axes have the ``wanted`` values; of the first seed, unless others are wanted."""
-    wanted = {SEED: plan.experiment.axis_values[SEED][:1], **wanted}
+    """Make the :func:`first_runs`, and return their tables."""
+    results = run(first_runs(plan, wanted))
+    return [whole_tables(one) for one in results.finished if _is_wanted(one.axes, plan, wanted)]
 
-    def is_wanted(cell: Mapping[str, str]) -> bool:
-        return all(cell[axis] in values for axis, values in wanted.items())
 
-    selected = tuple(planned.spec for planned in plan.runs if any(map(is_wanted, planned.cells)))
-    results = run(replace(plan, selected=selected, places_again=False))
-    runs = [one for one in results.finished if is_wanted(one.axes)]
-    return list(map(whole_tables, runs))
+def _is_wanted(cell: Mapping[str, str], plan: Plan, wanted: Mapping[str, Collection[str]]) -> bool:
+    if SEED not in wanted and cell[SEED] != plan.experiment.axes[SEED].values[0].name:
+        return False
+    return all(cell[axis] in values for axis, values in wanted.items())
 
 
 def whole_tables(run: Run) -> RunTables:

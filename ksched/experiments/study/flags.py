@@ -19,7 +19,7 @@ from ksched.experiments.table_replicates import shared_name
 from ksched.framework.configure import registry
 from ksched.runs.policies import names_of
 from ksched.runs.policies.arguments import parse_arguments, parse_values, targets_of
-from ksched.runs.policies.names import WITH_PREFERENCES, absolute_reference, fragment_of_names, implied_estimates
+from ksched.runs.policies.names import WITH_PREFERENCES, absolute_reference, fragment_of_names
 from ksched.runs.policies.recorded_queues import KUEUE, quota_policy
 from ksched.traces import Trace, load_trace
 from ksched.traces.known_files import is_cluster_dump
@@ -234,9 +234,6 @@ def _set_energy(keys: _Options, study: TraceStudy) -> None:
 def _set_policies(keys: _Options, study: TraceStudy) -> None:
     if study.rivals and not (study.policies or study.quotas):
         raise InputError("a rival needs a policy under study", where="--rival", hint="add --policy NAME")
-    implied_estimates(study.policies, "--policy")
-    # The policies are valid by themselves, so an error now is due to a rival.
-    implied_estimates((*study.policies, *study.rivals), "--rival")
     if study.baseline:
         label = _add_policy(keys, *_labelled(study.baseline, "--baseline"), "--baseline")
         keys.set("--baseline", ("baseline",), {"policy": label})

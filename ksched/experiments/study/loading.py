@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -38,8 +39,8 @@ def load_experiment(
     """Read an experiment file, or take a trace for one that compares shipped policies on it.
 
     ``study`` says what to compare on a trace, which is found under ``data``. Without it, ``replicate=True`` asks
-    for enough replicates of the trace for a verdict, and a number for so many draws. A file with ``defaults: auto`` is
-    resolved, which may take a few replays. Raises InputError that names file, line and dotted path of what is wrong.
+    for enough replicates of the trace for a verdict, and a number for so many draws. A file's defaults are chosen,
+    which may take a few replays. Raises InputError that names file, line and dotted path of what is wrong.
     """
     if replicate is not False:
         if study is not None:
@@ -48,7 +49,7 @@ def load_experiment(
     path = Path(path)
     planner = Planner(given_experiment(path, study, data), data=data, purpose=purpose_of(path, study))
     if is_experiment_file(path, study):
-        planner.settle(run_in_scratch)
+        planner.settle_runs(run_in_scratch)
     return planner.experiment
 
 
@@ -65,7 +66,11 @@ def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | N
     document = experiment_document(file)
     if study is not None and study.overrides and isinstance(document.data, dict):
         document = Overridden(document, study.overrides, {})
-    return read_experiment(document, file)
+    experiment = read_experiment(document, file)
+    # Releases up to 0.16 stored an experiment with fixed defaults as it was written.
+    if experiment.defaults is None and file.name == FILE and ResultDirectory(file.parent).holds_results():
+        return replace(experiment, defaults="fixed")
+    return experiment
 
 
 def _refuse_table(file: Path) -> None:
@@ -148,7 +153,7 @@ def run_experiment(
         options["outlook"] = planner.outlook
     run: Callable[..., Sweep] = partial(run_plan, output=output, jobs=jobs, **options)
     run_first = partial(run, find_divergences=False)
-    planner.settle(run_first)
+    planner.settle_runs(run_first)
     sweep = planner.finish(run(planner.plan(only)), run_first)
     warn_of_private_changes(sweep)
     return sweep

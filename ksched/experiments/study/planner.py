@@ -11,6 +11,7 @@ import warnings
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -20,17 +21,15 @@ from ksched.common.nouns import count
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.common.result_directory.layout import PANEL, ResultDirectory
 from ksched.common.stored_notes import run_warnings
-from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.plan import Plan, PlannedRun, Resolved, check_size, make_plan, with_follow_ups
 from ksched.experiments.reuse import current_state, is_outdated
 from ksched.experiments.store import ResultStore
 from ksched.experiments.study.facts import PANELS, Fact, Message, Purpose
-from ksched.experiments.study.fixed_defaults import fixed_defaults_warning
 from ksched.experiments.study.outlook import StudyOutlook
 from ksched.experiments.study.running import run_plan
-from ksched.experiments.sweep import Sweep, with_earlier_runs
+from ksched.experiments.sweep import Sweep, create_store, with_earlier_runs
 from ksched.experiments.workloads import Workloads
 from ksched.question import WAITS
 from ksched.traces.replicates import RECORDED_SEED
@@ -57,7 +56,7 @@ class _NotStored(Exception):
 
 
 class Planner:
-    """Plans one experiment. Without ``defaults: auto``, there is nothing to resolve or to settle.
+    """Plans one experiment. With ``defaults: fixed``, there is nothing to resolve or to settle.
 
     Args:
         given: The experiment as the user wrote it.
@@ -68,7 +67,7 @@ class Planner:
         notify: Gets each message once; None for no messages.
 
     Attributes:
-        study: The resolved study, given the facts so far; None without ``defaults: auto``.
+        study: The resolved study, given the facts so far; None with ``defaults: fixed``.
         run_ids: The runs that its first replays have made.
         outlook: For :func:`run_plan`, if all runs of the study are to be made.
     """
@@ -97,7 +96,7 @@ class Planner:
         self.run_ids: list[str] = []
         self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self._named_metrics)
         self.study: Study | None = None
-        if given.defaults == "auto":
+        if given.defaults != "fixed":
             from ksched.experiments.study.defaults.policies import with_given_roles
             from ksched.experiments.study.request import Request
 
@@ -113,6 +112,11 @@ class Planner:
     def open_facts(self) -> tuple[Fact, ...]:
         """The facts that are still assumed."""
         return () if self.study is None else self.study.open_facts
+
+    @property
+    def needs_first_replays(self) -> bool:
+        """Whether the open facts may change the runs. Otherwise they only choose the metric, in :meth:`finish`."""
+        return bool(self.open_facts) and (self._request.adds_runs or self._request.model_needs_facts)
 
     def plan(self, only: Iterable[str] = ()) -> Plan:
         """Plan the experiment, and select some runs as :func:`make_plan` does."""
@@ -143,6 +147,11 @@ class Planner:
                 self._facts[fact] = FirstReplays(self.study, metrics, self._plan, self._counting(run)).measure(fact)
             self._resolve()
 
+    def settle_runs(self, run: Callable[[Plan], Sweep], directory: Path | None = None) -> None:
+        """Like :meth:`settle`, but only if that decides which runs are made."""
+        if self.needs_first_replays:
+            self.settle(run, directory)
+
     def try_requests(self, run: Callable[[Plan], Sweep], workers: int) -> None:
         """Replay the baseline and the policies that set requests once, and send what they saved and risked.
 
@@ -150,6 +159,8 @@ class Planner:
         """
         study = self.study
         if study is None or not (study.sizers and study.question.metrics) or self._notify is None:
+            return
+        if study.baseline.label in study.sizers:  # there is nothing to compare it with
             return
         from ksched.experiments.study.first_replays import describe_first_saving, first_replays
 
@@ -186,13 +197,13 @@ class Planner:
             return run_in_scratch(plan, cache=stored.run_folder(plan.selected[0].run_id).parent)
 
         with suppress(_NotStored):
-            self.settle(reopen)
+            self.settle_runs(reopen)
 
     def preview(self, run: Callable[[Plan], Sweep]) -> None:
         """Replay the trace itself under every policy, and send its values before the runs that only test them."""
         if self.study is None or not self.study.question.metrics or self.study.question.topic is WAITS:
             return
-        if self.study.sizers:
+        if self.study.sizers or not self._request.adds_runs:
             return
         from ksched.experiments.study.first_replays import describe_values, first_replays
 
@@ -212,15 +223,46 @@ class Planner:
             self._send([f"{values}; testing that over {count(len(other_seeds), kind)}"])
 
     def finish(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
-        """Make the follow-ups of the last sweep with ``run``, and count them and the first replays among its runs.
+        """Make the follow-ups of the last sweep with ``run``, and count them and the first replays among its runs."""
+        if self.open_facts and not self.needs_first_replays:
+            sweep = self._settle_by(sweep)
+        return with_earlier_runs(self._follow_up(sweep, run), self.run_ids)
 
-        Also warn if fixed defaults changed its answer.
-        """
-        sweep = self._follow_up(sweep, run)
-        if self._notify is not None and not sweep.result.failed:
-            warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, self._named_metrics)
-            self._send([WarningRecord("fixed-defaults", warning)] if warning else [])
-        return with_earlier_runs(sweep, self.run_ids)
+    def _settle_by(self, sweep: Sweep) -> Sweep:
+        """Take the open facts from the finished runs of a sweep, and store the plan with the metric that they show."""
+        from ksched.experiments.study.first_replays import FirstReplays
+
+        stored = ResultDirectory(sweep.directory)
+        planned = {run.spec.run_id for run in sweep.plan.runs}
+        results = cache(lambda: sweep.results)
+
+        def look_up(plan: Plan) -> Results:
+            wanted = {spec.run_id for spec in plan.selected}
+            if not wanted <= planned:  # a variant of a policy
+                return run_in_scratch(plan).results
+            if any(stored.state(run_id) != "done" for run_id in wanted):
+                raise _NotStored
+            return results()
+
+        assumed = self.experiment
+        with suppress(_NotStored):
+            while self.study is not None and self.open_facts:
+                replays = FirstReplays(
+                    self.study, self._request.metrics.known, partial(self._like, sweep.plan), look_up
+                )
+                self._facts[self.open_facts[0]] = replays.measure(self.open_facts[0])
+                self._resolve()
+        if self.experiment is assumed:
+            return sweep
+        plan = self._like(sweep.plan, self.experiment)
+        create_store(plan, sweep.directory)
+        return replace(sweep, plan=plan)
+
+    def _like(self, plan: Plan, experiment: Experiment) -> Plan:
+        """Plan an experiment. The study itself has the runs of ``plan``, whichever metric it has by now."""
+        if experiment is not self.experiment:
+            return self._plan(experiment)
+        return replace(plan, experiment=replace(experiment, axes=plan.experiment.axes))
 
     def _follow_up(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
         """Test what the runs have advised, until no feature asks for more."""

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from copy import copy
-from functools import cache, cached_property
-from typing import Any
+from functools import cache, cached_property, partial
+from typing import Any, TypeVar
 
 from ksched.common.documents import validated
 from ksched.errors import InputError
@@ -38,6 +38,8 @@ ONE_REPLAY = {"draws": 0}
 """The ``replicates`` that ask for no verdict."""
 MIN_HOURS_TO_SPLIT = 24
 """Shorter usage may lack the daily peak in both of its halves."""
+_AGENTS = (Purpose.NODE_AGENT, Purpose.JOB_AGENT)
+T = TypeVar("T")
 _MIN_WARM_UP_H = 6
 """An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
 
@@ -144,9 +146,10 @@ def _check_prices(trace: Trace, prices: Mapping[str, float] | str, experiment: E
 
 
 class Request:
-    """An experiment with ``defaults: auto``, and what its keys name. All of it is read once.
+    """An experiment whose defaults are to be chosen, and what its keys name. All of it is read once.
 
     Attributes:
+        adds_runs: Whether rivals and replicates are chosen too.
         metrics: The known metrics, and the primary ones that the user named.
         traits: Those that all traces share.
         policies: The policies that the user listed, by label.
@@ -159,6 +162,7 @@ class Request:
     ) -> None:
         self.given = given
         self.purpose = purpose
+        self.adds_runs = given.defaults == "auto"
         self.metrics = experiment_metrics(given, more_metrics)
         if given.tune is not None and not self.metrics.names:
             self.metrics = experiment_metrics(
@@ -167,33 +171,32 @@ class Request:
         self.cells = expand_first_seed(given)
         self._clusters = _distinct(cell.cluster for cell in self.cells)
         versions = [validated(ClusterOptions, fragment).kubernetes for fragment in self._clusters]
-        self.traces = [
-            GivenTrace(name, _distinct(cell.trace for cell in self._cells_with("trace", name)), workloads, given)
-            for name in given.axis_values["trace"]
-        ]
+        self.traces = list(_readable(given.axis_values["trace"], partial(self._trace_of, workloads)).values())
         self.traits = shared_traits([one.traits for one in self.traces])
         self._kubernetes = versions[0] if self.cluster_values("kubernetes") else self.traits.kubernetes or None
         listed = [value.name for value in given.axes["policy"].values if value.at]
-        self.policies = {label: self._traits_of(label) for label in listed}
-        self.is_search = purpose is Purpose.SEARCH
+        self.policies = _readable(listed, self._traits_of)
+        self.is_search = purpose in (Purpose.SEARCH, *_AGENTS)
         self.is_timed = all(one.is_timed for one in self.traces)
         self.has_quotas = any(one.cluster.enforces_quotas for one in self.traces)
         self.studies_quotas = "quotas" in self.keys.get("studies", ())
         self.compares_policies = given.baseline.keys() == {"policy"}
         self.baseline = ""
-        self._subjects = listed
+        self._subjects = list(self.policies)
 
     def with_roles(self, baseline: str, subjects: Iterable[str] | None = None) -> Request:
         """Return a copy with a baseline, and with the policies that may be under study."""
         chosen = copy(self)
         chosen.baseline = baseline
         if subjects is not None:
-            chosen._subjects = list(subjects)
+            chosen._subjects = [label for label in subjects if label in self.policies]
         return chosen
 
     @property
     def studied(self) -> dict[str, PolicyTraits]:
         """The policies under study. The other listed ones are the baseline and rivals."""
+        if len(self.policies) == 1 and not (self.adds_runs or self.is_search):  # it is compared with nothing
+            return self.policies
         return {label: self.policies[label] for label in self._subjects if label != self.baseline}
 
     @property
@@ -201,6 +204,16 @@ class Request:
         """The policies under study, without those that only change quotas."""
         studied = self.studied.values()
         return [policy for policy in studied if not (self.studies_quotas and policy.keys.get("plugins") == [KUEUE])]
+
+    @property
+    def orders_jobs(self) -> bool:
+        """Whether a policy under study, or an agent, decides when jobs start."""
+        return self.purpose is Purpose.JOB_AGENT or any(policy.orders_jobs for policy in self.schedulers)
+
+    @property
+    def model_needs_facts(self) -> bool:
+        """Whether a first replay may change what is simulated: the recorded start, or the rule for preemptions."""
+        return self.is_timed and (self.has_quotas or any(given.traits.is_running_today for given in self.traces))
 
     @property
     def is_survey(self) -> bool:
@@ -211,7 +224,9 @@ class Request:
     def workload(self) -> Workload:
         """What its traces can be asked, before any replay."""
         replays = {one.name: {"mode": one.mode, "resource": one.filled_resource} for one in self.traces}
-        configs = [{"replay": replays[cell.axes["trace"]], "cluster": cell.cluster.data} for cell in self.cells]
+        implied: dict[str, Any] = {"images": {}} if self.traits.has_image_sizes else {}  # unless the user says null
+        cells = [cell for cell in self.cells if cell.axes["trace"] in replays]
+        configs = [{"replay": replays[cell.axes["trace"]], "cluster": implied | cell.cluster.data} for cell in cells]
         return workload_of(self.traits, configs, self.keys)
 
     @cached_property
@@ -312,7 +327,9 @@ class Request:
         """Whether the user asked for a single replay of each policy."""
         if len(self.given.axis_values[SEED]) > 1:
             return False
-        return self.has_seeds or any(given.values("replicates") for given in self.traces)
+        if self.has_seeds or any(given.values("replicates") for given in self.traces):
+            return True
+        return not self.adds_runs and self.purpose not in _AGENTS
 
     def cluster_values(self, key: str) -> list[Any]:
         """List the distinct values that the user gave to a dotted key of the cluster."""
@@ -320,6 +337,11 @@ class Request:
 
     def _cells_with(self, axis: str, value: str) -> list[Cell]:
         return [cell for cell in self.cells if cell.axes[axis] == value]
+
+    def _trace_of(self, workloads: Workloads, name: str) -> GivenTrace:
+        return GivenTrace(
+            name, _distinct(cell.trace for cell in self._cells_with("trace", name)), workloads, self.given
+        )
 
     def _traits_of(self, label: str) -> PolicyTraits:
         """Join the traits of the variants that other axes make of a policy."""
@@ -330,6 +352,20 @@ class Request:
             points=frozenset().union(*(variant.points for variant in variants)),
             lacks_scores=all(variant.lacks_scores for variant in variants),
         )
+
+
+def _readable(names: Iterable[str], read: Callable[[str], T]) -> dict[str, T]:
+    """Read the values of an axis that can be read. The plan reports another one, unless ``--only`` leaves it out."""
+    values = {}
+    errors = []
+    for name in names:
+        try:
+            values[name] = read(name)
+        except InputError as error:
+            errors.append(error)
+    if errors and not values:
+        raise errors[0]
+    return values
 
 
 def _distinct(fragments: Iterable[Fragment]) -> list[Fragment]:

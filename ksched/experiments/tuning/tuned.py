@@ -202,6 +202,7 @@ class _Tuning:
         self.metrics, self.goals = _goals(experiment, self.keys)
         self.limits = _limits(experiment, self.keys)
         self._messages: list[Message] = []
+        self._defaults = experiment.defaults
         self._planner = Planner(experiment, data=data, notify=self._messages.append)
         self.policy = searched_policy(self._planner.experiment)
         self._planner.settle(partial(run_in_scratch, jobs=jobs))
@@ -316,7 +317,7 @@ class _Tuning:
     def _training_plan(self, candidates: Mapping[str, dict[str, Any]], *, many: bool = False) -> Plan:
         training = with_candidates(self.experiment, self.policy, candidates, training=True)
         if self._planner.study is not None:  # the training traces get their defaults too
-            unresolved = replace(training, defaults="auto")
+            unresolved = replace(training, defaults=self._defaults)
             training = Planner(unresolved, data=self.data, purpose=Purpose.SEARCH).experiment
         return make_plan(training, data=self.data, many=many, only_draws=True)
 

@@ -13,6 +13,4 @@ TABLES = ("startup", "control_plane")
 def question(workload: Workload) -> tuple[str, ...]:
     """Ask about the start-up of pods if they have to pull images."""
     pulls_images = all(cluster.get("images") is not None for cluster in workload.clusters)
-    if workload.traits.has_image_sizes and not workload.has_fixed_defaults:  # they do unless the user says null
-        pulls_images = all(cluster.get("images", {}) is not None for cluster in workload.clusters)
     return ("startup_mean",) if pulls_images and workload.is_timed else ()

@@ -23,7 +23,7 @@ def question(workload: Workload) -> tuple[str, ...]:
         return ()
     if workload.traits.has_services:
         return ("service_outage",)
-    if workload.has_fixed_defaults or not workload.traits.has_run_times:
+    if not workload.traits.has_run_times:
         return ()
     return ("job_completion_mean",)
 

@@ -19,8 +19,7 @@ TABLES = ("traffic", "zone_traffic", "locality", "recorded_traffic", "recorded_l
 def question(workload: Workload) -> tuple[str, ...]:
     """Ask about latency if distances were given, and otherwise about the traffic that leaves a zone or a node."""
     options = [cluster.get("traffic") or {} for cluster in workload.clusters]
-    # Fixed defaults are older than this question.
-    if workload.has_fixed_defaults or not all(own.get("calls") for own in options):
+    if not all(own.get("calls") for own in options):
         return ()
     if any(own.get("round_trips") or own.get("latency") for own in options):
         return ("call_latency",)

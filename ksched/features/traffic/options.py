@@ -123,7 +123,7 @@ class TrafficOptions(Options):
     endpoints: Literal["current", "synced"] | None = Field(
         None,
         description="without faults or delays, whether requests go to the pods that run, or to those of kube-proxy's "
-        "last sync, up to a second ago; default: `current` with `round_trips` or `defaults: auto`, otherwise `synced`",
+        "last sync, up to a second ago; default: `current`; under `defaults: fixed` without `round_trips`, `synced`",
     )
     interval: Annotated[Duration, Field(gt=0)] = Field(
         1 * MINUTE, description="aggregation interval of the table `traffic`"

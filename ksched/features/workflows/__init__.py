@@ -20,6 +20,6 @@ HOLDS_JOBS_IF = "critical_path_us"
 
 def question(workload: Workload) -> tuple[str, ...]:
     """Judge a workflow by its makespan, and a stream by their completion time. With node groups, the bill counts."""
-    if workload.has_fixed_defaults or workload.has_node_groups or not workload.is_timed:
+    if workload.has_node_groups or not workload.is_timed:
         return ()
     return (workload.traits.workflow_metric,) if workload.traits.workflow_metric else ()

@@ -44,6 +44,7 @@ from ksched.report.analysis.primary import (
     Key,
     NamedMetrics,
     by_pressure,
+    chosen_metrics,
     keys_of,
     metrics_of,
     named_primary,
@@ -418,6 +419,8 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     values = _per_run(known, parts, collected)
     per_replay = _of_replays(values, grid)
     question = question_of(results, named, max(collected.waiting_shares, default=1.0))
+    if not declared or declared == chosen_metrics(results):
+        collected.loads.automatic = {name.partition(".")[0] for name in question.metrics}
     family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
     estimates = _estimates(grid, known, pairs, collected)
     for variants in variant_sets(grid.cells, results.plan.get("focus", ())):

@@ -4,12 +4,16 @@ An empty cluster is balanced, unfragmented and cheap. So a gain in such a metric
 much work on its nodes in the same interval. A metric that covers each run's own length, as a user's may, must also
 keep its lead when both are averaged over the longer run. Separate periods are checked too, since a job that is delayed
 beyond the end of a period is missing from the test.
+
+ksched chooses the nodes in use as the primary metric because waits do not matter. A policy that makes jobs queue breaks
+that premise, so it can win only if the user chose the metric.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
+from statistics import fmean
 from typing import NamedTuple
 
 import numpy as np
@@ -17,14 +21,15 @@ import numpy as np
 from ksched.common.accounting.arrays import Bools, Floats
 from ksched.common.accounting.states import INTERRUPTED
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
-from ksched.question import PROVISIONED
-from ksched.report.analysis.work import PACE, Shortfall
+from ksched.question import FEW_WAITING, IN_USE, PROVISIONED
+from ksched.report.analysis.work import PACE, QUEUE, Shortfall
 from ksched.report.data.billing import batch_end_us
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import arrival_periods, arrival_window, common_periods, time_within
 from ksched.report.data.measurements import kept
 from ksched.report.data.nodes_in_use import stay_times
 from ksched.report.data.occupancy import REQUEST
+from ksched.report.data.queueing import waiting_share
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Covers, Metric
@@ -99,14 +104,20 @@ def _share(own: Sequence[_Load], others: Sequence[_Load], measures: Bools) -> fl
 
 
 class Loads:
-    """The work that policies had on their nodes, in the runs added so far."""
+    """The work that policies had on their nodes, in the runs added so far.
 
-    def __init__(self) -> None:
+    Attributes:
+        automatic: The names of the primary metrics, if ksched chose them.
+    """
+
+    def __init__(self, automatic: Collection[str] = ()) -> None:
+        self.automatic = automatic
+        self._waiting: dict[tuple[str, str], dict[str, float]] = {}
         self._by_seed: dict[tuple[str, str, Covers], dict[str, _Load]] = {}
         self._has_separate_periods: set[str] = set()
         self._batches: set[tuple[str, str, str]] = set()
 
-    def add(self, workload: str, policy: str, seed: str, run: RunTables, metrics: Iterable[Metric]) -> None:
+    def add(self, workload: str, policy: str, seed: str, run: RunTables, metrics: Collection[Metric]) -> None:
         """Measure a run for those of the metrics that describe the cluster."""
         if not run.run.pending_time_meaningful:
             return
@@ -114,6 +125,9 @@ class Loads:
             self._has_separate_periods.add(workload)
         if kept(run.run, "end of the batch", partial(batch_end_us, run)) is not None:
             self._batches.add((workload, policy, seed))
+        if any(metric.name in IN_USE for metric in metrics):
+            share = kept(run.run, "waiting share", partial(waiting_share, run.replay))
+            self._waiting.setdefault((workload, policy), {})[seed] = share
         for covers in {metric.covers for metric in metrics} - {"jobs"}:
             # The total of a whole run covers all of its work, which ksched.report.analysis.work compares.
             if covers != "total" or run.run.is_window_of_replay:
@@ -132,6 +146,11 @@ class Loads:
 
         # The values are those of the trace itself, if that was replayed.
         measured = [ALL_WINDOWS] if ALL_WINDOWS in seeds else seeds
+        if metric.name in IN_USE and metric.name in self.automatic:
+            own_waiting = fmean(self._waiting[workload, policy][seed] for seed in measured)
+            other_waiting = fmean(self._waiting[workload, other][seed] for seed in measured)
+            if own_waiting >= other_waiting + FEW_WAITING:
+                return Shortfall(QUEUE, 1 - own_waiting, 1 - other_waiting)
         # The bill of a batch covers all of its work, like a total.
         if metric.name in PROVISIONED and all((workload, policy, seed) in self._batches for seed in measured):
             return None

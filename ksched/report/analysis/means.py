@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy
 from statistics import fmean
 from typing import NamedTuple
@@ -38,13 +38,14 @@ class Values:
     Args:
         metrics: The metrics.
         baseline: In a search, the policy whose runs are added first. Any other is measured by :func:`search_values`.
+        automatic: The names of the primary metrics, if ksched chose them.
 
     Attributes:
         by_seed: The values that are defined. The windows of a replay count as one seed.
         by_window: The values of single windows, where they were asked for.
     """
 
-    def __init__(self, metrics: Iterable[Metric], baseline: str = "") -> None:
+    def __init__(self, metrics: Iterable[Metric], baseline: str = "", automatic: Collection[str] = ()) -> None:
         self._baseline = baseline
         self._references: dict[tuple[str, str], Run] = {}
         """The baseline's runs by workload and seed, if a value may depend on them."""
@@ -52,7 +53,7 @@ class Values:
         self.by_window: dict[Key, dict[str, float]] = {}
         self._overall: dict[Key, dict[str, Overall]] = {}
         self._metrics = list(metrics)
-        self._loads = Loads()
+        self._loads = Loads(automatic)
         self._meters: dict[tuple[str, str], WorkMeter] = {}
 
     def with_metrics(self, metrics: Iterable[Metric]) -> Values:

@@ -17,6 +17,7 @@ import pandas as pd
 from ksched.common.result_directory.named_code import may_run, metric_code, moved_file
 from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
+from ksched.report.analysis.stored_question import earlier_metrics
 from ksched.report.data.results import Results, Run
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
 
@@ -141,6 +142,13 @@ def own_metrics(known: Mapping[str, Metric]) -> list[Metric]:
     return [metric for metric in known.values() if metric.function not in installed]
 
 
+def chosen_metrics(results: Results) -> tuple[str, ...]:
+    """Return the experiment's primary metrics if ksched chose them, and otherwise none."""
+    if any(choice["key"] == "primary" for choice in results.plan.get("choices", ())):
+        return tuple(results.experiment.get("primary") or results.plan.get("asks", ()))
+    return ()
+
+
 def question_of(results: Results, metrics: NamedMetrics, waiting_share: float = 1.0) -> Question:
     """Return the question that some results answer."""
     runs = results.finished
@@ -152,8 +160,8 @@ def question_of(results: Results, metrics: NamedMetrics, waiting_share: float = 
     traits = TraceTraits(**results.plan.get("traits", earlier))
     configs = [{**run.config, "replay": {**run.config.get("replay", {}), "mode": _mode(run)}} for run in runs]
     workload = workload_of(traits, configs, results.experiment, waiting_share)
-    workload = workload._replace(has_fixed_defaults=results.experiment.get("defaults") != "auto")
-    return choose_question(metrics.names, workload, metrics.known, results.plan.get("asks", ()))
+    stored = results.plan["asks"] if "asks" in results.plan else earlier_metrics(workload)
+    return choose_question(metrics.names, workload, metrics.known, stored)
 
 
 def _mode(run: Run) -> str:

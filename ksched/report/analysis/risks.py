@@ -116,7 +116,7 @@ def risk_metrics() -> dict[str, Metric]:
 
 
 def has_limits(run: Run) -> bool:
-    """Return whether a run's risks are limited. A program with an earlier release's defaults keeps its verdicts."""
+    """Return whether a run's risks are limited. Under fixed defaults, that takes the key or a reason."""
     return run.experiment.get(KEY) is not None or bool(run.facts.get("sets_requests")) or "invented" in run.trace
 
 

@@ -39,18 +39,22 @@ MIN_UPTIME = 0.5
 """Share of its lifetime for which a service that the trace deletes must have had a node."""
 PACE = "pace"
 """The measure of a policy whose lead in a mean over its run comes from a longer run."""
+QUEUE = "queue"
+"""That of a policy which saves nodes while more of its jobs wait."""
 COUNTS_OF_JOBS = frozenset(
     {"completed_jobs", "finished_pods", "scheduled_pods", "unscheduled_pods", "never_started_jobs", "deadline_misses"}
 )
 """The metrics that count a refused job against the policy. In these, a smaller volume of work is only a trade-off."""
 _EPSILON = 1e-12
 _DURATIONS = ["nominal_s", "lifetime"]
+_FAULTS = {PACE: "finished later", QUEUE: "queued more jobs"}
 _MEASURES = {
     "survivors": "jobs not lost",
     "jobs": "jobs",
     "work": "requested resource-seconds",
     "load": "work on the nodes in the same interval",
     PACE: "work per hour",
+    QUEUE: "jobs started without a wait",
     "uptime": "uptime that services requested",
     **{resource: f"requested {name}" for resource, name in RESOURCE_NAMES.items()},
 }
@@ -103,7 +107,7 @@ class Shortfall(NamedTuple):
     @property
     def fault(self) -> str:
         """What the policy did, in a few words."""
-        return "finished later" if self.measure == PACE else "did less work"
+        return _FAULTS.get(self.measure, "did less work")
 
     def against(self, other: str) -> str:
         """Say what the policy did, compared with another."""

@@ -56,6 +56,14 @@ def backlog_share(run: RunTables) -> float:
     return float((has_queued(run) & ~_was_rejected(run)).mean())
 
 
+def has_changed_jobs(replay: RunTables) -> bool:
+    """Return whether a job policy suspended, moved or resized a job. Kueue's quotas hold under every policy."""
+    events = replay.optional("job_events")
+    if events is None:
+        return False
+    return bool((events["action"].isin(["suspend", "migrate", "resize"]) & (events["plugin"] != "Kueue")).any())
+
+
 def has_lasting_pods(run: RunTables) -> bool:
     """Return whether some pods keep their node until they are deleted, so that others may never get one."""
     return not run.run.pending_time_meaningful or bool(run.replicas["nominal_s"].isna().any())

@@ -13,12 +13,12 @@ from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord, of_kind, unseen
-from ksched.question import FIRST_IF_AUTO, OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
+from ksched.question import OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
 from ksched.report.analysis.plugin_effects import effect_warnings
-from ksched.report.analysis.primary import skipped_code
+from ksched.report.analysis.primary import chosen_metrics, skipped_code
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
 from ksched.report.answer.building import cannot_separate
@@ -61,7 +61,6 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     results = comparison.results
     found = of_kind("incomplete", _incomplete(comparison), Rank.DECISIVE)
     found += of_kind("no-values", _without_values(comparison))
-    found += of_kind("new-question", _new_question(comparison))
     found += [*effect_warnings(results, _chosen_variants(comparison, answer)), *preference_warnings(results)]
     if comparison.metrics[answer.column.metric].topic in ("placement", "preferences"):
         found += of_kind("unscored-placement", unscored_placements(results, comparison.baseline), Rank.DECISIVE)
@@ -80,20 +79,6 @@ def collect_warnings(comparison: Comparison, answer: Answer, select: Selection =
     found += of_kind("never-ran", _never_ran(comparison))
     found += of_kind("no-verdict", [*_replication(comparison), *_windows(comparison)])
     return sorted(found, key=lambda warning: -warning.rank)
-
-
-def _new_question(comparison: Comparison) -> Iterator[str]:
-    results = comparison.results
-    if results.experiment.get("primary") or results.plan.get("asks"):
-        return
-    if comparison.declared:
-        return
-    for metric in comparison.question.metrics[1:]:
-        if metric in FIRST_IF_AUTO:
-            yield (
-                f"This experiment asks about {comparison.question.metric} first; `defaults: auto` and ksched 0.11.0 "
-                f"ask about {metric}. To choose, list the metrics under `primary`."
-            )
 
 
 def _chosen_variants(comparison: Comparison, answer: Answer) -> dict[str, list[Run]]:
@@ -142,7 +127,7 @@ def _different_periods(comparison: Comparison, answer: Answer) -> Iterator[str]:
 
 def _counted_since_release(comparison: Comparison, answer: Answer) -> Iterator[str]:
     metric = comparison.metrics[answer.column.metric]
-    if is_since_release(metric) and comparison.declared and not _chosen_primary(comparison.results):
+    if is_since_release(metric) and comparison.declared and not chosen_metrics(comparison.results):
         yield (
             f"A job is released when its predecessors have ended, so ending these early can raise {metric.noun()}. "
             f"To count from a workflow's submission, use --metric {WORKFLOW_COMPLETION}."
@@ -236,7 +221,7 @@ def _without_values(comparison: Comparison) -> list[str]:
     """Name the declared metrics that no run has, where others answer the question."""
     if not (comparison.declared and comparison.primary):
         return []
-    if comparison.question.metrics == _chosen_primary(comparison.results):
+    if comparison.question.metrics == chosen_metrics(comparison.results):
         return []
     answered = {name for key in comparison.primary for name in (key[0], ".".join(key))}
     # The experiment file that `compare` stores lists these even without zones or services.
@@ -244,13 +229,6 @@ def _without_values(comparison: Comparison) -> list[str]:
         answered |= set(OF_SNAPSHOT)
     missing = [name for name in comparison.question.metrics if name not in (*answered, *comparison.failed_metrics)]
     return [f"No run has a value of {listed(missing)}."] if missing else []
-
-
-def _chosen_primary(results: Results) -> tuple[str, ...]:
-    """Return the primary metrics if ksched chose them, and otherwise none."""
-    if any(choice["key"] == "primary" for choice in results.plan.get("choices", ())):
-        return tuple(results.plan.get("asks", ()))
-    return ()
 
 
 def _of_imports(comparison: Comparison, select: Selection) -> Iterator[WarningRecord]:

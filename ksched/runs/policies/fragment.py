@@ -67,7 +67,7 @@ class PolicyFragment(Options):
     )
     oracle: bool = Field(
         False,
-        description="its `estimates` are the true run times, unless `replay` sets others. The names that end in "
+        description="its `estimates` are the true run times, whatever other policies get. The names that end in "
         "`-oracle` set this",
     )
     command: str | list[str] | None = Field(

@@ -134,15 +134,9 @@ def _is_diktyo(name: str) -> bool:
     return name == DIKTYO and name not in registry.registered()
 
 
-def implied_estimates(policies: Iterable[str], where: str) -> str | None:
-    """Return the replay's ``estimates`` that names such as ``backfill-oracle`` imply; None if they imply none."""
-    written = (standard_name(name) for text in policies for name in split_names(text, where=where))
-    given = (name for name in written if name in QUEUE_POLICIES)
-    names = {estimates: name for name in given if (estimates := QUEUE_POLICIES[name].estimates)}
-    if len(names) > 1:
-        problem = f"{' and '.join(names.values())} need different estimates, but all policies get the same"
-        raise InputError(problem, where=where, hint="run them separately")
-    return next(iter(names), None)
+def names_time_limits(names: Iterable[str]) -> bool:
+    """Return whether a name, such as ``backfill``, asks for the jobs' time limits as estimates."""
+    return any(QUEUE_POLICIES[name].estimates == "requested" for name in names if name in QUEUE_POLICIES)
 
 
 def names_oracle(names: Iterable[str]) -> bool:

@@ -32,7 +32,8 @@ CHANGES = {
     "another run": ("runs/2/run.json", "{}"),
     "a run made again": ("runs/1/run.json", '{"seed": 2}'),
     "another question": ("experiment.yaml", "name: a\nquestion: why?\n"),
-    "a damaged note": ("report/made-from.json", "{"),
+    "a damaged note": ("summary.cache", "{"),
+    "an edited page": ("report/index.html", "mine"),
 }
 
 

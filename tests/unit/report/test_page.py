@@ -362,11 +362,9 @@ def test_an_unwritable_directory_is_one_message(tmp_path: Path) -> None:
     fabricate(tmp_path, Plan({"a": Effect(), "b": Effect()}, pods=30, seeds=(1,)))
     (tmp_path / "report").write_text("a file where the report should be")
     before = sorted(p.name for p in tmp_path.iterdir())
-    # A file of that name is replaced like an older report would be; a vanished parent cannot be.
-    assert write_report(tmp_path, figures=False).exists()
-    comparison = compare(open_results(tmp_path))
-    with pytest.raises(InputError, match="cannot write the report"):
-        write_report(tmp_path / "gone", comparison=comparison)
+    with pytest.raises(InputError, match="report: cannot be written"):
+        write_report(tmp_path, figures=False)
+    assert (tmp_path / "report").read_text() == "a file where the report should be"
     assert sorted(p.name for p in tmp_path.iterdir()) == before
 
 

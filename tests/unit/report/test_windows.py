@@ -223,6 +223,7 @@ def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloade
 
     def write_report(directory, *, comparison, figures, details):
         calls.append((figures, "A single replay gives no verdict" in " ".join(capsys.readouterr().out.split())))
+        return directory / "report" / "index.html"
 
     monkeypatch.setattr("ksched.report.write.write_report", write_report)
     monkeypatch.setattr("ksched.report.cache.is_cacheable", lambda experiment: False)

@@ -19,7 +19,7 @@ from ksched.experiments.file import Experiment
 from ksched.experiments.study.defaults import policies, setting
 from ksched.experiments.study.defaults.node_order import warn_of_node_order
 from ksched.experiments.study.defaults.question import ask, choose_primary, title
-from ksched.experiments.study.defaults.replicates import choose_replicates, warn_without_waits
+from ksched.experiments.study.defaults.replicates import choose_replicates, read_replicates, warn_without_waits
 from ksched.experiments.study.draft import Draft
 from ksched.experiments.study.facts import Fact, Facts, Message, Purpose
 from ksched.experiments.study.flags import title_of
@@ -88,30 +88,31 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         baseline, choices = policies.choose_baseline(request, facts, asked)
         draft.apply(choices)
         listed = draft.policies
-        if not request.baseline:
+        if baseline.label not in listed:
             listed = {baseline.label: baseline.keys, **listed}
             request = request.with_roles(baseline.label)
         elif baseline.scores:
             without_baseline = {label: listed[label] for label, one in request.studied.items() if one.lacks_scores}
-        rivals = policies.choose_rivals(request, facts, asked.question, baseline, scaler)
+        if request.adds_runs:
+            rivals = policies.choose_rivals(request, facts, asked.question, baseline, scaler)
         draft.apply(rivals.choices)
         draft.policies, choices = policies.complete_all(request, baseline, listed | rivals.fragments)
         draft.apply(choices)
-        draft.keys.setdefault("question", title(request, asked.question, baseline.label))
-        draft.keys.pop("focus", None)
-        if request.studied and (request.given.focus or len(request.studied) <= _MAX_IN_FOCUS):
-            draft.keys["focus"] = list(request.studied)
+        if request.adds_runs:
+            _name_subjects(draft, request, asked.question)
     elif not draft.policies:
         draft.policies[DEFAULT] = {}
 
-    draft.apply(setting.choose_placed_again(request, asked))
     draft.apply(warn_without_waits(request, facts, asked.question, baseline.label))
-    rival_count = len(draft.policies.keys() - {baseline.label, *request.studied})
     shuffled = [trace for trace in request.traces if setting.draws_order(request, trace, asked)]
-    draft.apply(choose_replicates(request, facts, asked.question, rival_count, shuffled))
+    draft.apply(read_replicates(request, asked.question, shuffled))
+    if request.adds_runs:
+        draft.apply(setting.choose_placed_again(request, asked))
+        rival_count = len(draft.policies.keys() - {baseline.label, *request.studied})
+        draft.apply(choose_replicates(request, facts, asked.question, rival_count, shuffled))
 
     # Without first replays, a report finds out by itself whether jobs waited.
-    is_assumed = Fact.WAITS in facts.open or request.purpose is Purpose.TABLES
+    is_assumed = Fact.WAITS in facts.open or request.purpose in (Purpose.TABLES, Purpose.SIZING)
     experiment = draft.experiment(title_of(request.given), () if is_assumed else asked.question.metrics)
     messages = tuple(draft.messages)
     return Study(
@@ -127,3 +128,11 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         without_baseline=without_baseline,
         panel=rivals.panel,
     )
+
+
+def _name_subjects(draft: Draft, request: Request, question: Question) -> None:
+    """Tell a report which policies are the user's, among those that were added."""
+    draft.keys.setdefault("question", title(request, question, request.baseline))
+    draft.keys.pop("focus", None)
+    if request.studied and (request.given.focus or len(request.studied) <= _MAX_IN_FOCUS):
+        draft.keys["focus"] = list(request.studied)

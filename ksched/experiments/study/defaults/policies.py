@@ -8,7 +8,7 @@ from ksched.common.nouns import rounded
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.study.defaults.panel import PACKING, Kind, Panel, panel_of
 from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
-from ksched.experiments.study.defaults.setting import choose_estimates, measures_a_saving
+from ksched.experiments.study.defaults.setting import measures_a_saving, source_of_estimates
 from ksched.experiments.study.draft import Explained, Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Moves, RecordMatch
 from ksched.experiments.study.flags import advice, unused_label
@@ -49,14 +49,15 @@ Fragments = dict[str, dict[str, Any]]
 
 
 def with_given_roles(request: Request) -> Request:
-    """Assign the roles that follow from the user's keys. A single policy is under study, and needs a baseline."""
+    """Assign the roles that follow from the user's keys. A single policy is under study, and may get a baseline."""
     if not request.compares_policies:
         return request
     given = request.given
     labels = [label for label in request.policies if label not in (given.rivals or ())]
     baseline = given.baseline["policy"]
     is_one_of_several = len(labels) > 1 and baseline not in given.focus
-    if not (request.keys.get("baseline") or is_one_of_several):
+    may_add_baseline = request.adds_runs or request.is_search
+    if may_add_baseline and not (request.keys.get("baseline") or is_one_of_several):
         baseline = ""
     return request.with_roles(baseline, given.focus or labels)
 
@@ -69,8 +70,9 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
     if label:
         if not request.keys.get("baseline"):
             choices.append(Setting("baseline", {"policy": label}, "it is the first policy"))
-        listed = request.policies[label]
-        baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler, listed.sizing)
+        baseline = Baseline(label, {}, {}, {}, {})
+        if listed := request.policies.get(label):
+            baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler, listed.sizing)
     else:
         name, reason = _usual_baseline(request, facts, asked)
         if (name == PACKING and not _is_about_packing(request, asked.question)) or facts.measured.get(Fact.OVERLOAD):
@@ -78,7 +80,7 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
         label = _listed_as(request, name) or unused_label(name, request.policies)
         choices.append(Setting("baseline", {"policy": label}, reason))
         baseline = Baseline(label, fragment_of_names([name]), {} if name == DEFAULT else _PACKING_SCORES, {}, {})
-    if request.given.focus == (label,):
+    if request.adds_runs and request.given.focus == (label,):
         text = f"{label} is the baseline, so it is compared with its rivals; {option} names another"
         choices.append(WarningRecord("baseline-under-study", text, label))
     return baseline, choices
@@ -328,7 +330,7 @@ def _surveyed_policies(request: Request, question: Question, panel: Panel) -> li
         scores = ["free-memory", "best-fit"]
     names = [*scores, panel.of_topic, panel.usual[Kind.SCORE]]
     if has_queue_policies(request, question):
-        estimates, _ = choose_estimates(request)
+        estimates = source_of_estimates(request)
         names += [name for name, policy in SURVEYED_QUEUE_POLICIES.items() if policy.estimates in (None, estimates)]
     return names + [panel.usual[kind] for kind in (Kind.SPECIALIST, Kind.DELAY) if kind in panel.usual]
 
@@ -337,7 +339,6 @@ def _completed(request: Request, baseline: Baseline, name: str) -> tuple[str, di
     """Return a rival's name as it is shown, and its completed keys."""
     names = name.split("+")
     fragment = fragment_of_names(names, request.given.folder, request.given.document.where(("rivals",)))
-    fragment.pop("oracle", None)  # the replay has the estimates of all policies
     lacks_scores = "score" not in fragment and {DEFAULT, PACKING}.isdisjoint(names)
     if not lacks_scores:
         # A score that ignored the input's preferences would save nodes by that alone.

@@ -97,8 +97,8 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     if workload.is_snapshot and usual.metric != of_unplaced.metric and facts.get(Fact.OVERFULL, False):
         return Asked(of_unplaced, _OVERFULL)
 
-    of_nodes = choose_question(named, workload._replace(has_waits=False), known)
-    if usual == of_nodes:
+    of_nodes = choose_question(named, workload._replace(has_waits=False, changes_run_times=False), known)
+    if usual.metrics == of_nodes.metrics:
         return Asked(usual, reason)
     if all(trace.values("edit.prices") for trace in request.traces):
         return Asked(of_nodes, "prices were given")
@@ -109,16 +109,22 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     waits = facts.waits()
     share = waits.share
     overload = waits.overload
-    if overload and not any(policy.orders_jobs or policy.sizing for policy in request.schedulers):
+    if overload and not (request.orders_jobs or any(policy.sizing for policy in request.schedulers)):
         overloaded = workload._replace(traits=workload.traits._replace(own_metric=overload))
         reason = f"nodes are overloaded under {request.baseline or DEFAULT}"
         return Asked(choose_question(named, overloaded, known), reason, is_unexpected=True)
     if waits.crowded_out and waits.crowded_out >= max(share, FEW_WAITING):
         return Asked(of_unplaced, _OVERFULL, is_unexpected=True)
+    if workload.changes_run_times:
+        return Asked(usual, "run times depend on the node")
+    if _plans_jobs(request) and facts.get(Fact.RUN_TIMES, False):
+        of_run_times = choose_question(named, workload._replace(changes_run_times=True), known)
+        if share >= FEW_WAITING or not stops(request, facts).moves:  # otherwise it moves pods to free nodes
+            return Asked(of_run_times, "a policy suspends or resizes jobs, which changes their run times")
     if share >= FEW_WAITING:
         is_known = Fact.WAITS in facts.measured
         return Asked(usual, "jobs wait" if is_known else "assuming that jobs wait")
-    if any(policy.orders_jobs for policy in request.schedulers) and not stops(request, facts).moves:
+    if request.orders_jobs and not stops(request, facts).moves:
         return Asked(usual, "the policy orders jobs, and moves none", probes_moves=Fact.STOPS in facts.open)
     if waits.crowded_out is not None and usual.metric != of_unplaced.metric and facts.get(Fact.OVERFULL, False):
         return Asked(of_unplaced, _OVERFULL, is_unexpected=True)
@@ -127,6 +133,12 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     if not waits.any_started:
         waiting = "no job starts"
     return Asked(of_nodes, f"{waiting} under {request.baseline or DEFAULT}", is_unexpected=True)
+
+
+def _plans_jobs(request: Request) -> bool:
+    """Return whether the baseline or a policy under study could stop a running job."""
+    deciding = (policy for label, policy in request.policies.items() if label in (request.baseline, *request.studied))
+    return any("jobs" in policy.points for policy in deciding)
 
 
 def _reason_of(workload: Workload) -> str:
@@ -149,7 +161,7 @@ def stops(request: Request, facts: Facts) -> Stops:
 
 def has_queue_policies(request: Request, question: Question) -> bool:
     """Return whether the order of recorded batch jobs is in question."""
-    if request.purpose is Purpose.TABLES or not question.topic.is_about_times:
+    if not request.adds_runs or request.purpose is Purpose.TABLES or not question.topic.is_about_times:
         return False
     return all(trace.is_recorded_batch for trace in request.traces)
 
@@ -165,7 +177,7 @@ def choose_primary(request: Request, asked: Asked) -> Iterator[Step]:
             yield choice  # no pod ends, so waits say nothing
         else:
             yield f"{choice}; {other} compares waits"
-    if request.keys.get("primary") or not metrics:
+    if request.keys.get("primary") or not metrics or request.purpose is Purpose.SIZING:
         return
     if request.given.tune is not None:
         yield Setting("primary", list(request.given.tune.goal), asked.reason)

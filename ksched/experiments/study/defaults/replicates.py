@@ -56,13 +56,8 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
     yield WarningRecord("no-waits", f"{problem}; {remedy}, or a workload such as philly-large")
 
 
-def choose_replicates(
-    request: Request, facts: Facts, question: Question, rival_count: int, shuffled: Sequence[GivenTrace]
-) -> Iterator[Step]:
-    """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts.
-
-    ``shuffled`` are the traces whose submission order each seed draws.
-    """
+def read_replicates(request: Request, question: Question, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
+    """Spell out the replicates that the user asked for. Each seed draws the submission order of ``shuffled``."""
     if _is_about_failures(request, question) and _has_failures(request) and not _draws_failures(request):
         text = "every replicate loses the same nodes, so a policy may be lucky; `share` or `rates` draws them"
         yield WarningRecord("fixed-failures", text, rank=Rank.DECISIVE)
@@ -71,6 +66,12 @@ def choose_replicates(
             # The cells of a named workload stay, since they set the size of its cluster.
             yield Setting("trace.replicates", given.own_cells if given.is_timed else None, None, of=given.name)
     yield from _draws_as_seeds(request, shuffled)
+
+
+def choose_replicates(
+    request: Request, facts: Facts, question: Question, rival_count: int, shuffled: Sequence[GivenTrace]
+) -> Iterator[Step]:
+    """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts."""
     if any(given.values("replicates") or given.has_tables for given in request.traces):
         return
     if request.has_seeds:  # they break ties, or select the cells of a named workload
@@ -177,8 +178,8 @@ def _is_resampled(request: Request, replicates: dict[str, Any]) -> bool:
 def _tests_waits(request: Request, question: Question) -> bool:
     if _is_about_failures(request, question):  # repeated work delays a job even if it never waits
         return False
-    if question.goal is not None:  # so does a slow node
-        return False
+    if question.goal is not None or (question.metric == MEAN_JCT and request.workload.changes_run_times):
+        return False  # so does a slow node
     return request.is_timed and question.topic is WAITS and not request.is_search
 
 

@@ -9,11 +9,11 @@ from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
 from ksched.experiments.study.draft import Setting, Step
-from ksched.experiments.study.facts import Facts
+from ksched.experiments.study.facts import Facts, Purpose
 from ksched.experiments.study.flags import advice
 from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, GivenTrace, Request
 from ksched.report.analysis.primary import own_metrics
-from ksched.runs.policies.names import QUEUE_POLICIES, implied_estimates
+from ksched.runs.policies.names import names_time_limits
 from ksched.traces.analysis.traits import has_services, has_virtual_machines
 from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.price_table import price_table
@@ -197,7 +197,7 @@ def choose_replay(request: Request, asked: Asked, given: GivenTrace) -> Iterator
 def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[tuple[str, Any, str]]:
     has_policies = request.is_search or bool(request.schedulers)
     if given.is_timed and (has_policies or has_queue_policies(request, asked.question)):
-        yield "estimates", *choose_estimates(request)
+        yield "estimates", *_choose_estimates(request, given)
     if _starts_as_recorded(request, given, asked):
         yield "start", "recorded", "a new scheduler finds the running pods on their nodes"
     if draws_order(request, given, asked):
@@ -207,22 +207,29 @@ def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[
     if given.filled_resource not in (None, "gpu"):
         yield "resource", given.filled_resource, "it is the scarcest resource"
     # No shipped metric reads the decisions, but a user's may.
-    if has_policies and given.mode != "snapshot" and not own_metrics(request.metrics.known):
+    if request.adds_runs and has_policies and given.mode != "snapshot" and not own_metrics(request.metrics.known):
         yield "decisions", "none", "the results are equal, and `explain` simulates a run again"
 
 
-def choose_estimates(request: Request) -> tuple[str, str]:
-    """Return the source of the run time estimates, and its reason."""
+def source_of_estimates(request: Request) -> str:
+    """Return where the run time estimates come from. Only an oracle has its own."""
     if (own := request.traces[0].keys.replay.estimates) is not None:
-        return own.source, "the first trace has them"
-    names = [name for policy in request.policies.values() for name in policy.names if name in QUEUE_POLICIES]
-    if implied := implied_estimates(names, request.given.document.where(("axes", "policy"))):
-        return implied, "a policy's name asks for them"
-    if any(policy.keys.get("oracle") for policy in request.policies.values()):
-        return "run-time", "a policy is an oracle"
-    if all(valid(given.trace.workloads, "requested_runtime_us").all() for given in request.traces):
-        return "requested", "every job has a time limit"
-    return "run-time", "some jobs have no time limit; the summary names any policy that reads the true times"
+        return own.source
+    if any(names_time_limits(policy.names) for policy in request.policies.values()):
+        return "requested"
+    has_limits = all(valid(given.trace.workloads, "requested_runtime_us").any() for given in request.traces)
+    return "requested" if has_limits else "run-time"
+
+
+def _choose_estimates(request: Request, given: GivenTrace) -> tuple[Any, str]:
+    source = source_of_estimates(request)
+    if request.traces[0].keys.replay.estimates is not None:
+        return source, "the first trace has them"
+    if source == "run-time":
+        return source, "the jobs have no time limits; the summary names any policy that reads the true times"
+    if given.has_tables or not valid(given.trace.workloads, "requested_runtime_us").all():
+        return {"source": source, "missing": "longest"}, "a job without a time limit gets the longest of the others"
+    return source, "every job has a time limit"
 
 
 def draws_order(request: Request, given: GivenTrace, asked: Asked) -> bool:
@@ -238,6 +245,8 @@ def _starts_as_recorded(request: Request, given: GivenTrace, asked: Asked) -> bo
     if own := given.values("replay.start"):
         return own == ["recorded"]
     if "shuffle" in given.values("replay.order"):
+        return False
+    if request.purpose is Purpose.SIZING:  # the recorded nodes may be gone
         return False
     if not (given.is_timed and given.traits.is_running_today):
         return False

@@ -1,4 +1,4 @@
-"""Follow the imbalance of a running episode: the standard deviation over nodes of their requested or used share."""
+"""Follow a quantity of a running episode over time, such as its nodes in use, to pay for it at each step."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ import numpy as np
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeView
 from ksched.tables.arrays import FloatArray, Int64Array
+from ksched.units import RESOURCE_UNITS
 
 
-class Imbalance:
-    """The imbalance of requests for a resource. It changes only at events."""
+class Level:
+    """A quantity that changes only at events, in the unit of its metric. It may concern one ``resource``."""
 
     def __init__(self, simulation: Simulation, resource: str) -> None:
         self._cluster = simulation.cluster
@@ -21,14 +22,10 @@ class Imbalance:
 
     def before_event(self) -> None:
         """Note the state that holds from now on, unless another event of this instant changes it."""
-        nodes = NodeView(self._table)
-        if self._resource == "gpu":
-            capacity = nodes.devices.capacity
-            requested = capacity - nodes.devices.milli_free
-        else:
-            capacity = nodes.allocatable(self._resource)
-            requested = nodes.requested(self._resource)
-        self._levels[self._cluster.kernel.now] = float(_deviation(requested, capacity))
+        self._levels[self._cluster.kernel.now] = self._value(NodeView(self._table))
+
+    def _value(self, nodes: NodeView) -> float:
+        raise NotImplementedError
 
     def take(self) -> tuple[Int64Array, FloatArray]:
         """Return when each level since the last call began (ns), and its product with its duration (ns)."""
@@ -43,8 +40,48 @@ class Imbalance:
         return np.fromiter(levels, np.int64), np.fromiter(levels.values(), np.float64)
 
 
-class UsageImbalance(Imbalance):
-    """That of the served usage, which changes between events, and is therefore read from the log of stays."""
+class PlacedPods(Level):
+    """The pods that have a node."""
+
+    def _value(self, nodes: NodeView) -> float:
+        return float(nodes.requested("pods").sum())
+
+
+class NodesInUse(Level):
+    """Their number."""
+
+    def _value(self, nodes: NodeView) -> float:
+        return float(nodes.in_use.sum())
+
+
+class CostInUse(Level):
+    """The hourly price of the nodes in use."""
+
+    def _value(self, nodes: NodeView) -> float:
+        return float(np.nansum(nodes.price[nodes.in_use]))
+
+
+class CapacityInUse(Level):
+    """The size of the nodes in use."""
+
+    def _value(self, nodes: NodeView) -> float:
+        capacity = nodes.devices.capacity if self._resource == "gpu" else nodes.allocatable(self._resource)
+        scale, _ = RESOURCE_UNITS[self._resource]
+        return float(capacity[nodes.in_use].sum() / scale)
+
+
+class Imbalance(Level):
+    """The standard deviation over the nodes of their requested share, in percent."""
+
+    def _value(self, nodes: NodeView) -> float:
+        if self._resource == "gpu":
+            capacity = nodes.devices.capacity
+            return float(_deviation(capacity - nodes.devices.milli_free, capacity))
+        return float(_deviation(nodes.requested(self._resource), nodes.allocatable(self._resource)))
+
+
+class UsageImbalance(Level):
+    """The imbalance of the served usage, which changes between events, and is therefore read from the log of stays."""
 
     def before_event(self) -> None:
         """Do nothing."""
@@ -70,4 +107,4 @@ def _deviation(amounts: Int64Array, capacity: Int64Array) -> FloatArray:
     has_resource = capacity > 0
     if not has_resource.any():
         return np.zeros(amounts.shape[:-1])
-    return np.asarray((amounts[..., has_resource] / capacity[has_resource]).std(axis=-1))
+    return np.asarray(100 * (amounts[..., has_resource] / capacity[has_resource]).std(axis=-1))
