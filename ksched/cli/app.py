@@ -33,6 +33,7 @@ from ksched.cli import (
 )
 from ksched.cli.table_options import TABLE_FLAGS
 from ksched.common.plugin_warnings import printing_once
+from ksched.common.user_frames import interrupted
 from ksched.common.warning_record import warning_line
 from ksched.errors import PluginWarning
 
@@ -130,8 +131,6 @@ class _TaskGroups(TyperGroup):
         try:
             super().invoke(ctx)
         except KeyboardInterrupt as interruption:
-            from ksched.framework.configure.abrupt_ends import interrupted
-
             typer.echo(str(interruption) or interrupted(interruption), err=True)
             raise typer.Exit(130) from None
         typer.echo(nl=False)  # flush now, since at exit it is too late to report a full disk

@@ -11,6 +11,7 @@ import typer
 
 from ksched.cli.options import DataFolder, ProfileOption
 from ksched.cli.scheduler import not_installed, warn
+from ksched.common.shell import quoted
 from ksched.common.sockets import listen
 from ksched.errors import InputError
 
@@ -80,7 +81,7 @@ def serve(
     address = f"[{host}]" if ":" in host else host
     url = f"{'http' if http else 'https'}://{address}:{listening.getsockname()[1]}"
     write_kubeconfig(kubeconfig, url, certificate, token)
-    typer.echo(f"serving {url}\nexport KUBECONFIG={kubeconfig.resolve()}")
+    typer.echo(f"serving {url}\nexport KUBECONFIG={quoted(kubeconfig.resolve())}")
     with tempfile.TemporaryDirectory(prefix="ksched-") as folder, ExitStack() as stack:
         if trace is not None:
             stack.enter_context(simulation.resumed())

@@ -36,6 +36,12 @@ def write_cached(path: Path, version: str, content: bytes) -> None:
         temporary.write_bytes(_checksum(version, content) + b"\n" + content)
 
 
+def write_cached_among_files(path: Path, version: str, content: bytes) -> None:
+    """Like :func:`write_cached`, in a folder where the name may be taken by a file of the user's."""
+    if not path.exists() or _is_cache_file(path):
+        write_cached(path, version, content)
+
+
 def remove_outdated(folder: Path, is_current: Callable[[str], bool]) -> None:
     """Delete the cache files of a folder whose names are not current, if possible."""
     with suppress(OSError):

@@ -38,6 +38,7 @@ class OwnFiles:
 
     def __init__(self, folder: Path, kind: str, find_unlisted: Callable[[Path], Iterable[Path]] | None = None) -> None:
         self.folder = folder
+        self._kind = kind
         self.list_file = folder / f".ksched-{kind}"
         self._find_unlisted = find_unlisted
 
@@ -60,7 +61,7 @@ class OwnFiles:
             InputError: The folder cannot be written.
         """
         try:
-            self._set_aside_unlisted(files)
+            self._set_aside_unlisted()
             return self._replace(files)
         except OSError as error:
             where = str(error.filename or self.folder)
@@ -79,9 +80,13 @@ class OwnFiles:
                 renames.enter_context(replacing(self.folder / place, _CANNOT_WRITE)).write_bytes(content)
             # If the renames are interrupted, the old and the new files must both be known.
             self._write_list({name: listed.get(name, []) + written.get(name, []) for name in listed | written})
-        outdated = [name for name in listed.keys() - written if not self._is_foreign(name, listed)]
-        remove_files(self.folder, outdated)
-        self._write_list(written)
+        outdated = listed.keys() - written
+        edited = {name: listed[name] for name in outdated if self._is_foreign(name, listed)}
+        remove_files(self.folder, outdated - edited.keys())
+        self._write_list(written | edited)
+        for name in sorted(edited.keys() - files.keys()):
+            path = short_path(self.folder / name)
+            print_warning("own-file", f"{path} is outdated, so do not use it; it stays only because you edited it")
         return {name: self.folder / place for name, place in places.items()}
 
     def add(self, name: str, content: Path) -> None:
@@ -126,14 +131,15 @@ class OwnFiles:
             return []
         return [path for path in self._find_unlisted(self.folder) if path.is_file()]
 
-    def _set_aside_unlisted(self, files: Mapping[str, bytes]) -> None:
-        for path in self._unlisted():
-            name = path.relative_to(self.folder).as_posix()
-            kept = self.folder / EARLIER / name
-            if name in files and _has_content(path, files[name]):
-                self.add(name, path)
-            elif not os.path.lexists(kept):
-                os.renames(path, kept)
+    def _set_aside_unlisted(self) -> None:
+        kept = self.folder / EARLIER
+        moves = {path: kept / path.relative_to(self.folder) for path in self._unlisted()}
+        for path, target in moves.items():
+            if not os.path.lexists(target):
+                os.renames(path, target)
+        if moves:
+            text = f"an earlier release's {self._kind} may have your edits, so it was moved to {short_path(kept)}"
+            print_warning("own-file", text)
 
 
 def _has_content(path: Path, content: bytes) -> bool:
@@ -173,21 +179,22 @@ class OutputFile:
         path = named or default
         assert path is not None
         self.path = path
-        self._own = None if named else OwnFiles(path.parent, "outputs")
+        self._own = OwnFiles(path.parent, "outputs") if path == default else None
         if not os.path.lexists(path):
             return
         if not path.is_file():
             raise InputError("is not a regular file", where=str(path), hint="name a file for the output")
         if any(os.path.exists(given) and path.samefile(given) for given in inputs):
             raise InputError("this would overwrite an input", where=str(path), hint="choose another file")
-        if self._own is not None and self._own.belongs_to_user(path.name):
+        if self._own is not None and not named and self._own.belongs_to_user(path.name):
             problem = "ksched did not write this file, or it has changed since"
             raise InputError(problem, where=str(path), hint="name the output with -o FILE, which replaces that file")
 
     @contextmanager
     def replacing(self, mode: int = 0o666) -> Iterator[Path]:
         """Yield an empty temporary file with these permissions, which replaces the output if the block succeeds."""
-        with replacing(self.path, _CANNOT_WRITE) as temporary:
+        target = self.path.resolve() if self.path.is_symlink() else self.path
+        with replacing(target, _CANNOT_WRITE) as temporary:
             temporary.touch(mode, exist_ok=False)
             yield temporary
             if self._own is not None:

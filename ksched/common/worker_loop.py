@@ -20,11 +20,11 @@ import traceback
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
-from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from ksched.common.garbage import raise_collection_threshold
 from ksched.common.process_tree import adopt_orphans, kill_descendants
+from ksched.common.user_frames import plugin_place
 from ksched.errors import NO_DEBUGGER
 
 if TYPE_CHECKING:
@@ -57,17 +57,10 @@ class Rules(NamedTuple):
 
 
 class Prepared(NamedTuple):
-    """What a worker's preparation returns.
-
-    Attributes:
-        context: The first argument of its tasks.
-        has_run_user_code: Whether the preparation has run any.
-        locate: Given the innermost frame of a task that is interrupted, says where it is.
-    """
+    """What a worker's preparation returns: the ``context`` of its tasks, and whether it has run the user's code."""
 
     context: Any = None
     has_run_user_code: bool = False
-    locate: Callable[[FrameType], str] = lambda frame: ""
 
 
 Report = Callable[..., None]
@@ -124,9 +117,9 @@ def serve(caller: Connection, rules: Rules, prepare: bytes) -> None:
         return
     caller.send((READY, None, False))
     if rules.tasks_per_process is not None and not prepared.has_run_user_code and _can_fork():
-        _fork_for_tasks(caller, rules, prepared)
+        _fork_for_tasks(caller, rules, prepared.context)
     else:
-        _TaskLoop(caller, rules, prepared).run()
+        _TaskLoop(caller, rules, prepared.context).run()
         flush_files()
 
 
@@ -141,7 +134,7 @@ def _can_fork() -> bool:
     return False
 
 
-def _fork_for_tasks(caller: Connection, rules: Rules, prepared: Prepared) -> NoReturn:
+def _fork_for_tasks(caller: Connection, rules: Rules, context: Any) -> NoReturn:
     """Keep one fork at a time, which uses the connection, and report it if it dies."""
     if sys.platform == "win32":
         raise NotImplementedError
@@ -153,7 +146,7 @@ def _fork_for_tasks(caller: Connection, rules: Rules, prepared: Prepared) -> NoR
         ending[0] = _CRASHED
         if (pid := os.fork()) == 0:
             try:
-                _TaskLoop(caller, rules, prepared, ending).run()
+                _TaskLoop(caller, rules, context, ending).run()
                 os._exit(0)
             finally:
                 os._exit(1)
@@ -175,10 +168,10 @@ class _TaskLoop:
     A fork has an ``ending``, in which it tells its parent how it ended.
     """
 
-    def __init__(self, caller: Connection, rules: Rules, prepared: Prepared, ending: mmap.mmap | None = None) -> None:
+    def __init__(self, caller: Connection, rules: Rules, context: Any, ending: mmap.mmap | None = None) -> None:
         self._caller = caller
         self._rules = rules
-        self._prepared = prepared
+        self._context = context
         self._is_busy = False
         self._ending = ending
         self._fork_exit = None if ending is None else ForkExit()
@@ -218,7 +211,7 @@ class _TaskLoop:
 
     def _execute(self, task: bytes) -> tuple[int, object]:
         try:
-            return RETURNED, pickle.loads(task)(self._prepared.context, self._report)
+            return RETURNED, pickle.loads(task)(self._context, self._report)
         except Exception as error:
             return RAISED, error
 
@@ -249,7 +242,7 @@ class _TaskLoop:
                     self._expire(self._limit.seconds)
                 if self._is_busy and self._caller.poll():  # only an interrupted caller writes during a task
                     self._is_busy = False
-                    self._send(LOCATED, self._prepared.locate(sys._current_frames()[self._main]))
+                    self._send(LOCATED, plugin_place(sys._current_frames()[self._main]))
         self._abort()
 
     def _expire(self, seconds: float) -> NoReturn:

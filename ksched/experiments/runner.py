@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from statistics import fmean, median
 
 from ksched.common.nouns import count
+from ksched.common.user_frames import interrupted
 from ksched.experiments.executors import Executor
 from ksched.experiments.reuse import current_state
 from ksched.experiments.store import Claimed, ResultStore
 from ksched.experiments.worker import Task, kept_outcome, record_failure
-from ksched.framework.configure.abrupt_ends import interrupted
 from ksched.runs.run_spec import RunOutcome, RunSpec, Simulate
 
 _POLL_S = 0.2

@@ -20,13 +20,14 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.common.files import file_sha256, read_json, replacing, staging_folder
-from ksched.common.ownership import OwnFiles, remove_files
+from ksched.common.ownership import OwnFiles, remove_files, starts_with
 from ksched.common.result_directory.axes import axis_columns, result_columns
 from ksched.common.result_directory.layout import (
     INPUTS,
     ORIGIN,
     POLICIES_FILE,
     RUN_FILES,
+    RUN_ID_PATTERN,
     SCHEMA_VERSION,
     TABLES,
     ResultDirectory,
@@ -46,12 +47,15 @@ except ImportError:  # Windows has no flock; the atomic rename alone keeps resul
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _DERIVED = ("divergence.json", "until.json", POLICIES_FILE)
 _PART = "part-0.parquet"
+_INDEX = "runs.parquet"
 _EXPERIMENT = "experiment.yaml"
 _FOLDERS = ("runs", "timing", "locks", "partial")
 _KEYS = {"plan.json": "schema_version", ORIGIN: "experiment", "until.json": "run_ids"}
 _KEYS |= {"divergence.json": "entries", POLICIES_FILE: "ideas"}
 """The files that ksched reads back under a fixed name, each with a key that shows that ksched wrote it."""
-_PARTIAL_NAME = re.compile(r".+\.\d+\.\d+")
+_PARTIAL_NAME = re.compile(rf"({RUN_ID_PATTERN.pattern}|\w+\.(json|yaml|csv|parquet))\..+\.\d+\.\d+")
+_MARKER = "locks/.ksched"
+"""It shows that ksched made the folders, until there is a plan."""
 _PARTITION = re.compile(rf"{RUN}=run-[0-9a-f]+")
 _OTHER_DIRECTORY = "choose an empty or a new directory with -o DIR"
 
@@ -86,6 +90,7 @@ class ResultStore(ResultDirectory):
         with writing(self.root):
             for folder in _FOLDERS:
                 (self.root / folder).mkdir(parents=True, exist_ok=True)
+            (self.root / _MARKER).touch()
 
     @contextmanager
     def reserve(self, experiment: str, identity: str) -> Iterator[None]:
@@ -118,12 +123,14 @@ class ResultStore(ResultDirectory):
         """Raise InputError unless the directory is new, or holds results of this experiment."""
         if self.root.exists() and not self.root.is_dir():
             raise InputError("this is not a directory", where=str(self.root), hint="choose another with -o DIR")
-        others = [path for path in self.root.glob("*") if not (path.name in (INPUTS, *_FOLDERS) and path.is_dir())]
-        if others and not self.holds_results():
+        if self._holds_other_files() and not self.holds_results():
             problem = "this directory holds other files and no results"
             raise InputError(problem, where=str(self.root), hint=_OTHER_DIRECTORY)
         for name in _KEYS:
             _require_replaceable(self.root / name)
+        index = self.tables / _INDEX
+        if index.is_file() and not (_is_torn(index) or starts_with(index, b"PAR1")):
+            raise _name_in_use(index)
         plan = self.plan()
         if not plan:
             return
@@ -139,6 +146,14 @@ class ResultStore(ResultDirectory):
                 where=str(self.root),
                 hint="choose another directory with -o DIR, or read them with the ksched that wrote them",
             )
+
+    def _holds_other_files(self) -> bool:
+        for path in self.root.glob("*"):
+            if not (path.is_dir() and path.name in (INPUTS, *_FOLDERS)):
+                return True
+            if path.name != INPUTS and any(path.iterdir()) and not (self.root / _MARKER).exists():
+                return True
+        return False
 
     @contextmanager
     def claim(self, run_id: str) -> Iterator[None]:
@@ -255,10 +270,17 @@ def _require_replaceable(path: Path) -> None:
     if path.name not in _KEYS or not path.is_file():
         return
     content = read_json(path)
-    is_torn = not content and path.read_bytes()[:1] in b"{\0"
-    if not is_torn and _KEYS[path.name] not in content:
-        hint = "rename the file, or choose another directory with -o DIR"
-        raise InputError("ksched did not write this file, and needs its name", where=str(path), hint=hint)
+    if _KEYS[path.name] not in content and (content or not _is_torn(path)):
+        raise _name_in_use(path)
+
+
+def _is_torn(path: Path) -> bool:
+    return not path.stat().st_size or starts_with(path, b"\0") or starts_with(path, b"{")
+
+
+def _name_in_use(path: Path) -> InputError:
+    hint = "rename the file, or choose another directory with -o DIR"
+    return InputError("ksched did not write this file, and needs its name", where=str(path), hint=hint)
 
 
 def pretty_json(value: Mapping[str, Any]) -> bytes:
@@ -347,14 +369,14 @@ def update_dataset(store: ResultStore) -> None:
     runs = plan.get("runs", [])
     states = {run["run_id"]: store.state(run["run_id"]) for run in runs}
     finished = {run_id for run_id, state in states.items() if state == "done"}
-    temporary = store.partial_path("runs.parquet")
+    temporary = store.partial_path(_INDEX)
     with writing(store.root, temporary):
         for name in TABLES:
             _update_parts(store, name, finished)
         store.tables.mkdir(exist_ok=True)  # it does not exist before the first run has finished
         taken = result_columns(store.run_folder(min(finished))) if finished else set()
         write_table(temporary, _runs_table(axis_columns(plan.get("axes", ()), taken), runs, states))
-        os.replace(temporary, store.tables / "runs.parquet")
+        os.replace(temporary, store.tables / _INDEX)
 
 
 def _update_parts(store: ResultStore, table: str, finished: set[str]) -> None:

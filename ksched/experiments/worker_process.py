@@ -8,13 +8,12 @@ from importlib.abc import MetaPathFinder
 import pyarrow as pa
 
 from ksched.common.worker_loop import Prepared
-from ksched.framework.configure.abrupt_ends import plugin_place
 
 
 def prepare_for_runs() -> Prepared:
     """Prepare a process that was started for runs."""
     start_small()
-    return Prepared(locate=plugin_place)
+    return Prepared()
 
 
 def start_small() -> None:

@@ -104,7 +104,7 @@ class UserEntry(Section):
     @property
     def has_password(self) -> bool:
         """Whether it uses basic authentication."""
-        return bool(self.username or self.password)
+        return bool(self.username)
 
     def impersonation_headers(self) -> Iterator[tuple[str, str]]:
         """Yield the headers that make a request with another user's rights."""
@@ -252,12 +252,17 @@ def _check_user(user: UserEntry, where: str) -> None:
     if user.auth_provider is not None:
         hint = f"use an exec plugin, such as kubelogin for OpenID Connect, {_THROUGH_KUBECTL}"
         raise InputError("auth-provider is not supported", where=where, hint=hint)
-    if user.has_password and (user.token or user.token_file):
+    if (user.username or user.password) and (user.token or user.token_file):
         raise _contradiction("a token", "username and password", where)
     if user.client_certificate and user.client_certificate_data:
         raise _contradiction("client-certificate", "client-certificate-data", where)
     if user.has_certificate and bool(user.client_key) == bool(user.client_key_data):
         raise InputError("a client certificate needs either client-key or client-key-data", where=where)
+    has_other_credential = user.token or user.token_file or user.has_password or user.exec
+    if (user.client_key or user.client_key_data or user.password) and not (
+        user.has_certificate or has_other_credential
+    ):
+        raise InputError("a client key needs its certificate, and a password its username", where=where)
     if not user.as_user and (user.as_uid or user.as_groups or user.as_user_extra):
         raise InputError("as-uid, as-groups and as-user-extra need `as`, the user to impersonate", where=where)
     if not all(value.isprintable() for _, value in user.impersonation_headers()):

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched.common.cache_files import cached_text, code_digest, read_cached, write_cached
+from ksched.common.cache_files import cached_text, code_digest, read_cached, write_cached_among_files
 from ksched.common.entry_points import installed
 from ksched.common.result_directory.layout import POLICIES_FILE
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
@@ -34,7 +34,7 @@ class Printed(NamedTuple):
 
 def store_summary(directory: Path, printed: Printed) -> None:
     """Record the inputs of a report that was just written with default options."""
-    write_cached(directory / FILE, _digest(directory), json.dumps(printed).encode())
+    write_cached_among_files(directory / FILE, _digest(directory), json.dumps(printed).encode())
 
 
 def load_summary(directory: Path) -> Printed | None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from ksched.common.ownership import OwnFiles
 
 PAGE = "index.html"
+_CHART = b'class="marks"'
 _TITLE = b"ksched report</title>"
 
 
@@ -22,8 +23,9 @@ def _unlisted_files(folder: Path) -> Iterator[Path]:
     if not page.is_file() or _TITLE not in page.read_bytes():
         return
     yield from (folder / name for name in (PAGE, "statistics.html", "made-from.json", "tables/main.tex"))
-    for pattern, other_suffix in (("tables/*.parquet", ".csv"), ("figures/*.svg", ".pdf")):
-        for file in folder.glob(pattern):
+    charts = [file for file in folder.glob("figures/*.svg") if _CHART in file.read_bytes()]
+    for files, other_suffix in ((folder.glob("tables/*.parquet"), ".csv"), (charts, ".pdf")):
+        for file in files:
             if file.with_suffix(other_suffix).is_file():
                 yield file
                 yield file.with_suffix(other_suffix)

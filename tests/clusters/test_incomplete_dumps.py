@@ -45,6 +45,18 @@ def filtered_pods():
     return dump
 
 
+def reporting(kind, name, **status):
+    """Add an object of the service db, which reports three ready pods, whereas the dump has one."""
+    dump = exported()
+    dump.deployment("db", ["apps-3"], namespace="data")
+    if kind == "Deployment":
+        dump.add(kind, name, "data", spec=dump.every("ReplicaSet")[-1]["spec"])
+    if kind == "PodDisruptionBudget":
+        dump.budget(name, "data", maxUnavailable=1)
+    dump.every(kind)[-1]["status"] = status
+    return dump
+
+
 @pytest.mark.parametrize(
     ("build", "problem"),
     [
@@ -52,6 +64,9 @@ def filtered_pods():
         (lambda: without(exported(), namespace="shop"), "all Pods are of namespace kube-system"),
         (lambda: without(exported(), name="apps-3"), "apps-3"),
         (filtered_pods, "ReplicaSet data/db-7c9"),
+        (lambda: reporting("ReplicaSet", "db-7c9", replicas=3, readyReplicas=3), "ReplicaSet data/db-7c9"),
+        (lambda: reporting("Deployment", "db", replicas=3, readyReplicas=3), "Deployment data/db"),
+        (lambda: reporting("PodDisruptionBudget", "db", currentHealthy=3), "PodDisruptionBudget data/db"),
     ],
 )
 def test_a_part_of_a_cluster_is_refused(tmp_path, build, problem):

@@ -51,6 +51,7 @@ EVALUATE = """-c 'import ksched, os; ksched.evaluate("{}", "jobs.csv", nodes="no
 def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     files = {"quits.py": QUITS, "hangs.py": HANGS, "forks.py": FORKS, "nodes.csv": "name,cpu\nn0,4\nn1,4\n"}
+    files["metric.py"] = "import os, sys\ndef quits(run): os._exit(0)\ndef exits(run): sys.exit(0)\n"
     files["jobs.csv"] = "job,submit,run,cpu\nreal1,0,5,1\nreal2,1,5,1\n"
     for name, text in files.items():
         (tmp_path / name).write_text(text)
@@ -73,6 +74,14 @@ def test_a_plugin_that_ends_the_process_fails_with_its_name(words):
     process = start(words)
     _, errors = process.communicate()
     assert "error: Quits.score (quits.py:6) ended the process" in errors
+    assert process.returncode == 2
+
+
+@pytest.mark.parametrize("name", ["quits", "exits"])
+def test_a_metric_that_ends_the_process_fails_with_its_name(name):
+    process = start(f"{COMPARE} BestFit -j 1 --metric metric.py:{name}")
+    _, errors = process.communicate()
+    assert name in errors.rpartition("error: ")[2]
     assert process.returncode == 2
 
 

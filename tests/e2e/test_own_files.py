@@ -152,7 +152,13 @@ def test_a_command_changes_no_file_of_the_user(cli, inputs, monkeypatch, command
     assert [outcome.code for outcome in first] == [0] * len(lines), first
     names = {name for name in contents(own) if not name.name.startswith(".ksched-")}
     assert names
-    notes = {parent / extra for name in names for parent in name.parents for extra in ("notes.md", "mine/loss.txt")}
+    names |= {Path("partial/x")} if Path("plan.json") in names else set()
+    notes = {
+        parent / extra
+        for name in names
+        for parent in name.parents
+        for extra in ("notes.md", "mine/loss.txt", "v.2026.12")
+    }
 
     # A project of the user's that has these names: all, or only the top-level files, or only the subfolders.
     top = {name for name in names if len(name.parts) == 1}
@@ -165,8 +171,10 @@ def test_a_command_changes_no_file_of_the_user(cli, inputs, monkeypatch, command
         assert changed(planted) == []
 
     # Its own results, with the user's notes in every folder, and with edits of whatever is meant for people.
-    edited = {name for name in names if name.suffix in (".csv", ".tex", ".svg", ".pdf", ".html", ".sh")}
+    edited = {name for name in names if name.suffix in (".csv", ".tex", ".svg", ".pdf", ".html", ".sh", ".cache")}
     planted = plant(own, notes | {name for name in edited if "inputs" not in name.parts})
+    for path in planted:
+        os.utime(path, (0, 0))  # old enough to be pruned
     again = run_in(own, cli, monkeypatch, lines)
     assert changed(planted) == []
     refuses = command in ("init", "play", "traces describe")
@@ -215,11 +223,11 @@ def test_a_report_of_a_release_without_lists_is_recognised(cli, inputs):
     assert cli("compare", "study.yaml", "-j", "1", "--no-figures", "-o", "out").code == 0
     report = inputs / "out/report"
     (report / ".ksched-report").unlink()
-    planted = plant(report, ["tables/mine.csv", "figures/mine.svg"])
+    planted = plant(report, ["tables/mine.csv", "figures/mine.svg", "figures/mine.pdf"])
     (report / "tables/main.tex").write_text("perhaps edited")
     assert cli("report", "out", "--no-figures").code == 0
     assert changed(planted) == []
-    assert contents(report / "earlier") == {Path("tables/main.tex"): b"perhaps edited"}
+    assert (report / "earlier/tables/main.tex").read_text() == "perhaps edited"
     assert not list(report.rglob("*.new.*"))
 
 

@@ -159,9 +159,9 @@ def test_results_of_an_older_schema_are_one_message(wide, made):
 def test_pruning_removes_what_no_plan_needs_and_nothing_else(made, cli, tmp_path):
     output = tmp_path / "r"
     ksched.run_experiment(made / "one.yaml", output, jobs=1, progress=False)
-    (output / "partial" / "dead.host.1.1").mkdir()
-    os.utime(output / "partial" / "dead.host.1.1", (time.time() - 3600,) * 2)
-    (output / "partial" / "alive.host.2.1").mkdir()
+    (output / "partial" / "plan.json.dead.1.1").mkdir()
+    os.utime(output / "partial" / "plan.json.dead.1.1", (time.time() - 3600,) * 2)
+    (output / "partial" / "plan.json.alive.2.1").mkdir()
     ksched.run_experiment(made / "two.yaml", output, jobs=1, progress=False)  # drops seed 2, adds a failing policy
     needed = set(ksched.results(output, status="done")["run_id"])
 
@@ -171,7 +171,7 @@ def test_pruning_removes_what_no_plan_needs_and_nothing_else(made, cli, tmp_path
     assert cli("results", "prune", str(output), "--what", "stale", "--yes").out.endswith("2 removed\n")
     assert cli("results", "prune", str(output), "--yes").out.endswith("2 removed\n")
     assert {path.name for path in (output / "runs").iterdir()} == needed
-    assert [path.name for path in (output / "partial").iterdir()] == ["alive.host.2.1"]
+    assert [path.name for path in (output / "partial").iterdir()] == ["plan.json.alive.2.1"]
     assert {path.name for path in (output / "timing").iterdir()} == {f"{run_id}.json" for run_id in needed}
     assert cli("results", "prune", str(output)).out == "nothing to remove\n"
 

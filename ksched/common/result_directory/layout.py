@@ -87,7 +87,7 @@ TABLE = "table"
 SEPARATE_PERIOD = "separate period"
 """The ``kind`` of a run's ``replicate`` under ``separate_periods``. The whole trace has the ``index`` 0."""
 FAILED = ".failed"
-RUN_ID = re.compile("[0-9a-f]{16}")
+RUN_ID_PATTERN = re.compile("[0-9a-f]{16}")
 SCHEDULER_LOG = "scheduler.log"
 """The output of an external scheduler, in its run's folder."""
 RUN_FILES = ("run.json", "traceback.txt", SCHEDULER_LOG, *(f"{table}.parquet" for table in TABLES))
@@ -183,7 +183,7 @@ class ResultDirectory:
 
 def is_run(folder: Path) -> bool:
     """Return whether a folder below ``runs`` holds a finished or failed run, and not only the user's files."""
-    if not RUN_ID.fullmatch(folder.name.removesuffix(FAILED)):
+    if not RUN_ID_PATTERN.fullmatch(folder.name.removesuffix(FAILED)):
         return False
     return any((folder / name).exists() for name in RUN_FILES)
 

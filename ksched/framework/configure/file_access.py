@@ -4,23 +4,15 @@ from __future__ import annotations
 
 import enum
 import functools
-import os
 import sys
 import traceback
 from collections.abc import Callable
-from importlib.util import find_spec
 from types import FrameType
 
-from ksched.framework.configure.user_code import is_installed, top_level
+from ksched.common.user_frames import OWN_FOLDERS, is_user_frame, package_of, top_level
 
-OWN_FOLDERS = tuple(
-    os.path.dirname(spec.origin) + os.sep
-    for spec in map(find_spec, ("ksched", "ksched_plugins"))
-    if spec and spec.origin
-)
 _IMPORTERS = ("<frozen importlib._bootstrap>", "<frozen zipimport>")
 _ARROW_CONVERTER = "_stringify_path"
-_plugin_packages: set[str] = set()
 
 
 class Origin(enum.Enum):
@@ -32,18 +24,12 @@ class Origin(enum.Enum):
     """Python itself as it reads source code, or a library while it is imported."""
 
 
-def note_plugin_module(name: str) -> None:
-    """Count the package of a plugin's module as the user's code, even if it is installed."""
-    if top_level(name) not in sys.stdlib_module_names:
-        _plugin_packages.add(top_level(name))
-
-
 def origin_of(frame: FrameType | None) -> Origin:
     """Classify a call by its innermost frame outside of libraries."""
     while frame is not None:
         file = frame.f_code.co_filename
         # linecache reads source lines for warnings and tracebacks.
-        if file in _IMPORTERS or _package_of(frame) == "linecache":
+        if file in _IMPORTERS or package_of(frame) == "linecache":
             return Origin.IMPORT
         if file.startswith(OWN_FOLDERS):
             return Origin.KSCHED
@@ -52,15 +38,6 @@ def origin_of(frame: FrameType | None) -> Origin:
         frame = frame.f_back
     # A thread that was given a library's function, as in `pool.map(np.load, paths)`.
     return Origin.USER
-
-
-def is_user_frame(frame: FrameType) -> bool:
-    """Return whether a frame executes the user's code, and not ksched's or a library's."""
-    file = frame.f_code.co_filename
-    if file.startswith(OWN_FOLDERS):
-        return False
-    is_library = file.startswith("<frozen ") or is_installed(file)
-    return not is_library or _package_of(frame) in _plugin_packages
 
 
 def watch_arrow(on_path: Callable[[FrameType, str], None]) -> None:
@@ -89,9 +66,5 @@ def watch_arrow(on_path: Callable[[FrameType, str], None]) -> None:
 def is_arrow_reader(caller: FrameType) -> bool:
     """Return whether pyarrow certainly reads a path. Its compiled functions have no frames that would show it."""
     frames = (frame for frame, _ in traceback.walk_stack(caller))
-    functions = [frame.f_code.co_qualname for frame in frames if _package_of(frame) == "pyarrow"]
+    functions = [frame.f_code.co_qualname for frame in frames if package_of(frame) == "pyarrow"]
     return bool(functions) and not any("write" in function.lower() for function in functions)
-
-
-def _package_of(frame: FrameType) -> str:
-    return top_level(str(frame.f_globals.get("__name__")))

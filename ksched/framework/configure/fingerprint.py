@@ -14,11 +14,11 @@ from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
+from ksched.common.user_frames import LIBRARY_FOLDERS
 from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.models import Loader, loaded_models
 from ksched.framework.configure.pickling import CodePickler, used_globals
 from ksched.framework.configure.structure import LAZY_ANNOTATIONS
-from ksched.framework.configure.user_code import LIBRARY_FOLDERS
 
 _DERIVED = ("__pydantic", "_abc_", "__signature__", "__slotnames__", "__firstlineno__", "__dict__", "__weakref__")
 """Prefixes of class attributes that are computed from the others, or that hold addresses and line numbers."""

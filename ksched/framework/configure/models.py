@@ -18,6 +18,7 @@ from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
 
 import numpy as np
 
+from ksched.common.user_frames import top_level
 from ksched.framework.configure.global_generators import kept_generators
 from ksched.framework.configure.import_state import SourceLoader
 from ksched.framework.configure.private_copy import executing_copy
@@ -34,7 +35,7 @@ from ksched.framework.configure.used_files import (
     note_used,
     watch_interpreter,
 )
-from ksched.framework.configure.user_code import UserCode, top_level
+from ksched.framework.configure.user_code import UserCode
 
 P = ParamSpec("P")
 R = TypeVar("R")

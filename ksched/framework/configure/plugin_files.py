@@ -13,11 +13,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import ModuleType
 
+from ksched.common.user_frames import is_installed, top_level
 from ksched.errors import InputError
 from ksched.framework.configure.import_state import ModuleView, SourceLoader, UserFinder, other_threads, swap_modules
 from ksched.framework.configure.plugin_sources import imported_sources
 from ksched.framework.configure.used_files import UsedFiles, changed_files
-from ksched.framework.configure.user_code import FILE_MODULE, RESERVED_NAMES, file_of, is_installed, top_level
+from ksched.framework.configure.user_code import FILE_MODULE, RESERVED_NAMES, file_of
 
 _files: dict[Path, PluginFile] = {}
 _imported_for_plugins: list[str] = []

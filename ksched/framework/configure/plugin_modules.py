@@ -10,14 +10,14 @@ from pathlib import Path
 from types import ModuleType
 
 from ksched.common.entry_points import is_shipped_module
+from ksched.common.user_frames import note_plugin_module, top_level
 from ksched.errors import InputError
-from ksched.framework.configure.file_access import note_plugin_module
 from ksched.framework.configure.import_state import UserFinder, interpreter_lock, swap_modules
 from ksched.framework.configure.loaded_modules import is_as_written
 from ksched.framework.configure.plugin_files import PluginFile, StartsExperiment, import_for_plugin, plugin_file
 from ksched.framework.configure.plugin_files import check_no_plugin_import as check_no_plugin_import
 from ksched.framework.configure.private_copy import import_original, isolating_copy, note_user_code
-from ksched.framework.configure.user_code import UserCode, file_of, top_level
+from ksched.framework.configure.user_code import UserCode, file_of
 
 _entered: dict[Path, tuple[PluginFile, dict[str, ModuleType]]] = {}
 """The files that were loaded outside of runs, each with the modules that it has entered in ``sys.modules``."""

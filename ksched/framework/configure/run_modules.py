@@ -17,9 +17,10 @@ from importlib.util import module_from_spec, resolve_name, spec_from_file_locati
 from types import FunctionType, ModuleType
 from typing import Any, Protocol
 
+from ksched.common.user_frames import top_level
 from ksched.framework.configure.import_state import ModuleView, UserFinder, behind, swap_modules
 from ksched.framework.configure.plugin_files import PluginFile
-from ksched.framework.configure.user_code import RESERVED_NAMES, file_of, top_level
+from ksched.framework.configure.user_code import RESERVED_NAMES, file_of
 
 
 class Source(Protocol):

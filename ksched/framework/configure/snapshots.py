@@ -25,9 +25,9 @@ from pathlib import Path
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
+from ksched.common.user_frames import note_plugin_module
 from ksched.errors import InputError
 from ksched.framework.configure.copying import instance_factory
-from ksched.framework.configure.file_access import note_plugin_module
 from ksched.framework.configure.fingerprint import Fingerprint, editable_file
 from ksched.framework.configure.models import Loader, loaded_models, with_current_classes
 from ksched.framework.configure.moved_names import MigratingUnpickler

@@ -19,9 +19,8 @@ from types import FrameType
 from typing import Any
 
 from ksched.common.files import file_sha256
-from ksched.framework.configure.abrupt_ends import guard_exit
-from ksched.framework.configure.file_access import OWN_FOLDERS, Origin, is_arrow_reader, origin_of, watch_arrow
-from ksched.framework.configure.user_code import is_installed
+from ksched.common.user_frames import OWN_FOLDERS, guard_exit, is_installed
+from ksched.framework.configure.file_access import Origin, is_arrow_reader, origin_of, watch_arrow
 
 ABSENT = "absent"
 IN_MEMORY = "in memory"

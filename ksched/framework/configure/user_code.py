@@ -10,12 +10,12 @@ from importlib.machinery import EXTENSION_SUFFIXES, ModuleSpec
 from pathlib import Path
 from types import ModuleType
 
+from ksched.common.user_frames import is_installed, top_level
+
 FILE_MODULE = "ksched_user_plugin_"
 """Name prefix of modules loaded from a file."""
-LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
 RESERVED_NAMES = sys.stdlib_module_names | {"ksched", "ksched_plugins"}
 """The top-level names that no module of the user's can have."""
-_STANDARD_LIBRARY = os.path.dirname(os.__file__) + os.sep
 _libraries: dict[str, ModuleType] = {}
 """The imported modules that were found to be installed. There are thousands, and each run lists all modules."""
 
@@ -74,11 +74,6 @@ class UserCode:
         return modules
 
 
-def top_level(module: str) -> str:
-    """Return the first part of a dotted name."""
-    return module.partition(".")[0]
-
-
 def file_of(module: ModuleType | None) -> str | None:
     """Return the real path of a module's file, if it has one."""
     file = getattr(module, "__file__", None)
@@ -86,12 +81,6 @@ def file_of(module: ModuleType | None) -> str | None:
 
 
 @cache
-def is_installed(path: str) -> bool:
-    """Return whether a file belongs to Python or to an installed package."""
-    parts = os.path.normpath(path).split(os.sep)
-    return path.startswith(_STANDARD_LIBRARY) or not LIBRARY_FOLDERS.isdisjoint(parts)
-
-
 @cache
 def _is_in_compiled_package(path: str, package: str) -> bool:
     folder = next((parent for parent in Path(path).parents if parent.name == package), None)

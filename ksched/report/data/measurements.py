@@ -18,7 +18,7 @@ from typing import Any, TypeVar, cast
 
 import numpy as np
 
-from ksched.common.cache_files import code_digest, read_cached, write_cached
+from ksched.common.cache_files import code_digest, read_cached, write_cached_among_files
 from ksched.common.files import file_sha256
 from ksched.report.data.counting import longest_run
 from ksched.report.data.results import Results, Run
@@ -49,7 +49,7 @@ class Measurements:
     def save(self) -> None:
         """Replace the file by the measurements that were used, if it can be written."""
         used = {run.digest: run.used for run in self._by_folder.values()}
-        write_cached(self._path, self._version, zlib.compress(json.dumps(used, sort_keys=True).encode()))
+        write_cached_among_files(self._path, self._version, zlib.compress(json.dumps(used, sort_keys=True).encode()))
 
 
 class RunMeasurements:

@@ -35,6 +35,7 @@ import numpy.typing as npt
 from ksched.common import features
 from ksched.common.entry_points import installed
 from ksched.common.nouns import did_you_mean
+from ksched.common.user_frames import guard_exit
 from ksched.errors import InputError, PluginError
 from ksched.question import Replicates, TopicName
 from ksched.report.data.results import RunTables, TablesWithOwnColumns
@@ -164,7 +165,7 @@ class Metric:
             found = {str(part): float(value) for part, value in values.items()}
         except InputError:
             raise
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             raise self._failure(run, f"{type(error).__name__}: {error}") from error
         if any(math.isinf(value) for value in found.values()):
             raise self._failure(run, "it returned an infinite number")
@@ -412,14 +413,16 @@ def _module(path: Path) -> ModuleType:
 
 
 def _load(load: Callable[[], T], where: str) -> T:
+    guard_exit()
     try:
         return load()
-    except Exception as error:
+    except (Exception, SystemExit) as error:
         raise InputError(f"cannot load the metric: {type(error).__name__}: {error}", where=where) from error
 
 
 def _of(given: object, where: str) -> Metric:
     """Wrap a plain function as a metric with its name and no direction; pass metrics through."""
+    guard_exit()
     if isinstance(given, Metric):
         return given
     if not inspect.isroutine(given):

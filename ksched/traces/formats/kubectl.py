@@ -7,7 +7,7 @@ Manifests of workloads without pods are read as the moment after they are applie
 from __future__ import annotations
 
 import warnings
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from pathlib import Path
@@ -31,6 +31,7 @@ from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.machinery.meta import condition_of
+from ksched.objects.machinery.selectors import matcher_of
 from ksched.objects.manifests import no_collections, objects_in
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, PENDING, RUNNING
 from ksched.traces.formats.raw_files import file_format, named_files, stem
@@ -178,7 +179,8 @@ def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: b
     if not kept:
         raise InputError("holds no pods to replay: all have ended or are terminating", where=dump.where)
     _warn_of_parts(record, dump, pods, nodes)
-    _warn_of_missing_pods(record, objects)
+    if Pod.KIND not in dump.complete_kinds:  # a snapshot lists pods and controllers at different moments
+        _warn_of_missing_pods(record, objects)
     _warn_of_unread_budgets(record, dump, objects)
     # Replicas on virtual nodes are not missing.
     _warn_of_rollouts(record, objects, [obj for obj in objects if isinstance(obj, Pod) and not _reason_to_drop(obj)])
@@ -354,11 +356,11 @@ def _is_tied(pod: dict[str, object], record: ClusterRecord, holders: Counter[tup
     return any(value == node and holders[key, node] == 1 for key, value in selected_labels(sources) if node)
 
 
-def _warn_of_rollouts(record: ClusterRecord, objects: list[KubeObject], kept: list[Pod]) -> None:
-    """Warn of services that have more or fewer pods than usual, since only the pods that exist count."""
+def _count_by_owner(pods: Sequence[Pod]) -> tuple[Counter[tuple[str, str]], set[tuple[str, str]]]:
+    """Count the pods by their owner's kind and key. Also return the revisions of each Deployment."""
     counts: Counter[tuple[str, str]] = Counter()
     hashes = set()
-    for pod in kept:
+    for pod in pods:
         if owner := pod.metadata.controller:
             name = f"{pod.namespace}/{owner.name}"
             counts[owner.kind or "", name] += 1
@@ -366,6 +368,12 @@ def _warn_of_rollouts(record: ClusterRecord, objects: list[KubeObject], kept: li
                 name = name.removesuffix(f"-{revision}")
                 counts["Deployment", name] += 1
                 hashes.add((name, revision))
+    return counts, hashes
+
+
+def _warn_of_rollouts(record: ClusterRecord, objects: list[KubeObject], kept: list[Pod]) -> None:
+    """Warn of services that have more or fewer pods than usual, since only the pods that exist count."""
+    counts, hashes = _count_by_owner(kept)
     short = [
         f"{one.namespace}/{(one.metadata.controller or one).name}"
         for one in objects
@@ -415,16 +423,28 @@ def _warn_of_parts(record: ClusterRecord, dump: DumpFiles, pods: list[Pod], node
 
 
 def _warn_of_missing_pods(record: ClusterRecord, objects: Sequence[KubeObject]) -> None:
-    """Warn of controllers that report ready pods, of which the dump has none: its pods were filtered."""
+    """Warn of controllers and budgets that report more ready pods than the dump has: its pods were filtered."""
     if any(warning.kind == "unreadable-object" for warning in record.warnings.values()):
         return  # these may be the pods, and their nodes stay
-    owners = set()
+    pods = [obj for obj in objects if isinstance(obj, Pod)]
+    counts, _ = _count_by_owner(pods)
+    labels: dict[str | None, Counter[frozenset[tuple[str, str]]]] = defaultdict(Counter)
+    for pod in pods:
+        labels[pod.namespace][frozenset(pod.metadata.labels.items())] += 1
+    names = []
     for obj in objects:
-        if isinstance(obj, Pod) and (owner := obj.metadata.controller):
-            owners.add((owner.kind, obj.namespace, owner.name))
-    running = [obj for obj in objects if isinstance(obj, ReplicaSet | StatefulSet) and obj.status.ready_replicas]
-    if names := [f"{obj.KIND} {obj.key}" for obj in running if (obj.KIND, obj.namespace, obj.name) not in owners]:
-        text = f"the running pods of {first_of(names, 3)} are missing"
+        if isinstance(obj, Deployment | ReplicaSet | StatefulSet):
+            is_short = counts[obj.KIND, obj.key] < (obj.status.ready_replicas or 0)
+        elif isinstance(obj, PodDisruptionBudget) and obj.spec.selector and obj.status.current_healthy:
+            matcher = matcher_of(obj.spec.selector)
+            selected = sum(count for own, count in labels[obj.namespace].items() if matcher.matches(dict(own)))
+            is_short = selected < obj.status.current_healthy
+        else:
+            continue
+        if is_short:
+            names.append(f"{obj.KIND} {obj.key}")
+    if names:
+        text = f"running pods of {first_of(names, 3)} are missing"
         record.warn("missing-pods", text, count=len(names), names=names, hint=EXPORT)
 
 

@@ -55,6 +55,15 @@ def test_a_users_file_with_the_new_content_stays_the_users(tmp_path):
     assert contents(tmp_path) == {"a": b"same"}
 
 
+def test_an_edited_file_that_is_outdated_is_named_each_time(tmp_path, capsys):
+    own = OwnFiles(tmp_path, "test")
+    own.replace({"drain.sh": b"1"})
+    (tmp_path / "drain.sh").write_text("reviewed")
+    for _ in range(2):
+        own.replace({"nodes.csv": b"2"})
+        assert "drain.sh is outdated" in capsys.readouterr().err
+
+
 def test_files_stay_ours_if_the_renames_are_interrupted(tmp_path, monkeypatch):
     own = OwnFiles(tmp_path, "test")
     own.replace({"a": b"1", "b": b"1"})
@@ -89,7 +98,7 @@ def test_files_of_a_release_without_lists_are_set_aside(tmp_path):
     assert [own.belongs_to_user(name) for name in ("changed", "mine")] == [False, True]
 
     own.replace({"changed": b"new", "same": b"old"})
-    kept = {"mine": b"old", "earlier/changed": b"old", "earlier/outdated": b"old"}
+    kept = {"mine": b"old", "earlier/changed": b"old", "earlier/outdated": b"old", "earlier/same": b"old"}
     assert contents(tmp_path) == kept | {"changed": b"new", "same": b"old"}
 
     (tmp_path / "outdated").write_text("now mine")
@@ -115,6 +124,16 @@ def test_a_default_output_replaces_only_what_ksched_wrote(tmp_path):
         OutputFile(None, tmp_path / "b.svg")
     OutputFile(tmp_path / "b.svg").write(b"named")
     assert (tmp_path / "b.svg").read_bytes() == b"named"
+
+
+def test_a_named_output_follows_its_link_and_may_have_the_default_name(tmp_path):
+    (tmp_path / "a.svg").write_text("old")
+    (tmp_path / "link").symlink_to("a.svg")
+    OutputFile(tmp_path / "link").write(b"1")
+    assert contents(tmp_path) == {"a.svg": b"1", "link": b"1"}
+    OutputFile(tmp_path / "a.svg", tmp_path / "a.svg").write(b"2")
+    OutputFile(None, tmp_path / "a.svg").write(b"3")
+    assert contents(tmp_path) == {"a.svg": b"3", "link": b"3"}
 
 
 def test_a_named_output_is_no_input_folder_or_device(tmp_path):

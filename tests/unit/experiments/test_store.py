@@ -61,11 +61,11 @@ def test_a_claim_keeps_others_out_and_ends_with_its_holder(tmp_path):
 @pytest.mark.skipif(sys.platform == "win32", reason="runs are not locked on Windows")
 def test_a_claim_clears_what_a_dead_process_left(tmp_path):
     store = open_store(tmp_path / "r")
-    (store.partial / "aa.host.123.4").mkdir()
-    (store.partial / "bb.host.123.4").mkdir()
-    with store.claim("aa"):
+    (store.partial / "aaaaaaaaaaaaaaaa.host.123.4").mkdir()
+    (store.partial / "bbbbbbbbbbbbbbbb.host.123.4").mkdir()
+    with store.claim("aaaaaaaaaaaaaaaa"):
         pass
-    assert [p.name for p in store.partial.iterdir()] == ["bb.host.123.4"]
+    assert [p.name for p in store.partial.iterdir()] == ["bbbbbbbbbbbbbbbb.host.123.4"]
 
 
 def test_kept_runs_follow_a_renamed_axis_value(tmp_path):

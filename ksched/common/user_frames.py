@@ -1,4 +1,4 @@
-"""Name the user's code in which a process was interrupted, or which ends the process."""
+"""Find the user's code in a stack, and name it if a process is interrupted in it or ended by it."""
 
 from __future__ import annotations
 
@@ -8,11 +8,51 @@ import sys
 import threading
 import traceback
 from collections.abc import Iterable
+from functools import cache
+from importlib.util import find_spec
 from pathlib import Path
 from types import FrameType
 from typing import NoReturn
 
-from ksched.framework.configure.file_access import OWN_FOLDERS, is_user_frame
+OWN_FOLDERS = tuple(
+    os.path.dirname(spec.origin) + os.sep
+    for spec in map(find_spec, ("ksched", "ksched_plugins"))
+    if spec and spec.origin
+)
+LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
+_STANDARD_LIBRARY = os.path.dirname(os.__file__) + os.sep
+_plugin_packages: set[str] = set()
+
+
+def top_level(module: str) -> str:
+    """Return the first part of a dotted name."""
+    return module.partition(".")[0]
+
+
+def is_installed(path: str) -> bool:
+    """Return whether a file belongs to Python or to an installed package."""
+    parts = os.path.normpath(path).split(os.sep)
+    return path.startswith(_STANDARD_LIBRARY) or not LIBRARY_FOLDERS.isdisjoint(parts)
+
+
+def note_plugin_module(name: str) -> None:
+    """Count the package of a plugin's module as the user's code, even if it is installed."""
+    if top_level(name) not in sys.stdlib_module_names:
+        _plugin_packages.add(top_level(name))
+
+
+def package_of(frame: FrameType) -> str:
+    """Return the top-level package of a frame's module."""
+    return top_level(str(frame.f_globals.get("__name__")))
+
+
+def is_user_frame(frame: FrameType) -> bool:
+    """Return whether a frame executes the user's code, and not ksched's or a library's."""
+    file = frame.f_code.co_filename
+    if file.startswith(OWN_FOLDERS):
+        return False
+    is_library = file.startswith("<frozen ") or is_installed(file)
+    return not is_library or package_of(frame) in _plugin_packages
 
 
 def plugin_place(frame: FrameType | None) -> str:
@@ -41,8 +81,9 @@ def _describe(frame: FrameType, line: int) -> str:
     return f"{frame.f_code.co_qualname} ({Path(frame.f_code.co_filename).name}:{line})"
 
 
+@cache
 def guard_exit() -> None:
-    """Make ``os._exit`` in a plugin name it and fail, since status 0 would tell a script that the work was done."""
+    """Make ``os._exit`` in a plugin or metric name it and fail: status 0 would say that the work was done."""
     exit_now = os._exit
     process = os.getpid()
 
