@@ -1357,6 +1357,14 @@ def old_kubernetes(s, rng):
         s.configure(kubernetes="1.30")
 
 
+@feature(0.15)
+def missing_limits(s, rng):
+    if "estimates" in s.replay:
+        s.replay["estimates"] = {"source": "requested", "missing": "longest"}
+        for job in s.jobs[::2]:
+            job.estimate = rng.choice([100, 400])
+
+
 @feature(0.3)
 def history(s, rng):
     if "estimates" in s.replay:

@@ -163,6 +163,7 @@ class Scenario:
             axes["seed"] = [self.seed, self.seed + 1, self.seed + 2]
         experiment = {
             "name": "combination",
+            "defaults": "fixed",  # the invariants know only the keys that a scenario sets
             "axes": axes,
             "primary": ["pending_mean", "completion_mean"],
             "trace": {"path": "trace", "replay": self.replay},

@@ -10,6 +10,7 @@ pytest.importorskip("gymnasium", reason="needs the extra rl")
 
 import ksched.gym
 from ksched.errors import InputError
+from ksched.experiments.study.facts import Purpose
 from ksched.framework.jobs.job_choice import JobChooser, JobNodeChooser
 from ksched.gym.base import Episodes
 from ksched.gym.rewards import OfResults
@@ -67,7 +68,10 @@ def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch)
     if action != "node":
         chooser = "Youngest" if action == "job" else "YoungestOnLast"
         policy = {**policy, "plugins": [*policy.get("plugins", ()), f"{__name__}:{chooser}"]}
-    (spec,) = Episodes(trace, {"cluster": cluster}, nodes=None, only=(), policy=policy, data=None).runs
+    keys = {"cluster": cluster, "replay": {"decisions": "none"}}
+    (spec,) = Episodes(
+        trace, keys, nodes=None, only=(), policy=policy, data=None, purpose=Purpose.NODE_AGENT, reward="waiting"
+    ).runs
     expected = simulate(replace(spec, seed=1), lambda done, total: None).tables
     for name in ("jobs", "replicas", "pods"):
         assert runs[-1].run.arrow(name).to_pydict() == expected[name].to_pydict(), name

@@ -10,6 +10,7 @@ from functools import cache
 from random import Random
 
 import numpy as np
+import pandas as pd
 import pytest
 import yaml
 
@@ -198,3 +199,74 @@ def test_a_copy_of_a_built_in_policy_never_gains_on_the_best_one(seed):
         overall = result.difference
         if overall.other in (answer.best_built_in, *answer.panel_ties) and overall.is_comparable:
             assert overall.is_zero or overall.is_worse
+
+
+def queued_jobs(seed):
+    """Draw a busy table whose time limits say little about its run times."""
+    rng = np.random.default_rng(seed)
+    jobs = {"job": [f"j{number}" for number in range(30)], "submit_s": np.sort(rng.integers(0, 600, 30))}
+    jobs |= {"run_s": rng.integers(10, 300, 30), "cpu": rng.integers(1, 5, 30), "user": rng.choice(["a", "b"], 30)}
+    return pd.DataFrame(jobs | {"time_limit_s": rng.choice([300.0, 600.0, 3600.0], 30)})
+
+
+def nodes_of(count):
+    return [{"name": f"n{number}", "cpu": 4, "mem_gb": 8} for number in range(count)]
+
+
+@seeds
+def test_a_rival_changes_no_other_policys_values(seed):
+    rng = Random(seed)
+    policies = ["default", rng.choice(["sjf", "backfill", "Fifo+Backfill", "BestFit"])]
+    rival = rng.choice(["shortest-oracle", "backfill-oracle", "shortest-first", "MostAllocated"])
+    jobs = queued_jobs(seed)
+    tables = []
+    for listed in (policies, [*policies, rival]):
+        result = ksched.evaluate(listed, jobs, nodes=nodes_of(2), jobs=1, progress=False)
+        tables.append(result.table("jobs", policy=policies[1])[["job", "t_start_us", "t_end_us"]])
+    pd.testing.assert_frame_equal(*tables, check_categorical=False)
+
+
+class SeesEstimates:
+    name = "SeesEstimates"
+
+    def __init__(self):
+        self.seen = {}
+
+    def score(self, cycle, pod, nodes):
+        self.seen[pod.job] = pod.estimated_run_s
+        return np.zeros(len(nodes))
+
+
+@seeds
+def test_an_empty_cell_changes_nothing_that_a_policy_knows_of_other_jobs(seed):
+    jobs = queued_jobs(seed)
+    row = seed % len(jobs)
+    jobs.loc[row, "time_limit_s"] = np.nan
+    policy = SeesEstimates()
+    ksched.evaluate([policy], jobs, nodes=nodes_of(30), isolate=False, progress=False)
+    limits = jobs["time_limit_s"].fillna(jobs["time_limit_s"].max())
+    assert policy.seen == dict(zip(jobs["job"], limits, strict=True))
+
+
+class FirstNodes:
+    name = "FirstNodes"
+
+    def __init__(self, count=1):
+        self.count = count
+
+    def filter(self, cycle, pod, nodes):
+        return {"an idle node": nodes.name_ranks >= self.count}
+
+
+@seeds
+def test_a_policy_that_idles_nodes_does_not_win_the_automatic_metric(seed):
+    jobs = queued_jobs(seed)
+    jobs = jobs.assign(submit_s=jobs["submit_s"] * 15)
+    policy = FirstNodes(1 + seed % 2)
+    comparison = ksched.evaluate(policy, jobs, nodes=nodes_of(8), jobs=1, progress=False).comparison
+    (workload,) = comparison.workloads
+    assert comparison.question.metric == "nodes_in_use_mean"
+    row = comparison.frame.query("metric == 'nodes_in_use_mean'").iloc[0]
+    has_queue = comparison.mean("FirstNodes", workload, "job_wait_mean") > 0
+    assert row["diff"] < 0
+    assert row["comparable"] != has_queue

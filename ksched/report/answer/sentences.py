@@ -428,6 +428,8 @@ def _failed_test(result: Difference) -> bool:
 
 def _qualified_result(answer: Answer, result: Difference, scope: str = "", values: str = "") -> str:
     """State a result. One that is not significant says so before its size can impress a reader."""
+    if result.policy in answer.assumptions.foresight.get("exact", ()):
+        scope = f"given {_FORESIGHT['exact']}, {scope}"
     if result.own_end:
         return _depends_on_period(result, result.own_end, scope)
     text = _result(answer, result, values)

@@ -18,7 +18,7 @@ from ksched.experiments.study.flags import TraceStudy
 from ksched.framework.kubernetes.version import known_versions
 from ksched.runs.policies import PolicyFragment
 from ksched.runs.policies.expansion import scheduler_source
-from ksched.runs.policies.names import implied_estimates, split_names
+from ksched.runs.policies.names import fragment_of_names, split_names
 from ksched.traces import from_jobs, write_trace
 from tests.policies import configuration_of
 
@@ -210,7 +210,7 @@ def test_other_spellings_and_abbreviations(written, meant):
 
 
 def test_every_spelling_of_a_short_name_gets_its_estimates_and_arguments():
-    assert implied_estimates(["BACKFILL_oracle+rr"], "--policy") == "run-time"
+    assert fragment_of_names(split_names("BACKFILL_oracle+rr"))["oracle"]
     by_service = {"plugins": ["ShortestRemainingTime"], "args": {"ShortestRemainingTime": {"by": "service"}}}
     assert effective({"profile": "SRSF"}) == effective(by_service)
 
