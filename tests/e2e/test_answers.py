@@ -121,7 +121,7 @@ def test_periods_that_miss_most_of_a_gain_say_so(nodes, advice, tmp_path):
 
 def test_a_job_policy_that_spreads_beside_a_packing_baseline_gets_a_warning():
     policies = {"packed": "MostAllocated", "fifo": "Fifo", "both": "MostAllocated+Fifo"}
-    result = ksched.evaluate(policies, bursts(1), nodes=NODES, primary=["nodes_in_use_mean"], **QUIET)
+    result = ksched.evaluate(policies, bursts(1), nodes=NODES, primary=["nodes_in_use_mean"], defaults="fixed", **QUIET)
     (warning,) = (text for text in validity.warnings(result.comparison) if "without a score" in text)
     assert warning.startswith("fifo: ")
 

@@ -118,7 +118,7 @@ def test_the_bound_of_cost_covers_machines_that_were_not_bought(has_own_node, bo
 
 
 def test_the_trade_off_has_evictions_and_the_bound_of_cost():
-    spec = str(evaluate(jobs_of([0, 1], 3600, cpu=1), cloud(2)).plot("trade_off").spec)
+    spec = str(evaluate(jobs_of([0, 1], 3600, cpu=1), cloud(2), primary=["cost_provisioned"]).plot("trade_off").spec)
     assert "Evicted pods" in spec
     assert "lower bound" in spec
 

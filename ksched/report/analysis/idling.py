@@ -29,7 +29,7 @@ from ksched.report.data.counting import arrival_periods, arrival_window, common_
 from ksched.report.data.measurements import kept
 from ksched.report.data.nodes_in_use import stay_times
 from ksched.report.data.occupancy import REQUEST
-from ksched.report.data.queueing import waiting_share
+from ksched.report.data.queueing import late_start_share
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Covers, Metric
@@ -126,7 +126,7 @@ class Loads:
         if kept(run.run, "end of the batch", partial(batch_end_us, run)) is not None:
             self._batches.add((workload, policy, seed))
         if any(metric.name in IN_USE for metric in metrics):
-            share = kept(run.run, "waiting share", partial(waiting_share, run.replay))
+            share = kept(run.run, "late starts", partial(late_start_share, run.replay))
             self._waiting.setdefault((workload, policy), {})[seed] = share
         for covers in {metric.covers for metric in metrics} - {"jobs"}:
             # The total of a whole run covers all of its work, which ksched.report.analysis.work compares.

@@ -16,10 +16,9 @@ from ksched import traces
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.common.ownership import OutputFile
 from ksched.errors import InputError
-from ksched.experiments.file import FILE
+from ksched.experiments.file import FILE, read_experiment_file
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.study.loading import load_experiment
 from ksched.experiments.sweep import run_plans
 
 REAL = "real"
@@ -99,7 +98,7 @@ def _plan(folder: Path, seeds: int | None) -> Plan:
     if not (folder / FILE).is_file():
         hint = f"a recorded trace is a folder with {FILE}, jobs.csv and nodes.csv"
         raise InputError("there is no such file", where=str(folder / FILE), hint=hint)
-    keys = load_experiment(folder / FILE).document.data
+    keys = read_experiment_file(folder / FILE).document.data | {"defaults": "fixed"}
     axes = {**keys.get("axes", {}), "cluster": {preset: {"preset": preset} for preset in PRESETS}}
     if seeds is not None:
         axes["seed"] = list(range(1, seeds + 1))

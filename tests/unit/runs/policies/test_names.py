@@ -158,10 +158,11 @@ def test_compare_adds_the_queue_policies_for_the_estimates_of_a_trace(tmp_path, 
     write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
     experiment = load_experiment(tmp_path / "jobs", study=TraceStudy(draws=2)).document.data
     assert experiment["trace"]["replay"] == {"estimates": estimates}
+    oracle = {} if limit else {"oracle": True}
     assert list(experiment["axes"]["policy"].items())[3:] == [
         ("fcfs", {"plugins": ["Fifo"], "args": {"Fifo": {"headOfLine": True}}}),
-        (backfill, {"plugins": ["Fifo", "Backfill"]}),
-        (shortest, {"plugins": ["ShortestJobFirst"]}),
+        (backfill, {"plugins": ["Fifo", "Backfill"], **oracle}),
+        (shortest, {"plugins": ["ShortestJobFirst"], **oracle}),
     ]
 
 
@@ -242,7 +243,7 @@ def test_capacity_takes_the_estimates_that_a_name_implies(tmp_path):
     command += ["-o", str(tmp_path / "out"), "--policy", "shortest-oracle", "--policy"]
     output = " ".join(CliRunner().invoke(app, [*command, "fcfs"]).stdout.split())
     assert "shortest-oracle 1 node" in output and "fcfs 2 nodes" in output
-    assert "need different estimates" in str(CliRunner().invoke(app, [*command, "backfill"]).exception)
+    assert "no requested run times" in str(CliRunner().invoke(app, [*command, "backfill"]).exception)
 
 
 @pytest.mark.parametrize("plugin", ["mine.py", "mine.py:Mine", "a+b.py", "a+b.py:Mine"])
