@@ -20,7 +20,7 @@ from ksched.common.readings import print_readings, stored_readings
 from ksched.common.terminal import Console
 from ksched.common.warning_record import NO_JOB_FITS, Rank
 from ksched.errors import InputError
-from ksched.experiments.file import FILE
+from ksched.experiments.file import FILE, refuse_other_data
 from ksched.experiments.inline import Inputs
 from ksched.experiments.store import ResultStore
 from ksched.experiments.study.flags import TraceStudy, experiment_name, trace_name
@@ -181,6 +181,7 @@ def _refuse_table_options(sources: Sequence[Path], options: TableOptions, study:
     if len(sources) == 1 and not is_pipe(first) and is_experiment_file(first, study):
         if first.is_file():
             refuse_known_file(first, "experiment")
+            refuse_other_data(first)
         hint = f"write {key!r} in the file's trace, or use --set trace.{key}=VALUE"
         raise InputError(f"{flag_of(key, value)} does not apply to an experiment file", where=str(first), hint=hint)
     try:

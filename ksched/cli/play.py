@@ -15,7 +15,8 @@ if TYPE_CHECKING:
 
 def play(
     file: Annotated[
-        list[Path], typer.Argument(metavar="FILE...", help="Manifests. One file may begin with cluster settings.")
+        list[Path],
+        typer.Argument(metavar="FILE...", help="Manifests or folders. One file may begin with cluster settings."),
     ],
     picture: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Output figure (default: ./FILE.svg).")
@@ -35,10 +36,14 @@ def play(
     with files_read() as inputs:
         read = read_play(*file)
         records = [play_once(read, cell) for cell in read.cells]
-    output = OutputFile(picture, Path(f"{read.path.stem}.svg"), inputs)
+    name = read.path.stem if read.path in read.files else file[0].resolve().name
+    output = OutputFile(picture, Path(f"{name}.svg"), inputs)
     if read.assumes_nodes:
         assumed = f"{USUAL_NODES} nodes with {NodeKeys().cpu} cores and {NodeKeys().memory} each are assumed"
         typer.echo(f"the files have no nodes, so {assumed}; a first document such as `nodes: 5` sets them", err=True)
+    if read.assumed_classes:
+        names = ", ".join(read.assumed_classes)
+        typer.echo(f"the files have no StorageClass, so volumes are assumed to be provisioned for: {names}", err=True)
     for record in records:
         Console(highlight=False).print(_pods(record), *record.calls(), sep="\n")
     output.write(draw(records, resource).encode())

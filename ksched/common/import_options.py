@@ -68,7 +68,7 @@ IMPORT_OPTIONS = {
             "totals", list[str], "a request that is the total over the pods of a row, or none", "gpu", "total"
         ),
         ImportOption("preempt", bool | None, "whether higher priorities preempt; default: inferred"),
-        ImportOption("drop_faulty", bool, "drop invalid rows, such as an end before the start"),
+        ImportOption("drop_faulty", bool, "drop invalid rows, and dependencies on missing jobs"),
         ImportOption(
             "drop_columns", list[str], "a column that is not kept for plugins, or * for all", "NAME", "drop-column"
         ),

@@ -14,11 +14,16 @@ CALL_READING = "call-reading"
 """The kind of the notes on how calls and round trips were read. Even a short output has them."""
 LIKELY_SELECTOR = "likely-selector"
 """The kind of the notes on a job column, their subject, that seems to select nodes."""
+OWN_ANNOTATIONS = "own-annotations"
+"""The kind of the note that a trace has the annotations which its user wrote in manifests."""
 UNFIT_PODS = "unfit-pods"
 NO_JOB_FITS = "no-job-fits"
 NO_POD_FITS = "no-pod-fits"
 NODE_FINDINGS = (UNFIT_PODS, NO_JOB_FITS, NO_POD_FITS, "implausible-nodes")
 """The kinds of the warnings that some or all of a trace's pods do not fit its nodes, or that these look wrong."""
+NO_REQUESTS = "table-without-requests"
+NO_RUN_TIMES = "table-without-run-times"
+"""The kinds of the warnings that a job table lacks what a comparison needs. Such a trace is not replayed."""
 _OPENINGS = {"": "", "cluster": "in the imported cluster, ", "pods": "in imported pods, "}
 _FIGURE = re.compile(r"(?<![\w/=-])\d+(?:[,.]\d+)*")
 """A number that is not part of a name."""

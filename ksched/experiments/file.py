@@ -21,6 +21,7 @@ Kubernetes.
 
 from __future__ import annotations
 
+import difflib
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
@@ -31,7 +32,15 @@ from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, create_mode
 
 from ksched.common import limits
 from ksched.common.accounting.names import RULES
-from ksched.common.documents import Document, KeyPath, described, load_documents, read_document, validated
+from ksched.common.documents import (
+    Document,
+    KeyPath,
+    described,
+    load_documents,
+    read_document,
+    read_documents,
+    validated,
+)
 from ksched.common.documents.yaml_dialect import dump
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
@@ -48,6 +57,7 @@ from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.edit.edits import Prices
 from ksched.traces.edit.own_cluster import is_node_count
+from ksched.traces.known_files import refuse_known_file
 from ksched.traces.replicates import own_replicates
 from ksched.traces.sources import workload_named
 
@@ -223,7 +233,29 @@ def experiment_document(file: Path) -> Document:
     """Read the keys of an experiment file, without checking them."""
     if not file.exists():
         raise InputError("there is no such experiment file", where=str(file), hint=_other_experiments(file))
+    refuse_other_data(file)
     return read_document(file, "experiment file")
+
+
+def refuse_other_data(file: Path) -> None:
+    """Raise InputError for a JSON or YAML file that was not meant as an experiment, such as a list of jobs."""
+    documents = read_documents(file, "experiment file")
+    if not documents or any(_resembles_experiment(document.data) for document in documents):
+        return
+    refuse_known_file(file, "experiment")
+    language = "JSON" if documents[0].text.lstrip().startswith(("{", "[")) else "YAML"
+    hint = "if it lists jobs, convert it to CSV or Parquet; an experiment file is a mapping with a name and a trace"
+    raise InputError(f"is {language}, but no experiment, table or Kubernetes object", where=str(file), hint=hint)
+
+
+def _resembles_experiment(data: Any) -> bool:
+    """Tell whether a value has the key trace or axes, even if it is mistyped, or mostly keys of an experiment."""
+    if not isinstance(data, dict):
+        return False
+    known = {field.alias or name for name, field in ExperimentKeys.model_fields.items()}
+    if 2 * len(known.intersection(data)) > len(data):
+        return True
+    return any(difflib.get_close_matches(key, list(data), cutoff=0.75) for key in ("trace", "axes"))
 
 
 def read_experiment(document: Document, file: Path) -> Experiment:

@@ -28,7 +28,7 @@ from ksched.common.result_directory.layout import (
     FollowUp,
 )
 from ksched.common.signals import CARBON, PRICE
-from ksched.common.warning_record import NO_POD_FITS, WarningRecord
+from ksched.common.warning_record import NO_POD_FITS, NO_REQUESTS, NO_RUN_TIMES, WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
 from ksched.experiments.external import check_cluster, external_scheduler
@@ -359,6 +359,7 @@ class _Resolver:
         if begin_us := written.measured_from // 1000:
             workload = self.workloads.measured_from(workload, begin_us, written.replayed_from // 1000, cell.trace)
         trace, replay = workload.trace, workload.replay
+        _require_demand(trace, replay)
         lacks_usage = trace.has_usage and replay["mode"] == "timestamp" and "usage" not in cell.cluster.data
         if lacks_usage and trace.origin:  # a named workload is made for its usage, whatever the defaults
             cell = replace(cell, cluster=cell.cluster.with_keys({"usage": {"warm_start": True}}))
@@ -526,6 +527,19 @@ def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfigurati
     if not all(plugin.record.is_shipped for plugin in plugins):
         names |= {CARBON, PRICE}
     return energy_config(energy, names)
+
+
+def _require_demand(trace: TraceSummary, replay: dict[str, Any]) -> None:
+    """Refuse a job table that lacks the requests or the run times on which every result would depend."""
+    needs: dict[str, tuple[tuple[str, ...], str]] = {}
+    needs[NO_REQUESTS] = (("cpu", "memory", "gpu", "disk"), "to replay them as they are, give --column cpu=")
+    if replay["mode"] == "timestamp" and not trace.question_traits.has_run_times:
+        needs[NO_RUN_TIMES] = (("run", "end"), "if they never end, give --column run=")
+    for record in trace.records:
+        if record.kind in needs:
+            meanings, waiver = needs[record.kind]
+            offers = (note.text for note in trace.records if note.kind == "missing-column" and note.subject in meanings)
+            raise InputError(record.text, where=trace.name, hint=f"{next(offers, record.hint)}; {waiver}")
 
 
 def _require_a_fitting_pod(trace: TraceSummary, cell: Cell) -> None:

@@ -278,8 +278,8 @@ class Workloads:
             raise InputError(
                 "the trace has no requested run times",
                 where=fragment.where(("replay", "estimates")),
-                hint="import the jobs' time limits, name an oracle such as shortest-oracle, or write "
-                "`replay: {estimates: history}` or `{estimates: {spread: 2}}` in an experiment file",
+                hint="import the jobs' time limits, name plugins such as Fifo+Backfill or an oracle such as "
+                "shortest-oracle, or write `replay: {estimates: history}` in an experiment file",
             )
         replay = model.replay
         if replay.start == "recorded" and not trace.has_recorded_nodes:

@@ -28,6 +28,7 @@ from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.extra_observations import LARGEST, Extra
 from ksched.framework.jobs.job_choice import is_valid
+from ksched.gym.actions import Actions
 from ksched.gym.levels import Level
 from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
 from ksched.runs.direct.cluster import full_model_reasons
@@ -206,7 +207,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         if render_mode is not None:
             raise InputError(f"there is no render mode {render_mode!r}", where=CALLER)
         self.render_mode = None
-        self.action_space = gymnasium.spaces.Discrete(actions)
+        self.action_space = Actions(actions)
         self._episodes, self._reward, self._actions = episodes, episodes.reward, actions
         self._run: RunT | None = None
         self._setups: dict[int, Setup] = {}

@@ -64,7 +64,8 @@ def _with_accounts(objects: Sequence[KubeObject], existing: Collection[ObjectKey
 
 
 def _rules_first(objects: Sequence[KubeObject]) -> list[KubeObject]:
-    """Move pods and workloads behind the objects that their admission reads, as Helm and kustomize do."""
+    """Put Namespaces first, and pods and workloads behind what their admission reads, as Helm and kustomize do."""
+    objects = sorted(objects, key=lambda obj: not isinstance(obj, Namespace))
     end = max((number + 1 for number, obj in enumerate(objects) if isinstance(obj, READ_BY_ADMISSION)), default=0)
     first = sorted(objects[:end], key=lambda obj: isinstance(obj, (Pod, *WORKLOADS)))
     return [*first, *objects[end:]]

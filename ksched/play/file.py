@@ -1,4 +1,4 @@
-"""A scenario for ``ksched play`` is one or more YAML files: a cluster, then manifests.
+"""A scenario for ``ksched play`` is one or more YAML files or folders: a cluster, then manifests.
 
 ::
 
@@ -38,9 +38,11 @@ from ksched.common.options import Options
 from ksched.errors import InputError, nearest
 from ksched.experiments.expand import Cell, expand
 from ksched.experiments.file import Experiment, ExperimentKeys, check_place, read_axes, with_feature_keys
+from ksched.experiments.inspection.manifests.model import assumed_class
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
 from ksched.features.autoscaling.descheduler.policy import is_policy, read_policy
-from ksched.objects import KubeObject, Node
+from ksched.objects import KubeObject, Node, StatefulSet
+from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.objects.kinds import CUSTOM_KINDS, KINDS
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.manifests import check_replicas, objects_in
@@ -49,6 +51,7 @@ from ksched.objects.unsimulated import UNSIMULATED
 from ksched.play.addons import READ_BY_KUEUE, kueue_plugins
 from ksched.sim import Duration
 from ksched.tables.factories import make_node
+from ksched.traces.known_files import dump_files_in, expand_wildcards
 from ksched.units import MINUTE
 
 USUAL_NODES = 3
@@ -156,6 +159,8 @@ class Play:
     files: tuple[Path, ...] = ()
     assumes_nodes: bool = False
     """Whether the files describe no nodes, so that it has the usual ones."""
+    assumed_classes: tuple[str, ...] = ()
+    """The StorageClasses that it was given, since the files have claims but nothing to bind them."""
 
     @property
     def where(self) -> str:
@@ -172,7 +177,7 @@ def read_play(path: Path, *others: Path) -> Play:
     """Read a scenario.
 
     Args:
-        path: The file.
+        path: The file, or a folder of such files.
         *others: Further files, each with its own times. At most one file describes the cluster.
 
     Returns:
@@ -188,7 +193,8 @@ def read_play(path: Path, *others: Path) -> Play:
         >>> len(read_play(Path("empty.yaml")).cells)
         1
     """
-    paths = tuple(dict.fromkeys((path, *others)))
+    given = tuple(dict.fromkeys(expand_wildcards((path, *others))))
+    paths = tuple(dict.fromkeys(file for one in given for file in _files_of(one)))
     files = {file: read_documents(file, "scenario file") for file in paths}
     path, first = _take_settings(files)
     check_place(first, PlayKeys)
@@ -207,8 +213,42 @@ def read_play(path: Path, *others: Path) -> Play:
     if assumes_nodes:
         nodes = tuple(make_node(f"n{i}") for i in range(USUAL_NODES))
     cells = tuple(expand(_experiment(path, first, keys)))
+    classes = _missing_classes([obj for step in steps for obj in step.apply])
+    if classes:
+        steps = (Step(0, apply=tuple(classes.values())), *steps)
     steps = (Step(0, apply=nodes), *steps)
-    return Play(path, keys.span, steps, cells, descheduler, kueue_plugins(paths), paths, assumes_nodes)
+    return Play(path, keys.span, steps, cells, descheduler, kueue_plugins(paths), given, assumes_nodes, tuple(classes))
+
+
+def _files_of(path: Path) -> list[Path]:
+    """List a file, or the manifests under a folder and the settings and steps directly in it."""
+    if not path.is_dir():
+        return [path]
+    files = set(dump_files_in(path))
+    files.update(file for file in path.glob("[!.]*.y*ml") if file not in files and _has_settings(file))
+    if not files:
+        raise InputError("has no JSON or YAML files with Kubernetes objects", where=str(path))
+    return sorted(files)
+
+
+def _has_settings(file: Path) -> bool:
+    """Tell the settings or steps of a scenario from other YAML, such as the values of a chart."""
+    known = {key.alias or name for model in (PlayKeys, StepKeys) for name, key in model.model_fields.items()}
+    documents = read_documents(file, "scenario file")
+    return bool(documents) and not _is_manifest(documents[0]) and known.issuperset(documents[0].data)
+
+
+def _missing_classes(objects: list[KubeObject]) -> dict[str, StorageClass]:
+    """Assume the classes of all claims, by name, if the scenario has neither classes nor volumes."""
+    claims: list[PersistentVolumeClaim] = []
+    for obj in objects:
+        if isinstance(obj, StorageClass | PersistentVolume):
+            return {}
+        if isinstance(obj, PersistentVolumeClaim):
+            claims.append(obj)
+        elif isinstance(obj, StatefulSet):
+            claims += obj.spec.volume_claim_templates
+    return {assumed.name: assumed for assumed in map(assumed_class, claims)}
 
 
 def _take_settings(files: dict[Path, list[Document]]) -> tuple[Path, Document]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.common.signals import signals_of
+from ksched.common.warning_record import OWN_ANNOTATIONS
 from ksched.objects.wellknown import DEADLINE, POWER_ANNOTATIONS, SPEED_ANNOTATION
 from ksched.tables import NodeTable
 from ksched.tables.known_names import KnownNames
@@ -32,6 +33,7 @@ def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
     for spec in shapes_of(trace).templates():
         known.add_spec(spec)
     known.is_imported = is_cluster(trace)
+    known.has_own_annotations = any(record.kind == OWN_ANNOTATIONS for record in trace.manifest.records)
     known.names["pod label"], known.names["pod annotation"] = pod_keys(trace, mode)
     known.kept_columns = {"pod": own_columns(trace.pods).keys(), "node": own_columns(trace.nodes).keys()}
     known.dropped_columns = {"pod": dropped_columns(trace, "jobs"), "node": dropped_columns(trace, "nodes")}

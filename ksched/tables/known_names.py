@@ -92,6 +92,8 @@ class KnownNames:
         self.names: defaultdict[Kind, set[str]] = defaultdict(set)
         self.is_imported = False
         """Whether an import has removed the annotations that are not on its allow-list."""
+        self.has_own_annotations = False
+        """Whether it has nevertheless kept those that the user wrote."""
         self.kept_columns: dict[str, Collection[str]] = {}
         """The headers of the own columns, by "node" or "pod"."""
         self.dropped_columns: dict[str, Collection[str]] = {}
@@ -124,7 +126,7 @@ class KnownNames:
     def has(self, kind: Kind, name: str) -> bool:
         """Return whether any node or pod has a name."""
         if kind == "field":
-            return not self.is_imported
+            return not self.is_imported or (self.has_own_annotations and name.endswith("annotations"))
         key, _, value = name.partition("=")
         if kind == "label value":  # a missing key has a warning of its own
             return key not in self.names["label"] or value in self._values(key)

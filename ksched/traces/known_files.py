@@ -97,7 +97,8 @@ _KINDS = (
     _Kind("a Kubernetes audit log", r'\A\s*\{.*"audit\.k8s\.io/', _convert("audit-log"), ("audit-log",)),
     _Kind(
         "Kubernetes objects, as kubectl prints them",
-        r'\A((```|//|#).*\n)*\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)|^(- )?apiVersion: +(?!kubescheduler)'
+        r'\A(\s*+((```|//|#).*|---))*+\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)'
+        r"|^(- )?apiVersion: +(?!kubescheduler)"
         r'|\A\s*\{\s*("kind"\s*:\s*"\w*List"|"items"\s*:)|\A\s*(kind: +\w*List$|items:)'
         r'|\A\s*\{\s*"metadata"\s*:\s*\{\s*"selfLink"'
         r"""|\A(\s*+(#.*|---))*+[\s[-]*+\{[^{}]*?\bapiVersion: ++(?!["']?kubescheduler)""",  # YAML in flow style
@@ -157,10 +158,10 @@ def refuse_known_file(path: Path, expected: str) -> None:
             raise InputError("is a trace already, not a table", where=str(path), hint=hint)
         return
     if expected in ("jobs", "trace", "experiment", "kubectl") and _is_tar(path):
-        raise InputError("is a tar archive", where=str(path), hint=f"unpack it first: tar xf {path}")
+        raise InputError("is a tar archive", where=str(path), hint=f"unpack it first: tar xf {quoted(path)}")
     kind = _kind_of(path)
     if kind is not None and expected not in kind.read_as:
-        raise InputError(f"is {kind.title}", where=str(path), hint=kind.hint.replace("FILE", str(path)))
+        raise InputError(f"is {kind.title}", where=str(path), hint=kind.hint.replace("FILE", quoted(path)))
 
 
 def is_cluster_dump(path: Path) -> bool:

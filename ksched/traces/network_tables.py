@@ -176,7 +176,11 @@ def _calls_of_square(rows: Rows) -> Iterator[dict[str, Any]]:
 
 
 def _calls_of_table(rows: Rows, taken: dict[str, Taken], notify: Notify) -> list[dict[str, Any]]:
-    for names in (("caller", "zone", "caller_zone"), ("called",), (*_RATES, *_VOLUMES, "throughput")):
+    required = [("called",), (*_RATES, *_VOLUMES, "throughput")]
+    # Without callers, all calls come from outside. But an unread column of names may have them.
+    if any(matches(rows.text(header), r"^\pL").any() for header in _unused(rows, taken)):
+        required.insert(0, ("caller", "zone", "caller_zone"))
+    for names in required:
         if taken.keys().isdisjoint(names):
             raise _missing(rows, f"column {names[0]} is missing", _CALLS_HINT)
     times = [time for header in _unused(rows, taken) if (time := match_header([header], _SAMPLE_TIME))]

@@ -93,10 +93,23 @@ def test_the_summary_names_the_pods_that_fit_none_of_the_nodes():
     assert "no node has more than 8000m (and 2 more)" in summary and "disk=tape, which no node has" in summary
 
 
-def test_the_summary_names_the_templates_whose_node_name_is_dropped():
-    given = [workload("Deployment", "web", 2), workload("Deployment", "pinned", nodeName="old")]
-    summary = command("compare", manifests(*given), "--nodes", "nodes.csv", *QUICK).partition("runs done")[2]
-    assert "the nodeName in the template of Deployment default/pinned is dropped" in summary
+def test_a_templates_node_name_pins_its_pods_even_to_a_tainted_node():
+    given = [workload("Deployment", "any", 3, cpu="4"), workload("Deployment", "pinned", 2, cpu="4", nodeName="cedar")]
+    nodes = NODES.assign(taints=[None, None, "role=control:NoSchedule"])
+    pods = evaluate(manifests(*given), nodes=nodes).table("pods")
+    is_pinned = pods["pod"].str.contains("pinned")
+    assert pods["node"][is_pinned].tolist() == ["cedar"] * 2
+    assert set(pods["node"][~is_pinned]) == {"ash", "birch"}
+
+
+@pytest.mark.parametrize("source", ["stored", "app.yaml"])
+def test_memory_is_left_out_on_nodes_without_that_column(source):
+    web = workload("Deployment", "web", 2)
+    web["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"] = {"memory": "1Gi"}
+    manifests(web)
+    result = evaluate(source, nodes=NODES[["name", "cpu"]])
+    assert result.table("pods")["node"].notna().tolist() == [True, True]
+    assert "memory requests: left out" in " ".join(str(result).split())
 
 
 def test_a_study_in_which_nothing_fits_is_refused_and_leaves_nothing():

@@ -12,6 +12,7 @@ import ksched
 from ksched.play.file import read_play
 from ksched.play.player import play
 from ksched.testing import make_node, make_pod
+from ksched.traces.formats.kubectl import import_dump
 from tests.live_cluster import fetch, start_ksched
 
 pytestmark = pytest.mark.slow
@@ -125,8 +126,19 @@ def test_explain_and_play_read_labels_and_annotations(cli):
     assert [pod.node for pod in play(file, file.cells[0]).pods.values()] == ["b"]
 
 
-def test_compare_names_the_command_that_keeps_an_annotation(cli):
+def test_a_policy_reads_the_annotations_of_manifests(cli):
     Path("cluster.yaml").write_text(yaml.safe_dump_all(manifests()))
+    done = cli("compare", "cluster.yaml", "--policy", "scores.py:Cool", *QUICK)
+    assert done.code == 0, done.err
+    assert list(placed("Cool").values()) == ["b"]
+    assert "wants" not in str(import_dump([Path("cluster.yaml")]).pods.to_pylist())
+
+
+def test_compare_names_the_command_that_keeps_an_annotation(cli):
+    exported = manifests()
+    for item in exported:
+        item["metadata"]["resourceVersion"] = "1"
+    Path("cluster.yaml").write_text(yaml.safe_dump_all(exported))
     done = cli("compare", "cluster.yaml", "--policy", "scores.py:Cool", *QUICK)
     assert "ksched traces import FILE --keep-annotation wants -o TRACE" in " ".join(done.err.split())
 

@@ -1,4 +1,4 @@
-"""A comparison says when it leaves out a dependency, or judges a workflow by something other than its length."""
+"""A comparison refuses a dependency on no job, and says when it does not judge a workflow by its length."""
 
 from pathlib import Path
 
@@ -7,16 +7,18 @@ import pytest
 pytestmark = pytest.mark.slow
 
 QUICK = ("-j", "1", "--no-figures", "-o", "out")
-JOBS = "job,run,cpu,after\na,10,1,\nb,20,1,a\nc,5,1,gone\n"
+JOBS = "job,run,cpu,after\na,10,1,\nb,20,1,a\nc,5,1,\n"
 EXPERIMENT = (
     "name: flow\ntrace: {jobs: jobs.csv, nodes: nodes.csv}\naxes: {policy: {default: {}, packing: MostAllocated}}\n"
 )
 
 
-def test_the_summary_repeats_that_a_dependency_was_left_out(cli):
-    Path("jobs.csv").write_text(JOBS)
-    done = cli("compare", "jobs.csv", "--policy", "heft", "--rival", "none", "--draws", "0", *QUICK)
-    assert "1 of 2 dependencies name no job" in " ".join(done.out.split())
+def test_a_dependency_on_no_job_is_refused(cli):
+    Path("jobs.csv").write_text(JOBS + "d,5,1,gone\n")
+    done = cli("compare", "jobs.csv", "--policy", "heft", *QUICK)
+    assert done.code == 2
+    assert "--drop-faulty" in done.err
+    assert not Path("out").exists()
 
 
 @pytest.mark.parametrize("primary", ["", "primary: [makespan]"])

@@ -29,7 +29,7 @@ from ksched.framework.configure.plugin_modules import check_no_plugin_import, un
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.report.analysis.primary import NamedMetrics
 from ksched.report.data.windows import PERIOD
-from ksched.report.metrics.registry import Function, Metric
+from ksched.report.metrics.registry import Function, Metric, is_shipped, metric_of
 from ksched.report.page.validity import (
     NEEDS_DAYS,
     NEEDS_DRAWS,
@@ -101,6 +101,8 @@ def evaluate(
     """
     check_jobs(jobs, _CALLER)
     metrics = list(metrics)
+    if isinstance(keys.get("primary"), list | tuple):
+        keys["primary"] = [_name_of(metric, metrics) for metric in keys["primary"]]
     functions = [metric for metric in metrics if not isinstance(metric, str)]
     keys = {"name": "evaluate", **keys}
     inputs = Inputs(None if output is None else ResultStore(Path(output)).inputs_folder(keys["name"]))
@@ -185,6 +187,17 @@ def check_jobs(jobs: object, caller: str) -> None:
     if jobs is not None and not (isinstance(jobs, int) and jobs > 0):
         hint = "pass a job table as the second argument"
         raise InputError("jobs= is the number of worker processes", where=caller, hint=hint)
+
+
+def _name_of(metric: Any, metrics: list[Any]) -> Any:
+    """Return the name of a metric that is given as an object, and add it to the ``metrics`` unless it is known."""
+    if not (isinstance(metric, Metric) or callable(metric)):
+        return metric
+    if isinstance(metric, Metric) and is_shipped(metric):
+        return metric.name
+    if not any(metric is other for other in metrics):
+        metrics.append(metric)
+    return metric_of(metric, "primary").name
 
 
 def inline_experiment(

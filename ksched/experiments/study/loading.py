@@ -61,9 +61,9 @@ def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | N
     if file.suffix not in (".yaml", ".yml"):
         refuse_known_file(file, "experiment")
         _refuse_table(file)
+    document = experiment_document(file)
     for option, hint in (study or TraceStudy()).as_keys().items():
         raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
-    document = experiment_document(file)
     if study is not None and study.overrides and isinstance(document.data, dict):
         document = Overridden(document, study.overrides, {})
     experiment = read_experiment(document, file)

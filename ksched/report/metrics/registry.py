@@ -303,11 +303,11 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     for entry in sorted(installed(ENTRY_POINT_GROUP), key=lambda entry: (entry.name, entry.value)):
         location = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
         given = _load(entry.load, location)
-        resolved = _of(given, location)
+        resolved = metric_of(given, location)
         # An undecorated function takes its registered name.
         _add(found, resolved if resolved is given else replace(resolved, name=entry.name), location)
     for given in extra:
-        _add(found, _of(given, "metrics"), "metrics")
+        _add(found, metric_of(given, "metrics"), "metrics")
     # Otherwise each new built-in metric would break the programs that already use its name.
     return shipped_metrics() | found
 
@@ -401,7 +401,7 @@ def find_metric(reference: str, *, base: Path | None = None, where: str | None =
     if not hasattr(module, attribute):
         hint = did_you_mean(attribute, [name for name, value in vars(module).items() if callable(value)])
         raise InputError(f"{target} has no function {attribute!r}", where=where, hint=hint)
-    return _of(getattr(module, attribute), where or reference)
+    return metric_of(getattr(module, attribute), where or reference)
 
 
 def _module(path: Path) -> ModuleType:
@@ -420,7 +420,7 @@ def _load(load: Callable[[], T], where: str) -> T:
         raise InputError(f"cannot load the metric: {type(error).__name__}: {error}", where=where) from error
 
 
-def _of(given: object, where: str) -> Metric:
+def metric_of(given: object, where: str) -> Metric:
     """Wrap a plain function as a metric with its name and no direction; pass metrics through."""
     guard_exit()
     if isinstance(given, Metric):

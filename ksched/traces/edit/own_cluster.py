@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import pyarrow as pa
 
@@ -13,11 +14,15 @@ from ksched.common.signals import Signal, signals_of
 from ksched.common.warning_record import NO_POD_FITS, UNFIT_PODS, Rank, WarningRecord, inference
 from ksched.errors import InputError
 from ksched.objects import PersistentVolume
+from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.machinery.selectors import node_selector_matches
+from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY
 from ksched.traces.edit.machines import ALL_NODES, resized
 from ksched.traces.edit.tables import Change, Tables, keep_nodes
 from ksched.traces.kubernetes.recorded import recorded_objects
+from ksched.traces.kubernetes.reduction import canonical
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
+from ksched.traces.rows import translated
 from ksched.traces.schema import NODES, Manifest
 from ksched.traces.signals.coverage import with_signal_table
 from ksched.traces.sources import is_known_trace, load_trace
@@ -27,6 +32,22 @@ from ksched.traces.validate import conform
 
 if TYPE_CHECKING:
     from ksched.traces.jobs.node_list import ListedNodes
+
+
+class _Resource(NamedTuple):
+    """A resource's name in Kubernetes, and its columns in ``pods``. The first is also that of ``nodes``."""
+
+    key: str
+    columns: tuple[str, ...]
+
+
+_RESOURCES = {
+    "cpu": _Resource(CPU, ("cpu_milli", "cpu_limit")),
+    "memory": _Resource(MEMORY, ("memory_b", "memory_limit")),
+    "disk": _Resource(EPHEMERAL_STORAGE, ("disk_b",)),
+    "gpu": _Resource(GPU_MILLI, ("gpu_count", "gpu_milli")),
+}
+_FROM_JOBS = "ksched.traces.from_jobs"
 
 
 @with_cluster_keys
@@ -59,14 +80,41 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
         text = f"the recorded nodes of {count(placed, 'pod', ',')} are dropped, so each policy places them afresh"
         notes.append(WarningRecord("dropped-placements", text, count=placed))
     result = keep_nodes(tables, tables["nodes"].slice(0, 0)) | {"nodes": nodes}
-    if reading is not None and nodes["disk_b"].null_count == len(nodes) and column(result["pods"], "disk_b").any():
-        result["pods"] = with_column(result["pods"], "disk_b", pa.nulls(result["pods"].num_rows, pa.int64()))
-        notes.append(inference("disk requests: left out, no column of the nodes is read as disk"))
+    for name in () if reading is None else _unoffered(result["pods"], nodes, manifest):
+        result["pods"] = _without_requests(result["pods"], name)
+        text = f"{name} requests: left out, no column of the nodes is read as {name}"
+        notes.append(inference(text) if name == "disk" else WarningRecord("idle-column", text, name, Rank.DECISIVE))
     timed = {name: one for name, one in signals_of(tables.get("signals")).items() if not one.is_node_column}
     result = with_signal_table(result, constants | timed)
 
     summary = f"{int(column(nodes, 'count').sum()):,} instead of {int(column(tables['nodes'], 'count').sum()):,}"
     return Change(result, summary, notes=tuple(notes), reading=reading, replaces_nodes=True)
+
+
+def _unoffered(pods: pa.Table, nodes: pa.Table, manifest: Manifest) -> list[str]:
+    """List the resources that pods request, and no node of a node table has."""
+    names = ["cpu", "memory", "disk"]
+    # Elsewhere, a pod with GPUs is meant for nodes that have some.
+    if manifest.importer == _FROM_JOBS and nodes["extended"].null_count == len(nodes):
+        names.append("gpu")
+    amounts = {name: _RESOURCES[name].columns[0] for name in names}
+    return [name for name, key in amounts.items() if column(pods, key).any() and not column(nodes, key).any()]
+
+
+def _without_requests(pods: pa.Table, name: str) -> pa.Table:
+    """Remove the requests and limits of one resource, also from the pods' containers."""
+    resource = _RESOURCES[name]
+    for key in resource.columns:
+        empty = pa.repeat(0, len(pods)).cast(pods[key].type) if name == "gpu" else pa.nulls(len(pods), pods[key].type)
+        pods = with_column(pods, key, empty)
+
+    def without(text: str) -> str:
+        return canonical(
+            json.loads(text, object_hook=lambda part: {k: v for k, v in part.items() if k != resource.key})
+        )
+
+    containers = translated(pods["containers"].cast(pa.utf8()).combine_chunks(), without, pa.utf8())
+    return with_column(pods, "containers", containers.cast(pods["containers"].type))
 
 
 def _read_nodes(path: str, manifest: Manifest, cluster: OwnCluster) -> ListedNodes:
@@ -82,7 +130,7 @@ def _read_nodes(path: str, manifest: Manifest, cluster: OwnCluster) -> ListedNod
     clock = Clock(keys["time_format"], keys["timezone"])
     listed = listed_nodes(table, taken, clock, manifest.epoch_unix_us or 0, speeds, keys["drop_columns"])
     nodes = conform(listed.table, NODES, path)
-    if manifest.importer == "ksched.traces.from_jobs" and manifest.cpu_unit == "normalised":
+    if manifest.importer == _FROM_JOBS and manifest.cpu_unit == "normalised":
         # The import of the jobs has multiplied their CPU, to keep it in whole millicores.
         nodes = with_column(nodes, "cpu_milli", column(nodes, "cpu_milli") * round(manifest.cpu_scale / 1000))
     return listed._replace(table=nodes)

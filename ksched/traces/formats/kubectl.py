@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import warnings
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
 
 from ksched.common.files import file_sha256
 from ksched.common.nouns import first_of
+from ksched.common.warning_record import OWN_ANNOTATIONS, Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects import (
     Deployment,
@@ -37,6 +38,7 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, PENDING, RUNNI
 from ksched.traces.formats.raw_files import file_format, named_files, stem
 from ksched.traces.known_files import dump_files_in, is_pipe
 from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
+from ksched.traces.kubernetes.chosen_annotations import keeping_annotations, written_annotations
 from ksched.traces.kubernetes.cluster_record import UNREAD_BUDGETS, ClusterRecord, RecordedPod, seconds
 from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, controller_manifests
 from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
@@ -53,6 +55,7 @@ from ksched.traces.trace import Trace
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
 _APPLIED = "workloads without pods: their replicas are created at once, by name unless shuffled, and never end"
 _READ_KINDS = {*KINDS, "Node", "Pod", Deployment.KIND, Job.KIND, HorizontalPodAutoscaler.KIND}
+_ANY_NO_SCHEDULE = {"operator": "Exists", "effect": "NoSchedule"}
 VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
@@ -87,9 +90,9 @@ def _read(path: Path, variant: str) -> Trace:
 
 
 def load_dump(paths: Sequence[Path], *, gets_nodes: bool = False) -> Trace:
-    """Import a dump, unless it is the unchanged file or folder of the last call: a sweep loads it several times."""
+    """Import a dump for a study, unless it is the unchanged file or folder of the last call, as in a sweep."""
     if len(paths) > 1 or is_pipe(paths[0]):
-        return import_dump(paths, gets_nodes=gets_nodes)
+        return import_dump(paths, gets_nodes=gets_nodes, keeps_own=True)
     files = dump_files_in(paths[0]) if paths[0].is_dir() else paths
     try:
         digests = tuple(map(file_sha256, files))
@@ -100,7 +103,7 @@ def load_dump(paths: Sequence[Path], *, gets_nodes: bool = False) -> Trace:
 
 @lru_cache(maxsize=1)
 def _cached_dump(path: Path, digests: tuple[str, ...], gets_nodes: bool) -> Trace:
-    return import_dump([path], gets_nodes=gets_nodes)
+    return import_dump([path], gets_nodes=gets_nodes, keeps_own=True)
 
 
 def dump_name(paths: Sequence[Path]) -> str:
@@ -111,14 +114,29 @@ def dump_name(paths: Sequence[Path]) -> str:
 
 
 @no_collections()
-def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: bool = False) -> Trace:
+def import_dump(
+    paths: Sequence[Path], name: str | None = None, *, gets_nodes: bool = False, keeps_own: bool = False
+) -> Trace:
     """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object.
 
     A dump without Nodes keeps its selectors only if it ``gets_nodes`` afterwards, since no proposed node matches them.
+    If it ``keeps_own`` annotations, plugins can read those that the user wrote in manifests.
     """
     dump = DumpFiles(paths)
-    record, drops = ClusterRecord(keep_selectors=gets_nodes), Counter[str]()
+    record = ClusterRecord(keep_selectors=gets_nodes)
     objects = read_dump(dump, record)
+    own = written_annotations(objects) if keeps_own else []
+    if not own:
+        return _trace_of(dump, record, objects, name or dump_name(paths))
+    with keeping_annotations(own):
+        trace = _trace_of(dump, record, objects, name or dump_name(paths))
+    note = WarningRecord(OWN_ANNOTATIONS, f"annotations kept for plugins: {first_of(own, 5)}", rank=Rank.NOTE)
+    trace.manifest = trace.manifest.with_notes([note])
+    return trace
+
+
+def _trace_of(dump: DumpFiles, record: ClusterRecord, objects: list[KubeObject], name: str) -> Trace:
+    drops = Counter[str]()
     origin = SURVIVORS
     if not (dump.bound_pods or has_run(objects)):
         objects = _apply(objects, record, dump)
@@ -149,6 +167,7 @@ def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: b
         label for node in nodes for label in (*node.metadata.labels.items(), ("metadata.name", node.name))
     )
     tied = set()
+    pinned = _pinned_pods(objects, are_applied=origin == _APPLIED)
     devices = DeviceClaims(objects)
     for pod in pods:
         if reason := _reason_to_drop(pod):
@@ -156,11 +175,11 @@ def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: b
             continue
         manifest = pod.to_dict()
         with record.reading_pod(pod.namespace, pod.name):
-            is_tied = belongs_to_node(pod) or _is_tied(manifest, record, holders)
+            is_tied = belongs_to_node(pod) or pod.key in pinned or _is_tied(manifest, record, holders)
             submit = begin
             if pod.metadata.creation_timestamp and not is_tied:
                 submit = seconds(pod.metadata.creation_timestamp)
-            row = _add_pod(record, devices, pod, manifest, submit)
+            row = _add_pod(record, devices, pod, manifest, submit, is_pinned=pod.key in pinned)
             row.state = (pod.status.phase or "pending").casefold()
             if pod.status.start_time:
                 row.start = seconds(pod.status.start_time)
@@ -199,7 +218,7 @@ def import_dump(paths: Sequence[Path], name: str | None = None, *, gets_nodes: b
         "importer_version": CONTROLLERS_VERSION,
         "source_files": tuple(dump.sources),
     }
-    return record.trace([(node, {}) for node in nodes], name=name or dump_name(paths), manifest=facts)
+    return record.trace([(node, {}) for node in nodes], name=name, manifest=facts)
 
 
 def has_run(objects: Sequence[KubeObject]) -> bool:
@@ -239,17 +258,22 @@ def _apply(objects: Sequence[KubeObject], record: ClusterRecord, dump: DumpFiles
     if held := [one for one in applied.submissions if one.hold]:
         text = f"workloads wait in Kueue ({len(held):,}), so their pods are left out, such as {held[0].title}: "
         record.warn("refused-pods", f"{text}{held[0].hold}", count=len(held), names=[one.title for one in held])
-    _warn_of_pinned_templates(record, [one.source for one in applied.submissions if not isinstance(one.source, Pod)])
     return applied.objects
 
 
-def _warn_of_pinned_templates(record: ClusterRecord, workloads: Iterable[KubeObject]) -> None:
-    """Warn of the workloads whose pods would bypass the scheduler, since a policy places them all the same."""
-    pinned = [f"{one.KIND} {one.key}" for one in workloads if at(one.to_dict(), "spec.template.spec.nodeName")]
-    if pinned:
-        text = f"the nodeName in the template of {first_of(pinned, 3)} is dropped, so each policy places the pods"
-        hint = "to keep them on a node, use a nodeSelector on kubernetes.io/hostname"
-        record.warn("pinned-templates", text, count=len(pinned), names=pinned, hint=hint)
+def _pinned_pods(objects: Sequence[KubeObject], *, are_applied: bool) -> set[str]:
+    """Return the keys of the pods whose node their template names. Of applied manifests, no other pod has one."""
+    templates: dict[tuple[str | None, ...], str | None] = {}
+    for obj in objects:
+        if isinstance(obj, ReplicaSet | StatefulSet | Job) and obj.spec.template is not None:
+            templates[obj.KIND, obj.namespace, obj.name] = obj.spec.template.spec.node_name
+    pinned = set()
+    for pod in objects:
+        if not (isinstance(pod, Pod) and pod.spec.node_name and (owner := pod.metadata.controller)):
+            continue
+        if are_applied or templates.get((owner.kind, pod.namespace, owner.name)) == pod.spec.node_name:
+            pinned.add(pod.key)
+    return pinned
 
 
 def _raise_without_pods(source: KubeObject, reason: str | None, where: str) -> None:
@@ -305,7 +329,9 @@ def _on_machines(record: ClusterRecord, nodes: list[Node], pods: list[Pod], wher
     return machines, [static.get(pod.key, pod) for pod in kept]
 
 
-def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: Json, submit: float) -> RecordedPod:
+def _add_pod(
+    record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: Json, submit: float, *, is_pinned: bool
+) -> RecordedPod:
     """Add a pod with what its status says: its readiness, the resources that it holds, and its devices."""
     count_resize(pod, manifest)
     state = _health(pod)
@@ -324,7 +350,9 @@ def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: J
         record.note_unmodelled(pod.spec.node_name, f"the device claims of pod {pod.key} ({reason})")
     if pod.spec.resource_claims:
         del manifest["spec"]["resourceClaims"]
-    return record.add_pod(manifest, submit, state=state, claims=claims)
+    if is_pinned:  # it bypasses the scheduler, and a kubelet ignores these taints
+        manifest["spec"]["tolerations"] = [*manifest["spec"].get("tolerations", ()), _ANY_NO_SCHEDULE]
+    return record.add_pod(manifest, submit, pinned=is_pinned, state=state, claims=claims)
 
 
 def _health(pod: Pod) -> Json:

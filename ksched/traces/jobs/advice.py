@@ -19,7 +19,7 @@ from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, has_units
-from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.header_words import split_header, words_of
 from ksched.traces.table_reader.priorities import is_priority
 from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words, states_unit
 from ksched.traces.table_reader.vocabulary import (
@@ -48,6 +48,11 @@ _MAX_PER_JOB = {"cpu": 4096, "gpu": 512}
 _MIN_ALIKE = 10
 _HUGE_NODE = 1_000_000
 """In millicores: what one core becomes if its 1000 millicores are read as cores."""
+_SMALL_REQUEST = 50_000
+"""Likewise for 50 millicores."""
+_WIDEST_USUAL_JOB = 8
+"""In nodes."""
+_COUNTING_WORDS = {"cpus", "vcpu", "vcpus", "core", "cores", "processors", "procs", "num", "count"}
 
 
 def suggestions(
@@ -152,7 +157,7 @@ def missing_submission(rows: Rows, taken: Mapping[str, Taken], ignored: Collecti
     if hint is None:
         remedies = []
         if "sampled" in taken:
-            remedies.append(f'if {taken["sampled"].column} is, give --column "submit={taken["sampled"].column}"')
+            remedies.append(f"if {taken['sampled'].column} is, give {column_option('submit', taken['sampled'].column)}")
         elif ignored:
             remedies.append("if one has it, give --column submit=COLUMN")
         if not taken:
@@ -357,6 +362,43 @@ def _brief_lives(jobs: JobRows, seconds: Array, units: Mapping[str, str]) -> Ite
         yield WarningRecord("unit", text, end.column)
 
 
+def names_cores(header: str) -> bool:
+    """Tell whether a header says that it counts cores, as ``num_cpus`` does and ``cpu`` does not."""
+    return not _COUNTING_WORDS.isdisjoint(split_header(header))
+
+
+def _assumes_cores(column: Taken | None, given: Collection[str]) -> bool:
+    return column is not None and column.unit == "cores" and column.option not in given
+
+
+def check_millicores(jobs: JobRows, node_cpu: Taken | None, largest: float, given: Collection[str]) -> None:
+    """Refuse columns such as ``cpu`` whose values speak for millicores; see :func:`millicore_doubts`."""
+    requests = jobs.cpu[jobs.cpu > 0]
+    usual = float(np.median(requests)) if len(requests) else 0
+    is_scaled = bool(len(requests) and _scaled_unit("cpu", requests / 1000))
+    suspects = []
+    if node_cpu is None:
+        if largest >= _HUGE_NODE and is_scaled:
+            suspects.append((jobs.taken.get("cpu"), f"the median request is {usual / 1000:,.0f} cores"))
+    else:
+        has_huge_nodes = largest >= _HUGE_NODE and not names_cores(node_cpu.column)
+        if has_huge_nodes:
+            suspects.append((node_cpu, f"a node has {largest / 1000:,.0f} cores"))
+        # A job that spans nodes exceeds one too, but seldom by so much or with such round numbers.
+        exceeds_nodes = usual > largest * (1 if is_scaled else _WIDEST_USUAL_JOB)
+        if usual >= _SMALL_REQUEST and (exceeds_nodes or (has_huge_nodes and _assumes_cores(node_cpu, given))):
+            suspects.append((jobs.taken.get("cpu"), f"the median request is {usual / 1000:,.0f} cores"))
+
+    problems = {}
+    for column, problem in suspects:
+        if column is not None and _assumes_cores(column, given) and not names_cores(column.column):
+            problems[column.option] = f"{problem} ({column.column})"
+    if problems:
+        milli, cores = (" ".join(f"--unit {option}={unit}" for option in problems) for unit in ("millicores", "cores"))
+        text = f"without a unit, {' and '.join(problems.values())}"
+        raise InputError(text, where=jobs.rows.where, hint=f"give {milli}, or confirm it with {cores}")
+
+
 def millicore_doubts(
     jobs: JobRows, node_cpu: Taken | None, largest: float, given: Collection[str]
 ) -> Iterator[WarningRecord]:
@@ -372,7 +414,7 @@ def millicore_doubts(
     elif most_requested > largest or largest >= _HUGE_NODE:
         suspects.append((job_cpu, most_requested, "a pod requests"))
     for taken, millicores, subject in suspects:
-        if taken and taken.unit == "cores" and taken.option not in given and millicores >= _HUGE_NODE:
+        if taken and _assumes_cores(taken, given) and millicores >= _HUGE_NODE:
             text = f"{subject} {millicores / 1000:,.0f} cores; if the column {taken.column} is in millicores"
             yield WarningRecord("unit", f"{text}, {taken.unit_hint('millicores')}", taken.column)
 

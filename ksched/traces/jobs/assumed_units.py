@@ -1,32 +1,34 @@
-"""State the units that an import assumed, and warn where the table speaks against them."""
+"""State the units that an import assumed, and refuse those that the table speaks against."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
-from ksched.common.warning_record import Rank, WarningRecord
+from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.advice import names_cores
 from ksched.traces.jobs.consistency import differs_from_recorded
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.rows import Rows
 from ksched.traces.table_reader.cells import NO_VALUE, amounts, duration_readings, has_units
-from ksched.traces.table_reader.header_words import split_header
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import UNITS
 
-_COUNTING_WORDS = {"cpus", "vcpu", "vcpus", "core", "cores", "processors", "procs", "num", "count"}
 _SIZE_UNITS = ("bytes", "kib", "mib", "gib", "tib")
 _WRITTEN_SIZES: dict[str | None, str] = {unit.lower(): unit for unit in ("KiB", "MiB", "GiB", "TiB", "MB", "GB")}
 _OTHER_UNITS = {
-    "length": "CloudSim's lengths are instructions, which have to be divided by a speed first",
-    "realtime": "Nextflow writes milliseconds, for which give --unit run=ms",
+    "length": "for CloudSim's million instructions, give --nodes a table with a column mips",
+    "realtime": "for Nextflow's milliseconds, give --unit run=ms",
 }
+_USUAL_IN_OTHER_UNITS = 1000
+"""The median from which such a column is more likely in its other unit than in seconds."""
+_YEAR_S = 365 * 86_400
 
 
 def assumed_times(jobs: JobRows, stated: Mapping[str, Taken]) -> dict[str, str]:
@@ -57,7 +59,7 @@ def assumed_amounts(read: Mapping[str, Taken], stated: Mapping[str, Taken]) -> d
 def with_shared_unit(rows: Rows, request: Taken, node_rows: Rows, size: Taken, largest: float) -> Taken:
     """Settle the unit of bare requests whose header the nodes have too. ``largest`` is the largest node's, in bytes.
 
-    They get the nodes' unit if a job would otherwise fit no node. If both units are possible, there is a warning.
+    They get the nodes' unit if a job would otherwise fit no node. If both units are possible, they are refused.
     """
     if (
         request.unit is not None
@@ -85,18 +87,14 @@ def with_shared_unit(rows: Rows, request: Taken, node_rows: Rows, size: Taken, l
     if np.nanmax(inferred) > largest:
         rows.note(request.column, f"unit {shared} inferred from that of the nodes; {request.unit_hint('UNIT')} if not")
         return replace(request, unit=shared)
-    text = (
-        f"the unit is inferred as {own.unit}, but is {shared} for the nodes' column of the same name; if they have "
-        f"the same unit, {request.unit_hint(str(shared))}, and otherwise {request.unit_hint(str(own.unit))}"
-    )
-    rows.warn(request.column, "unit", text, Rank.DECISIVE)
-    return request
+    text = f"column {request.column}: the values suggest {own.unit}, but the nodes' column of that name is in {shared}"
+    raise InputError(text, where=rows.where, hint=request.unit_hint(str(shared), str(own.unit)))
 
 
 def _assumes_cores(read: Taken | None, stated: Taken | None) -> bool:
     if read is None or stated is None or stated.unit is not None:
         return False
-    return read.unit == "cores" and _COUNTING_WORDS.isdisjoint(split_header(read.column))
+    return read.unit == "cores" and not names_cores(read.column)
 
 
 def _has_bare_numbers(jobs: JobRows, column: Taken) -> bool:
@@ -113,19 +111,44 @@ def _run_matches_ends(jobs: JobRows) -> bool:
     return bool(differs_from_recorded(jobs.run / US_PER_S, jobs.recorded)[known].mean() < 0.5)
 
 
-def unit_contradictions(jobs: JobRows, assumed: Mapping[str, str]) -> Iterator[WarningRecord]:
-    run = jobs.taken.get("run")
-    if run is None:
-        return
-    if assumed.get("run") == "s" and (reason := _OTHER_UNITS.get(column_key(run.column))):
-        text = f"jobs: {run.column} is assumed to be a run time in seconds, but {reason}; --unit run=s confirms it"
-        yield WarningRecord("unit", text, run.column)
+def check_assumed_times(jobs: JobRows, assumed: Mapping[str, str], given: Collection[str]) -> None:
+    """Refuse seconds for one of a table's times if it states another unit, since tables rarely mix them unsaid.
 
-    # Tables rarely mix units without saying so.
-    if UNITS["duration"].get(run.unit or "s", 1) == 1 or jobs.clock.dates or np.isfinite(jobs.recorded.span).any():
+    ``given`` are the meanings whose unit an option states. Their user has seen which others are assumed.
+    """
+    run = jobs.taken.get("run")
+    if run is None or jobs.clock.dates or np.isfinite(jobs.recorded.span).any():
         return
-    if others := [name for name, unit in assumed.items() if unit == "s"]:
-        columns = " and ".join(jobs.taken[name].column for name in others)
-        options = " ".join(f"--unit {name}={run.unit}" for name in others)
-        text = f"jobs: seconds are assumed for {columns}, although {run.column} is in {run.unit}; if that applies too"
-        yield WarningRecord("unit", f"{text}, give {options}", columns)
+    arrival = jobs.taken.get("submit") or jobs.taken["start"]
+    # The run times have shown the unit of a time limit.
+    bare = [name for name, unit in assumed.items() if unit == "s" and name != "time_limit"]
+    stated = arrival if "run" in bare else run
+    factor = UNITS["duration"].get(stated.unit or "s", 1)
+    if not bare or factor == 1 or stated.option in given:
+        return
+    if jobs.submit.max() / US_PER_S * factor > _YEAR_S and stated is run:  # such arrivals cannot be in hours or days
+        return
+    columns = " and ".join(jobs.taken[name].column for name in bare)
+    same, seconds = (" ".join(f"--unit {name}={unit}" for name in bare) for unit in (stated.unit, "s"))
+    text = f"no unit is given for {columns}, and {stated.column} is in {stated.unit}"
+    raise InputError(text, where=jobs.rows.where, hint=f"give {same}, or for seconds {seconds}")
+
+
+def run_time_doubts(jobs: JobRows, assumed: Mapping[str, str]) -> Iterator[WarningRecord]:
+    """Warn of bare run times under a header that other programs use for another unit.
+
+    Raises:
+        InputError: Their size speaks for that unit too.
+    """
+    if assumed.get("run") != "s":
+        return
+    column = jobs.taken["run"].column
+    remedy = _OTHER_UNITS.get(column_key(column))
+    if remedy is None:
+        return
+    hint = f"{remedy}; for seconds, give --unit run=s"
+    median = np.median(jobs.run[jobs.has_run]) / US_PER_S
+    if median >= _USUAL_IN_OTHER_UNITS:
+        text = f"column {column}: the unit of values around {median:,.0f} is ambiguous"
+        raise InputError(text, where=jobs.rows.where, hint=hint)
+    yield WarningRecord("unit", f"jobs: {column} is assumed to be a run time in seconds", column, hint=hint)

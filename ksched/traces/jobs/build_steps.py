@@ -18,9 +18,10 @@ from ksched.errors import InputError
 from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.jobs.assumed_units import assumed_amounts, assumed_times, with_shared_unit
 from ksched.traces.jobs.column_notes import node_notes
+from ksched.traces.jobs.dependencies import dependency_columns
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.first_rows import job_reading, usage_reading
-from ksched.traces.jobs.gpu_memory import request_gpu_memory
+from ksched.traces.jobs.gpu_memory import find_gpu_memory, request_gpu_memory
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
@@ -87,6 +88,9 @@ def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock,
             taken[name] = with_shared_unit(
                 matched.rows, taken[name], nodes.table.rows, nodes.taken[name], largest[name]
             )
+
+    if matched.is_generic and nodes is not None:
+        find_gpu_memory(table, taken, nodes)
 
     totals = set(options.totals)
     if matched.is_slurm or not totals:
@@ -155,16 +159,22 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
         nodes, constants, notes, reading = listed_nodes(
             listed.table, listed.taken, jobs.clock, jobs.zero, listed.speeds, options.dropped_columns
         )
-        if options.infers and "disk" not in listed.taken:
-            reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
-            jobs.changed(jobs.disk > 0, reason)
-            jobs.disk = np.full(len(jobs.disk), np.nan)
+        if options.infers:
+            _leave_out_unoffered(jobs, listed, nodes)
 
     round_bytes(jobs, nodes)
     scale = cpu_scale(jobs, nodes)
     if scale > 1:
         nodes = scale_cpu(jobs, nodes, scale)
     return BuiltNodes(nodes, notes, scale, constants, reading)
+
+
+def _leave_out_unoffered(jobs: JobRows, listed: MatchedNodes, nodes: pa.Table) -> None:
+    """Leave out the requests of resources that the node table has no column for. Their amount is unknown, not zero."""
+    for name in REQUESTS:
+        may_be_extended = name == "gpu" and "extended" in nodes.column_names
+        if name not in listed.taken and not may_be_extended:
+            jobs.leave_out(name)
 
 
 def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str, float]) -> None:
@@ -240,7 +250,8 @@ def build_tables(
     """Build all tables of the trace."""
     fit = NodeFit(jobs, nodes.table)
     fit.divide_unevenly()
-    tables = {"nodes": nodes.table, **tables_of(jobs, nodes.table, matched.edges, preempt=options.preempt)}
+    dependencies = dependency_columns(jobs, matched.edges, matched.rows, drop_faulty=options.drop_faulty)
+    tables = {"nodes": nodes.table, **tables_of(jobs, nodes.table, dependencies, preempt=options.preempt)}
     tables["workloads"] = with_identities(tables["workloads"], jobs)
     if options.infers and not matched.table.consumed:
         tables["workloads"] = with_job_images(tables["workloads"], jobs, matched.table)

@@ -36,6 +36,10 @@ _LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
 _TOTAL_OPTIONS = "--total cpu --total memory --total gpu for totals, or --total none"
 
 
+class UnsettledTotals(InputError):
+    """Requests may be those of a job or of each of its pods. Ignoring their columns would be no remedy."""
+
+
 class Recorded(NamedTuple):
     """Seconds from each row's start (or else submission) to its end, and its wait; NaN where they are unknown."""
 
@@ -200,7 +204,9 @@ def is_gres(rows: Rows, taken: Taken) -> bool:
     return key == "gres" or bool(matches(rows.text(key), r"\bgpu:").any())
 
 
-def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float]) -> set[str]:
+def find_totals(
+    rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float], *, counts_tasks: bool = False
+) -> set[str]:
     """Return the requests that are totals over the nodes or tasks of a job, and note the reading.
 
     Args:
@@ -208,9 +214,10 @@ def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: M
         taken: Their columns.
         count: Each row's number of nodes or tasks.
         largest: The most of each resource that a node has; empty without a node list.
+        counts_tasks: Whether the table counts tasks as Slurm does, whose other requests are per node by default.
 
     Raises:
-        InputError: Some rows of a column can only be totals, and others cannot be.
+        InputError: Some rows of a column can only be totals, and others cannot be; or no column shows either.
     """
     if "pods" not in taken or not (counts_nodes(taken["pods"]) or "tasks" in column_key(taken["pods"].column)):
         return set()
@@ -231,12 +238,16 @@ def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: M
         re.match(r"(.*\.)?n[cg]pus$|num_cores_", column_key(taken[name].column)) for name in votes
     ):
         usual = True  # PBS and Slurm define these as totals
+    if usual is None and counts_tasks:
+        usual = False
     over = taken["pods"].column
+    if votes and usual is None:
+        columns = " and ".join(taken[name].column for name in votes)
+        text = f"{columns} may be the total of a job, or the request of each of its {over}"
+        options = " ".join(f"--total {name}" for name in votes)
+        raise UnsettledTotals(text, where=rows.where, hint=f"give {options} for totals, or --total none")
     for name, vote in votes.items():
-        if usual is None:
-            text = f"read as the request of each of the {over}, which the table does not confirm"
-            rows.warn(taken[name].column, "totals", f"{text}; give {_TOTAL_OPTIONS}")
-        elif vote is None and name in constant:
+        if vote is None and name in constant:
             text = f"read as {'totals' if usual else 'per node'} like the other requests, although it is equal"
             rows.warn(taken[name].column, "totals", f"{text} for any number of {over}; --total names the totals")
         elif vote is False and any(votes.values()) and not re.search("per_|ppn", column_key(taken[name].column)):

@@ -357,6 +357,8 @@ def _offer(
             text += f"remove the cycle among them, and give {column_option(meaning, column)}"
         else:
             text += f"give {column_option(meaning, column)}"
+            if not all(link.sources and link.targets for link in _links(edges, reading.jobs, reading.names)):
+                text += " --drop-faulty"
     if text:
         other = "after" if "successors" in taken else "successors"
         text = f"is not read, but {text}; --column {other if meaning in taken else meaning}= ends this warning"
@@ -406,11 +408,16 @@ def _warn_of_other_layouts(table: InputTable, taken: Mapping[str, Taken]) -> Non
 # ---------------------------------------------------------------------------------------- the columns of the trace
 
 
-def dependency_columns(jobs: JobRows, listed: EdgeColumns | None) -> dict[str, Any]:
+def dependency_columns(
+    jobs: JobRows, listed: EdgeColumns | None, all_rows: Rows, *, drop_faulty: bool
+) -> dict[str, Any]:
     """Build the columns ``deps``, ``transfer_us`` and ``parent_id`` of the workloads, as far as they have data.
 
+    ``all_rows`` still has the jobs that the import dropped. Dependencies on these are left out, and with
+    ``drop_faulty`` also those on jobs that do not exist.
+
     Raises:
-        InputError: In a user's table, no reference matches, or they form a cycle.
+        InputError: In a user's table, a reference names no job, or they form a cycle.
     """
     rows = jobs.rows
     tables = [*_own_edges(rows, jobs.taken, _WORKFLOW if _TASK in rows else None), *([listed] if listed else [])]
@@ -423,7 +430,7 @@ def dependency_columns(jobs: JobRows, listed: EdgeColumns | None) -> dict[str, A
         found = list(_links(edges, jobs.job, names))
         unknown = [link for link in found if not (link.sources and link.targets)]
         if unknown and jobs.clock.strict:
-            _report_unknown(jobs, unknown, len(found))
+            _check_unknown(jobs, edges, all_rows, unknown, len(found), drop_faulty=drop_faulty)
         links += found
         unmatched += len(unknown)
     jobs.changes["dependencies left out: there is no such job"] = unmatched
@@ -450,8 +457,16 @@ def dependency_columns(jobs: JobRows, listed: EdgeColumns | None) -> dict[str, A
     return columns
 
 
-def _report_unknown(jobs: JobRows, unknown: Sequence[_Link], total: int) -> None:
-    """Warn of references to missing jobs, which a cut from a log has. Refuse a table that has no others."""
+def _check_unknown(
+    jobs: JobRows, edges: EdgeColumns, all_rows: Rows, unknown: Sequence[_Link], total: int, *, drop_faulty: bool
+) -> None:
+    """Refuse references to jobs that the table never had. If there are no others, dropping them is no remedy."""
+    if len(all_rows) > len(jobs.rows):
+        written = _links(edges, jobs.job, _by_job(all_rows, jobs.taken).names)
+        missing = {(link.row, link.name) for link in written if not (link.sources and link.targets)}
+        unknown = [link for link in unknown if (link.row, link.name) in missing]
+    if not unknown:
+        return
     first = unknown[0]
     if len(unknown) == total:
         naming = [jobs.taken[name].column for name in ("job", "task") if name in jobs.taken]
@@ -461,9 +476,9 @@ def _report_unknown(jobs: JobRows, unknown: Sequence[_Link], total: int) -> None
             hint = "write tasks as WORKFLOW/TASK, or give an edge list a column workflow"
         hint += _way_to_ignore(first, jobs.rows)
         raise first.fault(f"is not the name of one job in {jobs.rows.where}, and no other dependency matches", hint)
-    text = f"{len(unknown):,} of {total:,} dependencies name no job, and are left out"
-    text += f"; first: {first.name!r} at {first.edges.rows.place(first.row)}"
-    first.edges.rows.warn(first.column, "unmatched-dependencies", text, Rank.DECISIVE)
+    if not drop_faulty:
+        hint = "correct it or, if the table is cut from a longer log, leave out such dependencies with --drop-faulty"
+        raise first.fault(f"names no job in {jobs.rows.where} ({len(unknown):,} of {total:,} dependencies)", hint)
 
 
 def _way_to_ignore(link: _Link, job_rows: Rows) -> str:

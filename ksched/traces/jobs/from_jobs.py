@@ -89,7 +89,7 @@ def from_jobs(
             are per pod, unless a column counts nodes or tasks and the table shows that they are totals.
         preempt: Whether higher priorities preempt. By default they only order the queue if the table comes from a
             batch system, or has start times but no evictions.
-        drop_faulty: Drop and count invalid rows, such as an end before the start.
+        drop_faulty: Drop and count invalid rows, such as an end before the start, and dependencies on missing jobs.
         drop_columns: Headers that are not kept as own columns: "NAME" in both tables, "nodes.NAME", or "*" for all.
         manifest: Further manifest fields: source, licence, citation, drops.
 

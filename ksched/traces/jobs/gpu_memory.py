@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
-from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.node_list import node_amounts
@@ -17,28 +16,28 @@ from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.rows import Array, matches
 from ksched.traces.table_reader.cells import amounts
-from ksched.traces.table_reader.usual_columns import Taken, column_option, is_alias
-from ksched.traces.table_reader.vocabulary import MEANINGS
+from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias
+from ksched.traces.table_reader.vocabulary import MEANINGS, NODE_MEANINGS, Meaning
 
 _MIB = 2**20
 _TOTAL = "ksched.dev/gpu-memory-mib"
 """The memory of all GPUs of a node. Where GPUs differ, a share of the largest is too little on the others."""
 
 
-def gpu_memory_offers(
-    table: InputTable, taken: Mapping[str, Taken], nodes: MatchedNodes | None
-) -> Iterator[WarningRecord]:
-    """Offer a job column as GPU memory, if the nodes have that too. Plugins may rely on it as an own column."""
-    if nodes is None or "gpu_memory" in table.columns or (asked := _candidate(table, taken)) is None:
+def find_gpu_memory(table: InputTable, taken: dict[str, Taken], nodes: MatchedNodes) -> None:
+    """Read a job column as GPU memory, if the nodes have that too. Updates the columns ``taken`` of both."""
+    asked = None if "gpu_memory" in table.columns else _candidate(table, taken)
+    if asked is None or "gpu" not in nodes.taken:
         return
-    options = column_option("gpu_memory", asked)
-    if "gpu_memory" not in nodes.taken:
-        size = _candidate(nodes.table, nodes.taken)
-        if size is None:
-            return
-        options += f" {column_option('nodes.gpu_memory', size)}"
-    text = f"jobs: {asked} is no request, so jobs may exceed the memory of a GPU; to make it one, give {options}"
-    yield WarningRecord("missing-column", text, "gpu_memory", Rank.DECISIVE)
+    if "gpu_memory" not in {*nodes.taken, *nodes.table.columns} and (size := _candidate(nodes.table, nodes.taken)):
+        nodes.taken["gpu_memory"] = _as_gpu_memory(nodes.table, size, NODE_MEANINGS["gpu_memory"])
+    if _gpus_of_nodes(nodes)[0].any():
+        taken["gpu_memory"] = _as_gpu_memory(table, asked, MEANINGS["gpu_memory"])
+
+
+def _as_gpu_memory(table: InputTable, column: str, meaning: Meaning) -> Taken:
+    units = {name: unit for name, unit in table.units.items() if name == meaning.name}
+    return assign(table.rows, [meaning], {meaning.name: column}, units)[meaning.name]
 
 
 def _candidate(table: InputTable, taken: Mapping[str, Taken]) -> str | None:
@@ -70,7 +69,7 @@ def request_gpu_memory(jobs: JobRows, nodes: MatchedNodes | None) -> None:
     jobs.gpu_milli = np.maximum(jobs.gpu_milli, milli)
     jobs.gpus = np.maximum(jobs.gpus, asked > 0)
     jobs.gpu = jobs.gpus * jobs.gpu_milli / 1000
-    jobs.rows.note(column, "a job with less than a whole GPU takes at least the share that has this memory")
+    jobs.rows.note(column, "a job takes at least the share of a GPU with this memory; --column gpu_memory= ignores it")
 
     requests = np.ceil(asked / _MIB) * jobs.gpus
     capacities = np.floor(sizes / _MIB) * gpus

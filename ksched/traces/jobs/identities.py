@@ -118,6 +118,8 @@ def named_containers(jobs: JobRows, table: InputTable) -> pd.DataFrame | None:
     else:
         containers = table.containers
         row = pd.Index(jobs.rows.origins()).get_indexer(pd.Index(containers["origin"]))
+    unoffered = [column for name in jobs.unoffered for column in (name, f"{name}_limit")]
+    containers = containers.drop(columns=unoffered, errors="ignore")
     valid_names = [name for name in containers["container"].dropna().unique() if not dns_label(name)]
     is_valid = containers["container"].isin(valid_names).groupby(row).transform("all").to_numpy()
     is_kept = is_valid & (row >= 0) & np.asarray(jobs.rows.text(_NAME).is_valid())[row]

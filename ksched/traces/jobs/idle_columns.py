@@ -54,8 +54,8 @@ def _of_jobs(jobs: JobRows, listed: MatchedNodes | None, tables: Mapping[str, pa
     if listed is None:
         yield "node_selector", _NO_NODES
         yield "prefers", _NO_NODES
-    elif "disk" not in listed.taken:
-        yield "disk", "the nodes have no disk: give --column nodes.disk=COLUMN"
+    for name in jobs.unoffered:
+        yield name, f"the nodes have no {name}: give --column nodes.{name}=COLUMN"
 
     if not column(tables["pods"], "gpu_count").any():
         yield "gpu_model", "no job requests a GPU: give --column gpu=COLUMN"

@@ -9,13 +9,12 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows
-from ksched.traces.table_reader.cells import amounts
+from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.table_reader.cells import amounts, has_units
 from ksched.traces.table_reader.usual_columns import Taken, match_header
 from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, MEANINGS
 
@@ -37,9 +36,7 @@ def with_job_images(workloads: pa.Table, jobs: JobRows, table: InputTable) -> pa
         if table.columns.get("image_size"):
             raise InputError("there are sizes, but no images", where=rows.where, hint="give --column image=COLUMN")
         return workloads
-    if size is not None and "image_size" not in {*table.columns, *table.units}:  # pulls would change the results
-        option = quoted(f"image_size={size.column}")
-        rows.note(size.column, f"not read, so no image is pulled; --column {option} reads it")
+    if size is not None and "image_size" not in table.columns and not _has_sizes(rows, size):
         size = None
     if table.containers is not None:  # a joined row has the image of only one of its containers
         if size is not None:
@@ -76,6 +73,18 @@ def _find(name: str, jobs: JobRows, table: InputTable) -> Taken | None:
     if taken is not None and name in table.units:
         return replace(taken, unit=table.units[name].casefold())
     return taken
+
+
+def _has_sizes(rows: Rows, size: Taken) -> bool:
+    """Tell the sizes of images from cells such as ``64x48``. Refuse bare numbers, which may count pixels."""
+    cells = rows.text(size.column).drop_null()
+    if matches(cells, r"\d *[x*] *\d").any() or not matches(cells, r"\d").any():
+        return False
+    if size.unit is None and not has_units(rows, size.column):
+        hint = f"{size.unit_hint('MiB', 'GiB', 'bytes')}; if no container image has that size, give {_WITHOUT_SIZES}"
+        raise InputError(f"column {size.column} has no unit", where=rows.where, hint=hint)
+    rows.note(size.column, f"nodes pull images of this size; {_WITHOUT_SIZES} ignores it")
+    return True
 
 
 def _image_names(rows: Rows, image: Taken) -> pa.Array:

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.warning_record import NO_JOB_FITS, UNFIT_PODS, Rank, WarningRecord
+from ksched.common.warning_record import NO_JOB_FITS, NO_REQUESTS, NO_RUN_TIMES, UNFIT_PODS, Rank, WarningRecord
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.advice import doubts, millicore_doubts
-from ksched.traces.jobs.assumed_units import assumed_times, unit_contradictions
+from ksched.traces.jobs.advice import check_millicores, doubts, millicore_doubts
+from ksched.traces.jobs.assumed_units import assumed_times, check_assumed_times, run_time_doubts
 from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
 from ksched.traces.jobs.column_notes import column_notes, reading_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
-from ksched.traces.jobs.gpu_memory import gpu_memory_offers
 from ksched.traces.jobs.idle_columns import idle_columns, idle_gangs
-from ksched.traces.jobs.job_rows import REQUESTS, JobRows
+from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
@@ -27,6 +27,7 @@ from ksched.traces.jobs.slurm import SACCT_HINT
 from ksched.traces.jobs.wide_usage import panel_warnings
 from ksched.traces.table_reader.cells import resource_columns
 from ksched.traces.table_reader.usage_headers import usage_offers
+from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.trace import Array, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
@@ -43,7 +44,11 @@ def import_notes(
     built: BuiltTables,
     options: ImportOptions,
 ) -> list[WarningRecord]:
-    """List the notes and warnings of an import. The reader of a published format gets only contradictions."""
+    """List the notes and warnings of an import. The reader of a published format gets only contradictions.
+
+    Raises:
+        InputError: The table contradicts a unit that was assumed.
+    """
     table = matched.table
     notes: list[WarningRecord] = []
     if options.infers:
@@ -51,17 +56,22 @@ def import_notes(
         notes += nodes.notes
         notes += reading_notes("edges", matched.edges.rows) if matched.edges else []
         notes += implausible(jobs, nodes.table)
+        notes += _missing_requests(jobs, matched, listed, measured)
     notes += _endless_jobs(jobs, matched, notes, options)
     if options.infers:
         notes += doubts(jobs, table.units, has_samples=measured.samples is not None)
         given_units = {*table.units, *(f"nodes.{name}" for name in options.node_units)}
         node_cpu = None if listed is None else listed.taken.get("cpu")
-        notes += millicore_doubts(jobs, node_cpu, column(nodes.table, "cpu_milli").max(initial=0), given_units)
+        largest = column(nodes.table, "cpu_milli").max(initial=0)
+        if matched.is_generic:
+            check_millicores(jobs, node_cpu, largest, given_units)
+        notes += millicore_doubts(jobs, node_cpu, largest, given_units)
     notes += contradictions(jobs, built.fit, nodes.table)
     if matched.is_generic:
-        notes += unit_contradictions(jobs, assumed_times(jobs, matched.taken))
+        assumed = assumed_times(jobs, matched.taken)
+        notes += run_time_doubts(jobs, assumed)
+        check_assumed_times(jobs, assumed, table.units)
         notes += idle_columns(jobs, matched, listed, built.tables)
-        notes += gpu_memory_offers(table, jobs.taken, listed)
     if matched.is_generic and listed is not None:
         notes += selector_notes(jobs.rows, jobs.taken, ignored_columns(table, jobs.taken), nodes.table)
     if options.infers and options.gangs:
@@ -73,22 +83,46 @@ def import_notes(
     return [*notes, *measured.notes, *built.usage_notes]
 
 
+def _missing_requests(
+    jobs: JobRows, matched: MatchedJobs, listed: MatchedNodes | None, measured: Measured
+) -> Iterator[WarningRecord]:
+    """Warn of jobs without requests. If that is all, and nothing else fills a node, no comparison is possible."""
+    has_request = (jobs.cpu > 0) | (jobs.memory > 0) | (jobs.gpu > 0) | (jobs.disk > 0)
+    for name in resource_columns(jobs.rows):
+        has_request |= jobs.rows.numbers(name) > 0
+    has_usage = measured.samples is not None or not USED.keys().isdisjoint(jobs.measures)
+    has_slots = "max_per_node" in jobs.taken or (listed is not None and "max_pods" in listed.taken)
+    is_intended = matched.table.columns.get("cpu") == ""
+    if has_request.any() or has_usage or has_slots or is_intended or jobs.is_service.all():
+        yield from _warning(jobs, ~has_request, "request no CPU, memory or GPU")
+        return
+    hint = "add a column cpu, for example with 1 in each row"
+    if jobs.unoffered:
+        hint = f"give the nodes a column {jobs.unoffered[0]}"
+    text = "the jobs request no CPU, memory or GPU that nodes have, so none has to wait"
+    yield WarningRecord(NO_REQUESTS, text, rank=Rank.DECISIVE, hint=hint)
+
+
 def _endless_jobs(
     jobs: JobRows, matched: MatchedJobs, earlier: list[WarningRecord], options: ImportOptions
 ) -> list[WarningRecord]:
-    """Warn of jobs that never finish, unless an ``earlier`` note offers a column for their end."""
+    """Warn of jobs that never finish. They are pods to pack, unless the table suggests that they do end."""
     table = matched.table
     if table.consumed and {"run", "end"}.isdisjoint({*jobs.taken, *table.columns}):
         # A known system gets no suggestions.
         hint = SACCT_HINT if matched.is_slurm else "export the run time or the end too, or give --column run=COLUMN"
-        text = f"jobs: no column has the run time or the end, so no job finishes; {hint}"
-        return [WarningRecord("endless-jobs", text, rank=Rank.DECISIVE)]
-    if not options.infers:
+        text = "no column has the run time or the end, so no job finishes"
+        return [WarningRecord(NO_RUN_TIMES, text, rank=Rank.DECISIVE, hint=hint)]
+    warning = endless_warning(jobs, ignored_columns(table, jobs.taken)) if options.infers else None
+    if warning is None:
         return []
-    if any(note.kind == "missing-column" and note.subject in ("run", "end") for note in earlier):
-        return []
-    warning = endless_warning(jobs, ignored_columns(table, jobs.taken))
-    return [] if warning is None else [warning]
+    has_offer = any(note.kind == "missing-column" and note.subject in ("run", "end") for note in earlier)
+    are_lasting = jobs.is_service.all() or "pod" in jobs.taken
+    if (has_offer or "time_limit" in jobs.taken) and not are_lasting:
+        warning = replace(warning, kind=NO_RUN_TIMES)
+    if has_offer:  # that note has the remedy
+        warning = replace(warning, rank=Rank.NOTE, hint="")
+    return [warning]
 
 
 def contradictions(jobs: JobRows, fit: NodeFit, nodes: pa.Table) -> Iterator[WarningRecord]:
@@ -136,14 +170,10 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
     def source(name: str) -> str:
         return f" ({jobs.taken[name].column})" if name in jobs.taken else ""
 
-    no_request = "request no CPU, memory or GPU"
-    if jobs.taken.keys().isdisjoint(REQUESTS):
-        no_request += ", so none has to wait (add a column cpu, for example with 1 in each row)"
     job_problems = {
         f"run for more than a year{source('run')}, up to {jobs.run.max() / _YEAR_US:.1f} years": jobs.run > _YEAR_US,
         f"waited for more than a year{source('start')}": jobs.started & (jobs.start - jobs.submit > _YEAR_US),
         f"are submitted over 10 years from the median{source('submit')}": from_median > 10 * _YEAR_US,
-        no_request: ~((jobs.cpu > 0) | (jobs.memory > 0) | (gpu > 0)),
         f"request less than 1 MiB or more than 64 TiB{source('memory')}": (jobs.memory > 0) & (jobs.memory < 2**20)
         | (jobs.memory > 2**46),
     }
@@ -163,7 +193,7 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
     for problem, rows in too_large.items():
         yield from _warning(jobs, rows, problem, UNFIT_PODS)
     node_problems = {
-        "no CPU": cpu == 0,
+        "no CPU": (cpu == 0) & ("cpu" not in jobs.unoffered),
         "more than 2,000 cores": cpu > 2e6,
         "less than 256 MiB of memory": (memory < 2**28) & ((memory > 0) | (jobs.memory > 0).any()),
         "more than 64 TiB of memory": memory > 2**46,

@@ -83,6 +83,8 @@ class JobRows:
                 raise InputError(f"{name!r} is not a request", hint=f"known: {', '.join(REQUESTS)}, or none")
         self.changes: Counter[str] = Counter()
         self.unknown: dict[str, int] = {}
+        self.unoffered: list[str] = []
+        """The requests that were left out, since the node table does not have their resource."""
         self.quality = np.zeros(len(rows), dtype=np.uint16)
         self.before = self._before()
         self._times()
@@ -98,7 +100,7 @@ class JobRows:
         self.pods = np.where(unequal, 1, self.pods)
         unsettled = {name: column for name, column in taken.items() if name not in tasks.totals}
         if clock.strict and not totals:
-            totals = consistency.find_totals(rows, unsettled, self.pods, largest)
+            totals = consistency.find_totals(rows, unsettled, self.pods, largest, counts_tasks=bool(tasks.column))
         elif clock.strict and "none" not in totals and not {"cpu", "memory", "gpu"} & unsettled.keys() <= {*totals}:
             consistency.warn_of_other_totals(rows, unsettled, self.pods, largest, totals)
         self.totals = {*totals, *tasks.totals}
@@ -218,6 +220,19 @@ class JobRows:
             text = "1 makes no gang, so such a job's pods start one by one, and no policy can resize it"
             self.rows.note(self.taken["gang_min"].column, text)
         return np.asarray(least[self.first])
+
+    def leave_out(self, name: str) -> None:
+        """Remove the requests and limits of a resource that the node table does not have."""
+        is_requested = getattr(self, name) > 0
+        if not is_requested.any():
+            return
+        self.changed(is_requested, f"{name} requests: left out, no column of the nodes is read as {name}")
+        self.unoffered.append(name)
+        setattr(self, name, np.full(len(self.rows), np.nan))
+        self.total.pop(name, None)
+        self.measures.pop(f"{name}_limit", None)
+        if name == "gpu":
+            self.gpus, self.gpu_milli = self._gpus()
 
     def changed(self, rows: Array, reason: str, quality: Quality | None = None) -> None:
         """Count the rows of a mask as changed for a ``reason``, and set their ``quality`` bit."""

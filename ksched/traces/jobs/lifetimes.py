@@ -239,8 +239,8 @@ def endless_warning(jobs: JobRows, ignored: Collection[str]) -> WarningRecord | 
         remedy = f"if they run for {limit.column}, give {column_option('run', limit.column)}"
     else:
         remedy = "unless they are services, give --column end=COLUMN or --column run=COLUMN"
-    text = f"jobs: no job has a run time or an end, so none ever leaves its node; {remedy}"
-    return WarningRecord("endless-jobs", text, rank=Rank.DECISIVE)
+    text = "no job has a run time or an end, so none ever leaves its node"
+    return WarningRecord("endless-jobs", text, rank=Rank.DECISIVE, hint=remedy)
 
 
 def _may_be_end(jobs: JobRows, key: str) -> bool:

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
+from ksched.traces.jobs.consistency import UnsettledTotals
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.table_reader.usual_columns import Taken, column_option, is_named_only_by_words
 
@@ -21,6 +22,8 @@ def read_without_unreadable(table: InputTable, taken: dict[str, Taken], read: Ca
     """
     try:
         return read(dict(taken))
+    except UnsettledTotals:
+        raise
     except InputError:
         optional = [name for name in taken if _is_optional(table, name, taken[name])]
         kept = {name: column for name, column in taken.items() if name not in optional}

@@ -21,7 +21,14 @@ from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
 from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.pod_lists import lacks_times, take_times_from_usage
-from ksched.traces.jobs.row_kinds import JOINING, ignored_columns, offer_arrivals, settle_columns, settle_rows
+from ksched.traces.jobs.row_kinds import (
+    JOINING,
+    ignored_columns,
+    name_jobs_after_tasks,
+    offer_arrivals,
+    settle_columns,
+    settle_rows,
+)
 from ksched.traces.jobs.run_time_matrix import read_matrix
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
@@ -183,6 +190,8 @@ def match_columns(
     if is_generic:
         settle_rows(table, taken, clock)
         settle_dependencies(table, taken, edges)
+        if not options.gangs:
+            name_jobs_after_tasks(table, taken)
         offer_arrivals(table, taken)
     else:
         taken = {name: column for name, column in taken.items() if name not in JOINING}

@@ -14,7 +14,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
-from ksched.common.shell import quoted
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import offer_submission
@@ -47,6 +46,10 @@ _CLUSTER_HEADERS = ("cluster", "cluster_name", "cluster_id", "properties.cluster
 _NO_RUN = "(one hour)"
 JOINING = ("pod", "namespace", "container", "event", "sampled")
 """The meanings that only serve to join rows."""
+_VAGUE_JOBS = ("workload", "name")
+"""The aliases of ``job`` that may as well name the kind of a task."""
+_STRUCTURE = ("pod", "service", "role", "gang_min", "after", "successors")
+"""The meanings by which a table shows that its rows belong together."""
 _GAP_PHRASES = ("inter submit [job time]", "submit interval|gap [job time]", "iat")
 _DURATIONS = re.compile("wait|response|turnaround|cpu|(?<![a-z])io|limit|quantum|setup")
 _BATCH = "the table has no arrival times, so its jobs are one batch, submitted at once"
@@ -192,7 +195,7 @@ def _ignore_containers(table: InputTable, taken: dict[str, Taken], pod: str) -> 
     if container and not pod and "job" in taken and "task" not in taken and "pod" not in table.columns:
         job = taken["job"].column
         if varies(rows, container.column, identity(rows, [job])):
-            text = f"each row is read as a pod; if they are the containers of one, give --column pod={quoted(job)}"
+            text = f"each row is read as a pod; if they are the containers of one, give {column_option('pod', job)}"
             rows.warn(container.column, "containers-as-pods", text)
 
 
@@ -231,6 +234,27 @@ def _name_after_pods(table: InputTable, taken: dict[str, Taken]) -> None:
         table.rows = rows.with_columns({rows.names[column_key(job)]: pc.coalesce(rows.text(job), rows.text(pod))})
     if "task" not in {*taken, *table.columns} and varies(table.rows, pod, identity(table.rows, [job])):
         taken["task"] = Taken(MEANINGS["task"], pod)
+
+
+def name_jobs_after_tasks(table: InputTable, taken: dict[str, Taken]) -> None:
+    """Make each task a job if its ID is unique, and the jobs' column has a vague header and repeated values."""
+    if "job" not in taken or not {"job", "task"}.isdisjoint(table.columns):
+        return
+    if not taken.keys().isdisjoint(_STRUCTURE):
+        return
+    rows = table.rows
+    kind = taken["job"].column
+    if column_key(kind) not in _VAGUE_JOBS or len(rows.text(kind).unique()) == len(rows):
+        return
+    unread = [rows.names[key] for key in ignored_columns(table, taken) if key not in rows.conflicting]
+    candidates = [taken["task"].column] if "task" in taken else unread
+    for column in candidates:
+        is_id = column_key(column) in ("id", "uid", "instance_id") or match_phrases(column, ("job [name]",))
+        if is_id and len(rows.text(column).drop_null().unique()) == len(rows):
+            taken.pop("task", None)
+            taken["job"] = Taken(MEANINGS["job"], column)
+            rows.note(column, f"is unique, so each row is a job; {column_option('job', kind)} joins them")
+            return
 
 
 def add_arrivals(table: InputTable, taken: dict[str, Taken], ignored: Collection[str]) -> None:

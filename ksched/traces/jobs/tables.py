@@ -14,8 +14,6 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
-from ksched.traces.jobs.dependencies import dependency_columns
-from ksched.traces.jobs.edges import EdgeColumns
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.placement import (
     gpu_resource,
@@ -37,10 +35,11 @@ from ksched.traces.usage_windows import REUSED_NAME
 
 
 def tables_of(
-    jobs: JobRows, nodes: pa.Table, edges: EdgeColumns | None, *, preempt: bool | None
+    jobs: JobRows, nodes: pa.Table, dependencies: dict[str, Any], *, preempt: bool | None
 ) -> dict[str, pa.Table]:
     """Build ``workloads`` and ``pods``, and the optional tables for which the jobs have data.
 
+    ``dependencies`` are further columns of the workloads.
     ``preempt`` is whether priorities preempt; None lets the table decide.
     """
     states = _states(jobs)
@@ -49,7 +48,7 @@ def tables_of(
     owned = list(required)
     if owned:
         jobs.changed(~is_in(queues, owned), "queues without nodes of their own: may run on any")
-    tables = {"workloads": _workloads(jobs, states, edges), "pods": _pods(jobs, nodes, states, queues, owned)}
+    tables = {"workloads": _workloads(jobs, states, dependencies), "pods": _pods(jobs, nodes, states, queues, owned)}
     orders_only = "priority" in jobs.taken and not (_preempts(jobs, states) if preempt is None else preempt)
     rows = jobs.rows
     if "node_selector" in jobs.taken:
@@ -79,7 +78,7 @@ def _preempts(jobs: JobRows, states: pa.Array) -> bool:
     return False
 
 
-def _workloads(jobs: JobRows, states: pa.Array, edges: EdgeColumns | None) -> pa.Table:
+def _workloads(jobs: JobRows, states: pa.Array, dependencies: dict[str, Any]) -> pa.Table:
     first = pa.array(jobs.first)
     submit = np.full(len(jobs.first), np.iinfo(np.int64).max)
     np.minimum.at(submit, jobs.job, jobs.submit)
@@ -131,7 +130,7 @@ def _workloads(jobs: JobRows, states: pa.Array, edges: EdgeColumns | None) -> pa
         labels, codes = parsed(jobs.rows, jobs.taken["labels"])
         encoded = [json.dumps({POD_LABELS: dict(pairs)}) if pairs else None for pairs in labels]
         columns["source_meta"] = pa.array(encoded, pa.utf8()).take(codes[jobs.first])
-    return table_of(WORKLOADS, columns | dependency_columns(jobs, edges))
+    return table_of(WORKLOADS, columns | dependencies)
 
 
 def _preemptible(jobs: JobRows) -> pa.Array:

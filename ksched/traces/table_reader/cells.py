@@ -6,7 +6,7 @@ Times may be dates, Unix times, spreadsheet serial dates or relative times.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -17,6 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
+from ksched.common.shell import quoted
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.objects.resources import is_extended
@@ -50,7 +51,7 @@ _DAY_MONTH = r"^(\d{1,2})[./-](\d{1,2})[./-](\d{4})"
 _MONTHS, _WEEKDAYS = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec", "mon|tue|wed|thu|fri|sat|sun"
 _MONTH_NAME = rf"(?i)\b({_MONTHS})"
 _LONG_NAME = rf"(?i)\b({_MONTHS}|{_WEEKDAYS})[a-z]*"
-_DATE_PARTS = (
+_CLOCK_PARTS = (
     (r"(?<=:\d\d)( ?)(z\b|[+-]\d\d:?\d\d\b)", r"\1%z"),
     (r"\d\d?:(?=[\d:.]+ ?[ap]m\b)", "%I:"),
     (r"(?<![:\d])\d\d?:", "%H:"),
@@ -58,12 +59,13 @@ _DATE_PARTS = (
     (r":\d\d:\d\d", ":%M:%S"),
     (r":\d\d", ":%M"),
     (r"[ap]m\b", "%p"),
-    (r"\b\d{4}\b", "%Y"),
-    (r"\b\d\d?\b", "%d"),
-    (_MONTHS, "%b"),
-    (_WEEKDAYS, "%a"),
 )
-"""The parts of a date with a named month, and their directives, in the order of replacement."""
+"""The parts of a time of day, and their directives, in the order of replacement."""
+_DATE_PARTS = (*_CLOCK_PARTS, (r"\b\d{4}\b", "%Y"), (r"\b\d\d?\b", "%d"), (_MONTHS, "%b"), (_WEEKDAYS, "%a"))
+"""Likewise for a date with a named month."""
+_NAMES = ((rf"\b({_MONTHS})[a-z]+", "%B"), (_MONTHS, "%b"), (rf"\b({_WEEKDAYS})[a-z]+", "%A"), (_WEEKDAYS, "%a"))
+_DATE_ORDERS = {0: [""], 2: ["dY", "Yd"], 3: ["dmY", "mdY", "Ymd"]}
+"""By the count of a date's numbers, what they may be."""
 _OFFSET = r":\d\d(\.\d+)? ?(Z|[+-]\d\d(:?\d\d)?)$"
 _GO_ZONE = r" ([+-]\d{4}) ([A-Z]{3,5}|[+-]\d+)( m=[-+][\d.]+)?$"
 """Go prints a zone's name after its offset, and sometimes a monotonic clock."""
@@ -73,7 +75,6 @@ _FORMAT_SAMPLE = 1000
 _FIRST_SUNDAY = 3
 """In days since 1 January 1970."""
 _CLOCKS_CHANGE_BEFORE = 4
-_FORMAT_HINT = "give the format with time_format (--time-format), such as '%d/%m/%Y %H:%M'"
 
 
 def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | None = None) -> tuple[Array, Taken]:
@@ -369,9 +370,12 @@ class Clock:
             try:
                 stamps = pd.to_datetime(text.filter(part).to_pandas(), format=form, errors="coerce", utc=utc)
             except (ValueError, re.error) as error:
-                raise InputError(f"column {column}: {error}", where=rows.where, hint=_FORMAT_HINT) from None
+                raise InputError(
+                    f"column {column}: {error}", where=rows.where, hint=_format_hint(rows, column)
+                ) from None
             times[part], parsed[part] = self._microseconds(stamps, second)
-        rows.refuse(present & ~parsed, column, f"is not a time in the format {form}", _FORMAT_HINT)
+        if (present & ~parsed).any():
+            rows.refuse(present & ~parsed, column, f"is not a time in the format {form}", _format_hint(rows, column))
         rows.note(column, f"dates as {form}" + (f", in {self.timezone or 'UTC (see --timezone)'}" * bool(local.any())))
         return times, present
 
@@ -398,6 +402,34 @@ def _fitting_share(rows: Rows, column: str, form: str) -> float:
     return float(fits.mean()) if len(fits) else 0
 
 
+def _format_hint(rows: Rows, column: str) -> str:
+    """Offer the formats in which all dates of a column can be read."""
+    cells = rows.text(column)
+    cells = cells.filter(matches(cells, "[1-9]")).unique()
+    options = []
+    for form in _likely_formats(cells[0].as_py()) if len(cells) else ():
+        if _fitting_share(rows, column, form) < 1:  # a sample rules out most
+            continue
+        with suppress(ValueError, re.error):
+            pd.to_datetime(cells.to_pandas(), format=form, utc=True)
+            options.append(f"--time-format {quoted(form)}")
+    if not options:
+        return "write all its cells in one format, and give that with time_format (--time-format) unless it is ISO 8601"
+    return f"give its time_format: {' or '.join(options)}"
+
+
+def _likely_formats(sample: str) -> Iterator[str]:
+    """Yield a format for each usual order of the day, month and year in a date."""
+    for pattern, directive in (*_CLOCK_PARTS, *_NAMES):
+        sample = re.sub(pattern, directive, sample, flags=re.IGNORECASE)
+    numbers = re.findall(r"\d+", sample)
+    for order in _DATE_ORDERS.get(len(numbers), ()):
+        form = sample
+        for number, part in zip(numbers, order, strict=True):
+            form = form.replace(number, "%y" if part == "Y" and len(number) == 2 else f"%{part}", 1)
+        yield form
+
+
 def may_be_repeated(local_us: Array) -> Array:
     """Mark the local times that may come twice, since clocks go back early on a Sunday."""
     days, hours = np.divmod(local_us // US_PER_HOUR, 24)
@@ -421,7 +453,7 @@ def _day_month(rows: Rows, column: str, text: pa.Array) -> str | None:
     sample = str(dates.iloc[0])
     mark = sample.lstrip("0123456789")[0]
     if day_first == month_first and mark != ".":
-        rows.refuse(found, column, "may begin with the day or with the month", _FORMAT_HINT)
+        rows.refuse(found, column, "may begin with the day or with the month", _format_hint(rows, column))
     date = mark.join(("%d", "%m", "%Y") if day_first or mark == "." else ("%m", "%d", "%Y"))
     clock = sample.partition(" ")[2]
     if not clock:

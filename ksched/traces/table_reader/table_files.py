@@ -131,6 +131,8 @@ def _file(source: Path | Sheet, usual: Collection[str], decimal: str | None, cal
         return _workbook(source, usual, decimal, subject)
     if _JSON.match(start):
         raise InputError("is JSON, not a table", where=str(path), hint="convert it to CSV or Parquet")
+    if path.suffix.lower() in (".yaml", ".yml"):
+        raise InputError("is YAML, not a table", where=str(path), hint="convert it to CSV or Parquet")
     return file_rows(path, read_text(path, (), usual=usual, repair=Repair(rejoin_lines, rejoin_free_text)))
 
 

@@ -68,12 +68,13 @@ NOT_PREEMPTIBLE = r"^(no?|f(alse)?|0([.,]0*)?|never|hp|high|guaranteed|on.?deman
 """The cells of a column ``preemptible``, in lower case."""
 
 STATES = {
-    EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated",
-    EndState.FAIL: "fail failed failure error out_of_memory out_of_me oom",
-    EndState.KILL: "kill killed cancelled canceled aborted deleted",
+    EndState.FINISH: "finish finished completed complete succeeded success pass passed done ok terminated "
+    "completed_successfully",
+    EndState.FAIL: "fail failed failure error out_of_memory out_of_me oom completed_failed",
+    EndState.KILL: "kill killed cancelled canceled aborted deleted completed_killed",
     EndState.EVICT: "evict evicted preempted interrupted requeued resizing",
     EndState.LOST: "lost",
-    EndState.TIMEOUT: "timeout timed_out deadline",
+    EndState.TIMEOUT: "timeout timed_out deadline completed_walltime_reached",
     EndState.NODE_FAIL: "node_fail boot_fail",
     EndState.RUNNING: "running suspended completing",
     EndState.PENDING: "pending waiting queued held blocked skipped manual waiting_for_resource ready created scheduled",
@@ -200,6 +201,7 @@ JOB_COLUMNS = (
     _meaning("gang_min", "number", "the fewest pods of the job that run together; makes it a gang", "min_member"),
     _meaning("cpu", "cpu", "CPU request per pod", CPU + " num_cores_alloc num_cores_req processors_req cpus_req "
              "ppn requested_number_of_processors resource_list.ncpus requests.cpu resources.requests.cpu "
+             "requested_number_of_resources "
              "cpu_core_request_average cpu_request_container_avg", (*_of_jobs(*_CPU_WORDS), _CORE_COUNT)),
     _meaning("memory", "memory", "memory request per pod", MEMORY + " resource_list.mem requests.memory "
              "resources.requests.memory ram_request ram_byte_request_average memory_request_container_avg",
@@ -214,7 +216,7 @@ JOB_COLUMNS = (
     _meaning("gpu", "gpu", "GPUs per pod: whole ones, or a share of one", GPU + " num_gpus_alloc "
              "num_gpus_req gpus_req resource_list.ngpus gres", _of_jobs("gpu", "count")),
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
-    _meaning("gpu_memory", "memory", "memory needed on each GPU, or on a share of one; read only on request",
+    _meaning("gpu_memory", "memory", "memory needed on each GPU, or on a share of one; read if the nodes have it too",
              "gpu_mem gpu_ram vram gmem", ("gpu memory [size per request job]",)),
     _meaning("user", "text", "who submitted it", "user_id username user_name owner id_user submitter"),
     _meaning("tenant", "text", "organisation or group of the user", "group group_id organization organisation org "
@@ -224,7 +226,7 @@ JOB_COLUMNS = (
              "executable logical_name"),
     _meaning("model", "text", "program or network that runs", "model_name"),
     _meaning("image", "text", "container image of the job's pods", "image_name container_image docker_image"),
-    _meaning("image_size", "memory", "size of that image, which nodes then pull; read only on request",
+    _meaning("image_size", "memory", "size of that image, which nodes then pull; it needs a unit",
              "image container_image_size docker_image_size"),
     _meaning("priority", "number", "higher goes first; or words such as low and high", "prio priority_value",
              ("priority [job level]",)),

@@ -46,10 +46,10 @@ def start_times(*arguments, **keys):
 @pytest.mark.parametrize(
     ("columns", "options"),
     [
-        ({"image_size_mb": [512, 2048, None]}, {"columns": {"image_size": "image_size_mb"}}),
-        ({"image_gb": [0.5, 2, 0.5]}, {"columns": {"image_size": "image_gb"}}),
-        ({"Image Size (MiB)": [None, 2048, 512]}, {"columns": {"image_size": "Image Size (MiB)"}}),
-        ({"image_size": ["512Mi", "2GB", "0.5Gi"]}, {"columns": {"image_size": "image_size"}}),
+        ({"image_size_mb": [512, 2048, None]}, {}),
+        ({"image_gb": [0.5, 2, 0.5]}, {}),
+        ({"Image Size (MiB)": [None, 2048, 512]}, {}),
+        ({"image_size": ["512Mi", "2GB", "0.5Gi"]}, {}),
         ({"image_size": [0.5, 2, 0.5]}, {"units": {"image_size": "GB"}}),
         ({"size_mb": [512, 2048, 512]}, {"columns": {"image_size": "size_mb"}}),
     ],
@@ -60,13 +60,10 @@ def test_sizes_are_read_like_other_sizes(columns, options):
     assert {"x_image", *(f"x_{header}" for header in columns)} <= set(trace.pods.column_names)
 
 
-@pytest.mark.parametrize(
-    ("header", "cells"), [("image_size_mb", [300, 301]), ("image_size", [224, 448]), ("image_size", ["1Gi", "64x48"])]
-)
-def test_sizes_are_read_only_on_request(header, cells):
-    trace = from_jobs(table([0, 1], "web", **{header: cells}), NODE)
-    assert image_sizes(trace) == {}
-    assert any(f"--column image_size={header}" in note for note in trace.manifest.notes)
+def test_the_size_of_a_picture_is_not_pulled():
+    assert image_sizes(from_jobs(table([0, 1], "web", image_size=["32x32", "64x48"]), NODE)) == {}
+    with pytest.raises(InputError, match=r"--unit image_size=MiB.*--column image_size="):
+        from_jobs(table([0, 1], "web", image_size=[224, 224]), NODE)
 
 
 @pytest.mark.slow
@@ -141,7 +138,7 @@ def test_a_comparison_assumes_a_bandwidth_and_says_so(tmp_path, monkeypatch, cap
     table([0, 30], "a:1", image_size_bytes=500_000_000).to_csv("jobs.csv", index=False)
     NODE.to_csv("nodes.csv", index=False)
     words = "compare jobs.csv --nodes nodes.csv --policy ImageLocality --rival none --draws 0 -j 1 --no-figures -o out"
-    monkeypatch.setattr("sys.argv", ["ksched", *words.split(), "--column", "image_size=image_size_bytes"])
+    monkeypatch.setattr("sys.argv", ["ksched", *words.split()])
     with pytest.raises(SystemExit, match="0"):
         main()
     assert "assumed to pull images at 125 MB/s" in " ".join(capsys.readouterr().err.split())

@@ -9,7 +9,7 @@ from ksched.traces import from_jobs
 _OPTION = re.compile(
     r"""--(?P<flag>column|unit) (?:"(?P<quoted>[^"]+)"|(?P<pair>[\w.]+=[\w.%/-]*))"""
     r"""(?P<others>(?: or [\w%]+\b(?![=.]))*)"""
-    r"|--(?P<valued>total|decimal|time-format) (?P<value>cpu|memory|disk|gpu|none|point|comma|%[\w%]+)"
+    r"""|--(?P<valued>total|decimal|time-format) (?P<value>cpu|memory|disk|gpu|none|point|comma|%[^\s,]+|"[^"]+")"""
     r"|--(?P<switch>drop-faulty|gangs)|(?P<zone>--timezone)"
 )
 _AFTER_AN_EDIT = re.compile(r"and give --column \S+")
@@ -40,7 +40,7 @@ def _choices(option):
     if option["valued"] == "total":
         return [("totals", option["value"], None)]
     if option["valued"]:
-        return [(option["valued"].replace("-", "_"), None, option["value"])]
+        return [(option["valued"].replace("-", "_"), None, option["value"].strip('"'))]
     name, _, value = (option["quoted"] or option["pair"]).partition("=")
     table, _, name = name.rpartition(".")
     keyword = {"": "", "nodes": "node_", "usage": "usage_"}[table] + option["flag"] + "s"
@@ -48,7 +48,7 @@ def _choices(option):
     return [(keyword, name, value) for value in values if value not in _PLACEHOLDERS]
 
 
-def _with_remedy(options, remedy):
+def with_remedy(options, remedy):
     options = dict(options)
     for keyword, name, value in remedy:
         if keyword == "totals":
@@ -65,7 +65,7 @@ def _with_remedy(options, remedy):
 
 def _error_with(remedy, tables, options):
     try:
-        from_jobs(*tables, **_with_remedy(options, remedy))
+        from_jobs(*tables, **with_remedy(options, remedy))
     except InputError as error:
         return error
     return None
@@ -74,7 +74,7 @@ def _error_with(remedy, tables, options):
 def checked_import(*tables, **options):
     """Import tables, and check the advice on them.
 
-    An option in an error has to get the table past that error. One in a warning may at most need a unit.
+    An option in an error has to get the table past that error. One in a warning may at most need a unit, or --total.
     """
     if any(isinstance(table, Iterator) for table in tables):  # it can be read only once
         return from_jobs(*tables, **options)
@@ -92,7 +92,7 @@ def checked_import(*tables, **options):
             refusal = _error_with(remedy, tables, options)
             if refusal is None or all(value == "" for _, _, value in remedy):  # other tables may need an ignored column
                 continue
-            units = [step for step in remedies(refusal.hint or "") if step[0][0].endswith("units")]
+            units = [step for step in remedies(refusal.hint or "") if step[0][0].endswith(("units", "totals"))]
             is_read = any(_error_with(remedy + step, tables, options) is None for step in units)
             assert is_read, f"{remedy} is refused: {refusal}\nIt is offered in: {warning}"
     return trace

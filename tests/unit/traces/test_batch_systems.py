@@ -102,7 +102,7 @@ def table(**columns):
         ({"cpu_plan": [100, 50, 400]}, ["--column cpu=cpu_plan --unit cpu=%"]),
         ({"cpu_seconds": [7, 9, 8], "gpu_hours_required": [1, 2, 3], "cpu_vendor": ["a", "b", "c"]}, []),
         ({"job_cpu": [0.931, 11.427, 3.018]}, []),
-        ({"job_cpu": [91_234, 55_112, 70_001]}, []),
+        ({"my_cpu": [91_234, 55_112, 70_001]}, []),
     ],
 )
 def test_only_requests_are_offered(columns, offered):
@@ -295,7 +295,8 @@ def test_nodes_may_list_hosts():
 
 def advised(jobs, **given):
     """Import a table with the columns that the warnings of a first import name."""
-    columns = dict(re.findall(r"--column (\w+)=(\w+)", " ".join(warnings(from_jobs(jobs, columns=given)))))
+    first = from_jobs(jobs, columns=given, totals=["none"] if "job_mem" in jobs[0] and "nodes" in jobs[0] else ())
+    columns = dict(re.findall(r"--column (\w+)=(\w+)", " ".join(warnings(first))))
     return from_jobs(jobs, columns=given | columns)
 
 

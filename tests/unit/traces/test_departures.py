@@ -50,7 +50,7 @@ def test_a_departure_is_read_in_the_spelling_of_its_arrival(arrival, end):
 
 @pytest.mark.parametrize(("header", "unit_s"), [("lifetime", 1), ("vm_lifetime", 1), ("Lifespan (h)", 3600)])
 def test_a_lifetime_is_read_with_its_unit(header, unit_s):
-    trace = from_jobs(arriving().assign(**{header: LIFETIMES}))
+    trace = from_jobs(arriving().assign(**{header: LIFETIMES}), units={"submit": "s"})
     assert lifetimes(trace) == [500 * unit_s, 0, 30 * unit_s, None]
 
 

@@ -11,10 +11,10 @@ from ksched.traces.replaying.dependencies import dependencies
 CHAIN = {"1": [], "2": ["1"], "3": ["1", "2"]}
 
 
-def imported(edges=None, bandwidth=None, columns=None, **cells):
+def imported(edges=None, bandwidth=None, columns=None, *, drop_faulty=False, **cells):
     edges = None if edges is None else pd.DataFrame(edges)
     jobs = pd.DataFrame({"run": 10, "cpu": 1} | cells)
-    return from_jobs(jobs, edges=edges, bandwidth=bandwidth, columns=columns)
+    return from_jobs(jobs, edges=edges, bandwidth=bandwidth, columns=columns, drop_faulty=drop_faulty)
 
 
 def graph(trace):
@@ -48,7 +48,6 @@ def warnings_of(trace, kind):
 def test_each_spelling_of_a_list_is_read(cells):
     trace = imported(job=[1, 2, 3], depends_on=cells)
     assert graph(trace) == CHAIN
-    assert not warnings_of(trace, "unmatched-dependencies")
 
 
 def test_quoted_names_may_have_commas_and_spaces():
@@ -76,8 +75,8 @@ def test_a_task_may_wait_for_a_whole_job():
 def test_a_number_names_a_task_even_if_only_some_jobs_have_the_numbers_of_tasks():
     trace = imported(job=[1, 1, 2, 2, 3, 3], task=[1, 2] * 3, after=[None, "1"] * 3)
     assert graph(trace) == {f"{job}/{task}": [f"{job}/1"] * (task - 1) for job in (1, 2, 3) for task in (1, 2)}
-    cut = imported(job=[1, 1, 3, 3], task=[1, 2, 1, 2], after=[None, "1", None, "1;3"])
-    assert warnings_of(cut, "unmatched-dependencies")
+    with pytest.raises(InputError, match="'3' names no job"):
+        imported(job=[1, 1, 3, 3], task=[1, 2, 1, 2], after=[None, "1", None, "1;3"])
 
 
 def test_names_that_fit_jobs_and_tasks_alike_are_refused():
@@ -198,11 +197,18 @@ def test_no_other_names_are_sought_if_the_references_fit_the_tasks():
     assert graph(trace) == {"a/w": [], "b/x": ["a/w"], "c/y": [], "d/z": []}
 
 
-def test_a_cut_from_a_log_gets_a_warning():
-    trace = imported(job=[11, 12, 13], after=["9", "11", "12"])
-    (text,) = warnings_of(trace, "unmatched-dependencies")
-    assert "1 of 3 dependencies name no job" in text
-    assert "'9' at jobs, row 1" in text
+def test_a_dependency_on_a_missing_job_is_dropped_only_on_request():
+    cut = {"job": [11, 12, 13], "after": ["9", "11", "12"]}
+    with pytest.raises(InputError, match=r"(?s)row 1.*'9' names no job.*1 of 3.*--drop-faulty"):
+        imported(**cut)
+    assert graph(imported(**cut, drop_faulty=True)) == {"11": [], "12": ["11"], "13": ["12"]}
+
+
+def test_a_dependency_on_a_job_that_the_import_drops_is_no_fault():
+    times = {"submit": 0, "start": [None, 0, 10], "run": [None, 10, 10], "state": ["cancelled", "done", "done"]}
+    assert graph(imported(job=list("abc"), after=[None, "a", "b"], **times)) == {"b": [], "c": ["b"]}
+    with pytest.raises(InputError, match="'x' names no job"):
+        imported(job=list("abc"), after=[None, "a", "b;x"], **times)
 
 
 @pytest.mark.parametrize(
@@ -320,7 +326,8 @@ def test_the_jobs_are_named_by_the_column_that_dependencies_use(naming):
 def test_a_column_of_parents_is_never_dropped_in_silence():
     with pytest.raises(InputError, match="cycle"):
         imported(job=list("abc"), parents=list("cab"))
-    assert warnings_of(imported(job=list("abc"), parents=list("xab")), "unmatched-dependencies")
+    with pytest.raises(InputError, match="names no job"):
+        imported(job=list("abc"), parents=list("xab"))
     assert warnings_of(imported(job=list("abc"), parents=list("xyb")), "unread-dependencies")
     assert warnings_of(imported(job=[1, 2, 3], parents=[None, "1FS", "2FS"]), "unread-dependencies")
     assert warnings_of(imported(parents=["[]", "[1]"]), "unread-dependencies")
@@ -334,8 +341,8 @@ def test_a_second_column_is_named_unless_it_repeats_the_first():
 
 
 def test_edges_that_count_from_zero_do_not_pass_for_jobs_that_count_from_one():
-    trace = imported(job=[1, 2, 3], edges={"source": [0, 0, 1], "target": [1, 2, 2]})
-    assert warnings_of(trace, "unmatched-dependencies")
+    with pytest.raises(InputError, match="'0' names no job"):
+        imported(job=[1, 2, 3], edges={"source": [0, 0, 1], "target": [1, 2, 2]})
 
 
 def test_a_workflow_has_its_unconnected_jobs_too():

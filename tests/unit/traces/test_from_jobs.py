@@ -185,7 +185,7 @@ def test_without_machines_equal_ones_are_proposed_that_the_jobs_nearly_fill() ->
 
 
 def test_dependencies_by_name() -> None:
-    made = from_jobs({"job": ["a", "b", "c"], "submit": [0, 0, 0], "after": [None, "a", "a;b;gone"]})
+    made = from_jobs({"job": ["a", "b", "c"], "submit": [0, 0, 0], "after": [None, "a", "a;b;gone"]}, drop_faulty=True)
     assert made.workloads.column("deps").to_pylist() == [None, [0], [0, 1]]
     assert count_of(made.manifest.changes, "dependencies", "no such job") == 1
 
@@ -229,7 +229,7 @@ def test_attempts_end_as_the_last_one_did_and_times_come_in_order_where_clocks_g
     ],
 )
 def test_spaces_separate_dependencies_unless_they_belong_to_a_name(names, after, expected):
-    made = imported({"job": names, "cpu": 1, "after": [None, None, after]})
+    made = imported({"job": names, "cpu": 1, "after": [None, None, after]}, drop_faulty=True)
     assert made.workloads["deps"].to_pylist() == [None, None, expected]
 
 

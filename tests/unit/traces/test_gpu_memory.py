@@ -1,4 +1,4 @@
-"""A job's GPU memory is offered as a request, and on request limits the jobs of a GPU."""
+"""A job's GPU memory is a request if the nodes have it too, and limits the jobs of a GPU."""
 
 from __future__ import annotations
 
@@ -17,21 +17,20 @@ def jobs(sizes, **columns):
     return pd.DataFrame({"submit": 0, "run": 100, "cpu": 1, "gpu_mem_gb": sizes} | columns)
 
 
-def offers(trace):
-    return [record.text for record in trace.manifest.import_records() if record.subject == "gpu_memory"]
+def shares(*tables, **options):
+    return from_jobs(*tables, **options).pods["gpu_milli"].to_pylist()
 
 
-def test_it_is_offered_only_beside_gpus_with_memory():
-    (offer,) = offers(from_jobs(jobs([20]), [NODE]))
-    assert offer.endswith("--column gpu_memory=gpu_mem_gb")
-    assert not offers(from_jobs(jobs([20]), [{"cpu": 16, "gpu": 1}]))
-    assert not offers(from_jobs(jobs([20]), [NODE], columns={"gpu_memory": ""}))
-    assert not offers(from_jobs(jobs([20]), [NODE], columns=READ))
+def test_it_is_read_only_beside_gpus_with_memory():
+    assert shares(jobs([20]), [NODE]) == [625]
+    assert shares(jobs([20]), [{"cpu": 16, "gpu": 1}]) == [0]
+    assert shares(jobs([20]), [NODE], columns={"gpu_memory": ""}) == [0]
 
 
-def test_the_offer_names_both_columns_if_neither_is_read():
-    trace = from_jobs([{"run": 1, "cpu": 1, "vram_gb": 20}], [{"cpu": 16, "gpu": 1, "vram_gb": 32}])
-    assert offers(trace)[0].endswith("--column gpu_memory=vram_gb --column nodes.gpu_memory=vram_gb")
+def test_both_tables_may_have_another_header_and_unit():
+    asked = [{"run": 1, "cpu": 1, "vram": 8192}]
+    trace = from_jobs(asked, [{"cpu": 16, "gpu": 1, "vram_gb": 32}], units={"gpu_memory": "MiB"})
+    assert trace.pods.select(["gpu_milli", "x_vram"]).to_pylist() == [{"gpu_milli": 250, "x_vram": 8192}]
 
 
 def test_it_raises_a_share_and_leaves_whole_gpus():
@@ -55,6 +54,6 @@ def test_unequal_gpus_each_hold_what_fits_their_memory():
     nodes = [NODE, NODE | {"name": "small", "gpu_mem_gb": 16}]
     waits = {}
     for size in (10, 20):
-        result = ksched.evaluate({"default": {}}, from_jobs(jobs(5 * [size]), nodes, columns=READ), jobs=1)
+        result = ksched.evaluate({"default": {}}, from_jobs(jobs(5 * [size]), nodes), jobs=1)
         waits[size] = sorted(result.table("jobs")["wait_s"].round())
     assert waits == {10: [0, 0, 0, 0, 100], 20: [0, 100, 200, 300, 400]}

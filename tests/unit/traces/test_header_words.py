@@ -145,8 +145,9 @@ def test_only_assumed_units_are_called_assumed():
 
 def test_bare_times_beside_a_run_time_in_hours_get_a_hint_that_converts_them():
     jobs = {"arrival": [0, 1], "duration_hours": [2, 2], "deadline": [5, 6], "cores": 1}
-    (warning,) = warnings_of(imported(jobs))
-    values = values_of(imported(jobs, **hinted_options(warning)))
+    with pytest.raises(InputError) as refusal:
+        imported(jobs)
+    values = values_of(imported(jobs, **hinted_options(refusal.value.hint.partition(", or")[0])))
     assert (values["submit"], values["deadline"]) == ([0, 3600], [18_000, 21_600])
 
 

@@ -67,6 +67,13 @@ def test_north_america_is_no_missing_value(tmp_path, text):
     assert read_round_trips(written(tmp_path, text)) == {("NA", "EU"): 80_000_000}
 
 
+def test_calls_from_outside_need_no_column_of_callers(tmp_path):
+    (call,) = read_calls(written(tmp_path, "called,rate\nweb,5\n"))
+    assert (call["called"], call["rate"], call.get("caller")) == ("web", 5, None)
+    with pytest.raises(InputError, match="caller is missing"):
+        read_calls(written(tmp_path, "who,called,rate\nshop,web,5\n"))
+
+
 def test_a_square_with_decimal_commas_and_a_named_corner(tmp_path):
     trips = read_round_trips(written(tmp_path, "zone;a;b\na;0,5;1,5\nb;2,5;0,5\n"))
     assert (trips["a", "b"], trips["b", "a"]) == (1_500_000, 2_500_000)

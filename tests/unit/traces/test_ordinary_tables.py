@@ -108,6 +108,14 @@ def test_exit_codes(columns):
     assert not trace.manifest.unknown_values
 
 
+def test_the_results_of_batsim():
+    states = ["COMPLETED_SUCCESSFULLY", "COMPLETED_WALLTIME_REACHED"]
+    times = {"submission_time": 0, "execution_time": 9}
+    pods = from_jobs(times | {"requested_number_of_resources": [4, 16], "final_state": states}).pods
+    assert pods["cpu_milli"].to_pylist() == [4000, 16_000]
+    assert pods["end_state"].to_pylist() == [EndState.FINISH, EndState.TIMEOUT]
+
+
 def test_other_state_codes_stay_unknown_and_take_one_line():
     trace = jobs(status=[1, 1, *range(20)])
     assert trace.pods["end_state"].null_count == 22

@@ -87,7 +87,6 @@ def test_limits_that_no_unit_explains_are_refused_and_low_estimates_are_kept():
         ({"cpus": [8, 3, 4]}, None, 38, "read as the request of each"),
         ({"cpus_per_node": [32, 64, 192]}, None, 1312, "read as the request of each"),
         ({"ncpus": [32, 12, 6]}, None, 50, "read as totals over nodes"),
-        ({"cpus": [32, 12, 6]}, None, 92, "warning: jobs, cpus: read as the request of each"),
     ],
 )
 def test_requests_are_totals_if_the_table_shows_it(columns, nodes, cores, said):

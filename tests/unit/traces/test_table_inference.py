@@ -256,6 +256,10 @@ NOTES = {
 )
 def test_requests_are_totals_if_their_size_or_growth_shows_it(nodes, requests, readings):
     rows, taken = matched({"nodes": nodes, **requests})
+    if readings == ["unknown"]:
+        with pytest.raises(InputError, match="may be the total of a job"):
+            consistency.find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
+        return
     totals = consistency.find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
     found = {
         name: key

@@ -68,7 +68,9 @@ def test_a_request_beyond_the_largest_known_node_is_a_total(column, largest, uni
         return pods(from_jobs({"submit": [0], "run": 60, "nodes": count, column: amount}), found)[0] / unit
 
     odd = 17 if column == "gpu" else 25
-    assert (per_pod(largest, 2), per_pod(largest + 1, odd)) == (largest, (largest + 1) / odd)
+    assert per_pod(largest + 1, odd) == (largest + 1) / odd
+    with pytest.raises(InputError, match="may be the total"):
+        per_pod(largest, 2)
 
 
 def test_rows_without_a_run_time_do_not_hide_the_unit_of_the_times():

@@ -275,16 +275,14 @@ def test_proposed_nodes_hold_all_pods_that_never_end(jobs, count):
 
 
 @pytest.mark.parametrize(
-    ("asked", "size", "units", "mib", "warns"),
+    ("asked", "size", "units", "mib"),
     [
-        (1, 2000, {}, 1024, True),
-        (1, 2000, {"memory": "GiB"}, 1024, False),
-        (1, 2000, {"memory": "MiB"}, 1, False),
-        (50, 2000, {}, 50, False),  # 50 GiB would fit no node
-        (2048, 16, {}, 2048, False),  # no common unit lets the job fit
+        (1, 2000, {"memory": "GiB"}, 1024),
+        (1, 2000, {"memory": "MiB"}, 1),
+        (50, 2000, {}, 50),  # 50 GiB would fit no node
+        (2048, 16, {}, 2048),  # no common unit lets the job fit
     ],
 )
-def test_one_header_gets_two_units_only_with_a_warning_or_by_necessity(asked, size, units, mib, warns):
+def test_one_header_gets_two_units_only_on_request_or_by_necessity(asked, size, units, mib):
     trace = from_jobs([{"run": 1, "cpu": 1, "memory": asked}], [{"cpu": 2, "memory": size}], units=units)
     assert trace.pods["memory_b"].to_pylist() == [mib << 20]
-    assert any(record.kind == "unit" for record in trace.manifest.import_records()) == warns

@@ -297,6 +297,7 @@ def test_workloads_take_their_fields_from_their_first_row():
     trace = imported(
         jobs | {"after": [None, "gone", "a; gone|", "b,a,b"], "role": list("wxyz"), "time_limit": 70},
         columns={"deadline": "deadline"},
+        drop_faulty=True,
     )
     found = trace.workloads
     assert (column(found, "t_submit", S), column(found, "deadline", S)) == ([0, 5, 6], [70, 0, None])
@@ -373,7 +374,7 @@ def test_implausible_jobs_are_counted(name, plausible, implausible, fact):
     ("name", "plausible", "implausible", "fact"),
     [
         ("cpu", 0.001, 0, "no CPU"),
-        ("cpu", 2000, 2000.001, "2,000 cores"),
+        ("cores", 2000, 2000.001, "2,000 cores"),
         ("mem_b", 2**28, 2**28 - 1, "256 MiB"),
         ("mem_b", 0, 1, "256 MiB"),
         ("mem_b", 2**46, 2**46 + 1, "64 TiB"),
@@ -385,7 +386,7 @@ def test_implausible_nodes_are_counted(name, plausible, implausible, fact):
 
 
 def test_the_smallest_request_exceeds_a_node_without_the_resource():
-    trace = imported({"cpu": [0.001], "mem_b": 1, "gpu": 1}, {"cpu": [0, 0], "mem_b": [0, None]})
+    trace = imported({"cpu": [0.001], "mem_b": 1, "gpu": 1}, {"cpu": [0, 0], "mem_b": [0, None], "gpu": 0})
     assert all(noted(trace, "1 of 1 jobs", f"more {what}") for what in ("CPU", "memory", "GPUs"))
     assert noted(trace, "2 of 2 nodes", "256 MiB")
 
@@ -423,14 +424,15 @@ def test_notes_name_the_columns_that_were_not_read():
     [
         ("name", "aab", "123", "123"),
         ("name", "abc", "123", "abc"),
-        ("name", "aabb", "1234", "ab"),
+        ("name", "aabb", "1234", "1234"),
         ("name", "aaabc", "12345", "12345"),
         ("name", "aabcd", "12344", "abcd"),
         ("job", "aab", "123", "ab"),
-        ("workload", "aab", "123", "ab"),
+        ("workload", "aab", "123", "123"),
+        ("workload", "aab", "121", "ab"),
     ],
 )
-def test_task_ids_name_the_jobs_of_a_workflow_whose_names_seldom_repeat(header, names, ids, jobs):
+def test_task_ids_name_the_jobs_of_a_workflow_whose_names_repeat(header, names, ids, jobs):
     assert column(imported({header: list(names), "task_id": list(ids)}).workloads, "name") == list(jobs)
 
 

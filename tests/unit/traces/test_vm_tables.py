@@ -52,8 +52,6 @@ def test_among_shares_of_a_machine_one_is_its_whole_disk():
         (1200, 1800, (1200, 1800)),
         (2048, 500, (2, 500)),
         (2048, 102_400, (2, 100)),
-        (40, 8_192_000, (40, 8000)),
-        (40, 1800 * 2**20, (40, 1800)),
         (40 * GIB, 100 * GIB, (40, 100)),
     ],
 )
@@ -177,10 +175,16 @@ def test_a_name_that_says_millicores_gives_the_unit(name):
     assert column(imported({name: [500, 2000]}, columns={"cpu": name}).pods, "cpu_milli") == [500, 2000]
 
 
+@pytest.mark.parametrize(("of_node", "gib"), [(8_192_000, 8000), (1800 * 2**20, 1800)])
+def test_a_node_has_its_own_unit_of_disk(of_node, gib):
+    trace = imported({"cpu": 2, "disk_gb": [40]}, {"cpu": [64], "mem_gb": 256, "disk": of_node})
+    assert column(trace.nodes, "disk_b", GIB) == [gib]
+
+
 def test_millicores_that_were_read_as_cores_are_named():
     assert noted(imported({"cpu": [128, 256, 1024]}), "warning", "1,024 cores", "--unit cpu=millicores")
-    assert noted(imported({"cpu": 1}, {"cpu": [2000]}), "warning", "2,000 cores", "--unit nodes.cpu=millicores")
-    assert noted(imported({"cpu": [64, 1024]}, {"cpu": [16]}), "warning", "--unit cpu=millicores")
+    assert noted(imported({"cpu": 1}, {"cpus": [2000]}), "warning", "2,000 cores", "--unit nodes.cpu=millicores")
+    assert noted(imported({"cpu": [8, 64, 1024]}, {"cpu": [16]}), "warning", "--unit cpu=millicores")
     assert not noted(imported({"cpu": 1}, {"cpu": [2000]}, node_units={"cpu": "cores"}), "millicores")
 
 

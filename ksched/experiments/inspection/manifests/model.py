@@ -30,7 +30,7 @@ from ksched.objects import KubeObject, ObjectMeta, Pod, PriorityClass, default
 from ksched.objects.apis.apps import ControllerRevision, StatefulSet
 from ksched.objects.apis.scheduling import priority_class
 from ksched.objects.core.limits import ResourceQuota
-from ksched.objects.core.storage import StorageClass
+from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import class_of
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.meta import ObjectReference
@@ -119,10 +119,14 @@ def _missing_classes(workload: Any, objects: Sequence[KubeObject]) -> Iterator[K
     if PriorityClass not in kinds and spec.priority_class_name and not priority_class(spec.priority_class_name, ()):
         yield priority_class_of(spec)
     if StorageClass not in kinds and isinstance(workload, StatefulSet):
-        for claim in workload.spec.volume_claim_templates:
-            annotations = {"storageclass.kubernetes.io/is-default-class": "true"}
-            meta = ObjectMeta(name=class_of(claim) or "default", annotations=annotations)
-            yield with_uid(default(StorageClass(metadata=meta, provisioner="ksched.dev/assumed")))
+        yield from (with_uid(default(assumed_class(claim))) for claim in workload.spec.volume_claim_templates)
+
+
+def assumed_class(claim: PersistentVolumeClaim) -> StorageClass:
+    """Return a class that provisions a claim's volume anywhere, for manifests that have no StorageClass."""
+    annotations = {"storageclass.kubernetes.io/is-default-class": "true"}
+    meta = ObjectMeta(name=class_of(claim) or "default", annotations=annotations)
+    return StorageClass(metadata=meta, provisioner="ksched.dev/assumed")
 
 
 class _CreationFailures(Recorder):
