@@ -61,6 +61,8 @@ from ksched.traces.replicates import RECORDED_SEED
 MANY_CELLS = 10_000
 """A larger sweep is probably a mistake, and needs confirmation."""
 
+_MEANINGS_LACKED = {NO_REQUESTS: ("cpu", "memory", "gpu", "disk"), NO_RUN_TIMES: ("run", "end")}
+
 
 class ImportNotes(NamedTuple):
     """The source column of each field of a trace, and what its import inferred, changed or left out."""
@@ -531,15 +533,22 @@ def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfigurati
 
 def _require_demand(trace: TraceSummary, replay: dict[str, Any]) -> None:
     """Refuse a job table that lacks the requests or the run times on which every result would depend."""
-    needs: dict[str, tuple[tuple[str, ...], str]] = {}
-    needs[NO_REQUESTS] = (("cpu", "memory", "gpu", "disk"), "to replay them as they are, give --column cpu=")
+    waivers = {NO_REQUESTS: "to replay them as they are, give --column cpu="}
     if replay["mode"] == "timestamp" and not trace.question_traits.has_run_times:
-        needs[NO_RUN_TIMES] = (("run", "end"), "if they never end, give --column run=")
+        waivers[NO_RUN_TIMES] = "if they never end, give --column run="
     for record in trace.records:
-        if record.kind in needs:
-            meanings, waiver = needs[record.kind]
-            offers = (note.text for note in trace.records if note.kind == "missing-column" and note.subject in meanings)
-            raise InputError(record.text, where=trace.name, hint=f"{next(offers, record.hint)}; {waiver}")
+        if record.kind in waivers:
+            raise InputError(record.text, where=trace.name, hint=f"{_remedy(record, trace)}; {waivers[record.kind]}")
+
+
+def _remedy(lack: WarningRecord, trace: TraceSummary) -> str:
+    """Return the import's offer of an unread column that would make up for a lack, or else the general advice."""
+    for note in trace.records:
+        if note.kind == "missing-column" and note.subject in _MEANINGS_LACKED[lack.kind]:
+            return note.text
+        if lack.kind == NO_REQUESTS and note.kind in ("unread-usage", "unreadable-column"):
+            return note.text
+    return lack.hint
 
 
 def _require_a_fitting_pod(trace: TraceSummary, cell: Cell) -> None:

@@ -87,7 +87,7 @@ def with_shared_unit(rows: Rows, request: Taken, node_rows: Rows, size: Taken, l
     if np.nanmax(inferred) > largest:
         rows.note(request.column, f"unit {shared} inferred from that of the nodes; {request.unit_hint('UNIT')} if not")
         return replace(request, unit=shared)
-    text = f"column {request.column}: the values suggest {own.unit}, but the nodes' column of that name is in {shared}"
+    text = f"column {request.column}: its unit seems to be {own.unit}, but is {shared} in the nodes' column"
     raise InputError(text, where=rows.where, hint=request.unit_hint(str(shared), str(own.unit)))
 
 

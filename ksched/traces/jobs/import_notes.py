@@ -86,14 +86,15 @@ def import_notes(
 def _missing_requests(
     jobs: JobRows, matched: MatchedJobs, listed: MatchedNodes | None, measured: Measured
 ) -> Iterator[WarningRecord]:
-    """Warn of jobs without requests. If that is all, and nothing else fills a node, no comparison is possible."""
+    """Warn of jobs without requests. If none has any, and nothing else depends on nodes, a replay is refused."""
     has_request = (jobs.cpu > 0) | (jobs.memory > 0) | (jobs.gpu > 0) | (jobs.disk > 0)
     for name in resource_columns(jobs.rows):
         has_request |= jobs.rows.numbers(name) > 0
     has_usage = measured.samples is not None or not USED.keys().isdisjoint(jobs.measures)
     has_slots = "max_per_node" in jobs.taken or (listed is not None and "max_pods" in listed.taken)
     is_intended = matched.table.columns.get("cpu") == ""
-    if has_request.any() or has_usage or has_slots or is_intended or jobs.is_service.all():
+    has_transfers = matched.edges is not None and matched.edges.transfer_us is not None
+    if has_request.any() or has_usage or has_slots or has_transfers or is_intended or jobs.is_service.all():
         yield from _warning(jobs, ~has_request, "request no CPU, memory or GPU")
         return
     hint = "add a column cpu, for example with 1 in each row"
