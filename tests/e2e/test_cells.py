@@ -123,5 +123,7 @@ def test_a_search_may_train_on_other_cells(tmp_path, cells, is_seen):
 
 @pytest.mark.parametrize(("more", "seeds"), [({}, 8), ({"replicates": {"cells": 16}}, 16), ({"replicates": None}, 1)])
 def test_azure_has_cells_unless_told_otherwise(tmp_path, more, seeds):
-    (tmp_path / "e.yaml").write_text(yaml.safe_dump({"name": "e", "policy": {}, "trace": {"name": "azure", **more}}))
+    (tmp_path / "e.yaml").write_text(
+        yaml.safe_dump({"name": "e", "defaults": "fixed", "trace": {"name": "azure", **more}})
+    )
     assert len(load_experiment(tmp_path / "e.yaml").axis_values["seed"]) == seeds

@@ -159,7 +159,7 @@ class Indifferent:
     ("policy", "limits", "waits", "foresight"),
     [
         ("sjf", [None] * 3, (0, 10, 30), "exact"),
-        (["sjf", Indifferent], [40, None, 50], (0, 10, 30), "exact"),
+        (["sjf", Indifferent], [40, None, 50], (0, 30, 50), None),
         ("sjf", [50, 60, 40], (0, 10, 40), None),
         ("edf", [None] * 3, (0, 20, 50), None),
     ],

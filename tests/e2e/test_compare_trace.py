@@ -174,8 +174,8 @@ def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
     Path("mine.py").write_text(ORDER.replace('"stable")', '"stable"), preempt=True'))
     finding, _ = compare(cli, "jobs", "--policy", "mine.py", "--draws", "0", "--load", "2,1", "--load", "2")
     assert list(ksched.open_results("out").axes["policy"]) == ["default", "mine", "shortest-remaining-time"]
-    assert re.search(r"[Oo]ver both settings, mine .*mean job wait .*By setting: .*load 1 .*load 2 ", finding)
-    assert re.search(r"mean job wait (as|than) shortest-remaining-time.* suspension costs 60 s", finding)
+    assert re.search(r"[Oo]ver both settings, mine .*mean JCT .*By setting: .*load 1 .*load 2 ", finding)
+    assert re.search(r"mean JCT (as|than) shortest-remaining-time.* suspension costs 60 s", finding)
 
 
 @pytest.mark.slow
