@@ -43,7 +43,9 @@ class Estimates(Options):
         "workloads that have completed in this run, by user, app and GPUs, as in Helios QSSF (history)",
     )
     missing: Literal["none", "longest"] = Field(
-        "none", description="with `requested`, the estimate of a job without a time limit: none, or the longest limit"
+        "none",
+        description="with `requested`, the estimate of a job without a time limit: none, or the longest limit. If no "
+        "job has one, `longest` takes the true run times",
     )
     error: float = Field(0.0, ge=0, lt=1, description="relative error: 0.2 is up to 20 % too low or too high")
     spread: float = Field(
@@ -60,6 +62,10 @@ class Estimates(Options):
     def is_exact(self) -> bool:
         """Whether there is no random error."""
         return not self.error and self.spread == 1
+
+    def without_limits(self) -> Estimates:
+        """Return the estimates of a table in which no job has a time limit."""
+        return self.model_copy(update={"source": "run-time", "missing": "none"})
 
     def of(self, seconds: float, workload: int, seed: int) -> float:
         """Apply bias and random error to the source's value ``seconds``."""

@@ -82,3 +82,41 @@ def test_an_objective_counts_the_run_time_that_suspensions_add():
     # The first job makes way for 80 s and takes 60 s to resume, whereas the second would have waited 90 s.
     assert (plain.metrics[WAIT], suspending.metrics[WAIT]) == pytest.approx((45, 40))
     assert (plain.value, suspending.value) == pytest.approx((45, 40 + 30))
+
+
+@pytest.mark.parametrize("form", ["replicates", "axis", "placeholder"])
+@pytest.mark.parametrize("names", [["with", "without"], ["without", "with"]])
+def test_each_table_has_its_own_estimates(tmp_path, monkeypatch, form, names):
+    monkeypatch.chdir(tmp_path)
+    queue(300).to_csv("with.csv", index=False)
+    queue(300).drop(columns="time_limit_s").to_csv("without.csv", index=False)
+    keys = {
+        "replicates": {"workload": [f"{name}.csv" for name in names]},
+        "axis": {"axes": {"trace": {name: f"{name}.csv" for name in names}}},
+        "placeholder": {"workload": {"jobs": "${file}.csv"}, "axes": {"file": names}},
+    }[form]
+    pd.DataFrame(ONE_NODE).to_csv("nodes.csv", index=False)
+    result = ksched.evaluate({"sjf": "ShortestJobFirst"}, nodes="nodes.csv", **keys, **QUIET)
+    waits = [run.table("jobs")["wait_s"].sum() for run in ksched.open_results(result.directory).finished]
+    assert dict(zip(names, waits, strict=True)) == pytest.approx({"with": 10 + 50 + 60, "without": 10 + 15 + 25})
+
+
+def test_a_rival_that_plans_jobs_does_not_change_what_a_preemption_costs():
+    jobs = pd.DataFrame({"submit_s": [0, 50], "run_s": [100, 10], "cpu": 1, "priority": [0, 100]})
+    keys = {"defaults": "auto", "replicates": {"draws": 0}, "nodes": ONE_NODE, **QUIET}
+    values = [ksched.evaluate("BestFit", jobs, rivals=rivals, **keys).summary(JCT) for rivals in ([], ["Backfill"])]
+    assert values[0].loc["BestFit", JCT] == values[1].loc["BestFit", JCT]
+
+
+def test_a_job_that_only_a_disabled_filter_would_refuse_is_not_rejected():
+    nodes = [ONE_NODE[0] | {"taints": "reserved=yes:NoSchedule"}, {"name": "small", "cpu": 0.5, "mem_gb": 8}]
+    jobs = pd.DataFrame({"submit_s": 0, "run_s": 10, "cpu": [1, 0.5]})
+    result = ksched.evaluate({"default": {}, "all": {"disable": ["TaintToleration"]}}, jobs, nodes=nodes, **QUIET)
+    assert [(result.table("jobs", policy=name)["state"] == "completed").sum() for name in ("default", "all")] == [1, 2]
+
+
+def test_the_order_of_policies_does_not_change_their_capacity():
+    jobs = pd.DataFrame({"submit_s": [0, 1, 2], "run_s": 100, "cpu": [2, 2, 4]})
+    keys = {"nodes": nodes_of(3), "target": f"{WAIT}<=1s", "around": 0, "seed": 1, **QUIET}
+    answers = ksched.capacity({"packs": "BestFit", "fifo": "Fifo"}, jobs, **keys).answers
+    assert {name: answer.value for name, answer in answers.items()} == {"packs": 2, "fifo": 3}

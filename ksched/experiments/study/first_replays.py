@@ -72,13 +72,17 @@ class FirstReplays:
         return measures[fact]()
 
     def _inputs(self) -> frozenset[str]:
-        experiment = self._study.experiment
-        if self._study.without_baseline:  # what the baseline's scores read says nothing of the policy
-            keys = plain_keys(experiment)
-            keys["axes"] = keys["axes"] | {"policy": keys["axes"]["policy"] | self._study.without_baseline}
-            experiment = rewritten(experiment, keys, "without the baseline's scores")
-        wanted = {"policy": self._study.studied, **self._every_table()}
-        replays = first_replays(self._plan(experiment), self._run, wanted)
+        study = self._study
+        read = self._inputs_of(study.experiment, study.studied)
+        if not (study.without_baseline and read & self._inputs_of(study.experiment, [study.baseline.label])):
+            return read
+        # What the baseline's scores read says nothing of the policy.
+        keys = plain_keys(study.experiment)
+        keys["axes"] = keys["axes"] | {"policy": keys["axes"]["policy"] | study.without_baseline}
+        return self._inputs_of(rewritten(study.experiment, keys, "without the baseline's scores"), study.studied)
+
+    def _inputs_of(self, experiment: Experiment, policies: Collection[str]) -> frozenset[str]:
+        replays = first_replays(self._plan(experiment), self._run, {"policy": policies, **self._every_table()})
         return frozenset(name for replay in replays for name in replay.run.facts.get("inputs_read", ()))
 
     def _arrive_at_once(self) -> bool:
@@ -108,7 +112,7 @@ class FirstReplays:
         """Return the largest backlog of what is compared. A slow scheduler would otherwise seem to save nodes."""
         if "control_plane" not in self._plan(self._study.experiment).features:
             return 0.0
-        return max(map(backlog_share, self._replays({"policy": self._deciding_policies()})))
+        return max(map(backlog_share, self._replays({"policy": self._deciding_policies(), **self._every_table()})))
 
     def _is_overfull(self) -> bool:
         plan = self._plan(self._study.experiment)
@@ -144,7 +148,7 @@ class FirstReplays:
         return any(map(waiting_share, self._replays({"policy": leading, **self._every_table()})))
 
     def _stops(self) -> Stops:
-        replays = self._replays({"policy": self._study.studied})
+        replays = self._replays({"policy": self._study.studied, **self._every_table()})
         suspensions = sum(count_suspensions(replay.run) for replay in replays)
         return Stops(suspensions, sum(_own_moves(replay)[0] for replay in replays))
 

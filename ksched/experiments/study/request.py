@@ -93,6 +93,11 @@ class GivenTrace:
         return len(self.keys.files) > 1
 
     @property
+    def has_other_tables(self) -> bool:
+        """Whether it also stands for tables that were not read: its replicates, or those that another axis names."""
+        return self.has_tables or any(len(self.values(key)) > 1 for key in ("path", "jobs", "name"))
+
+    @property
     def is_recorded_batch(self) -> bool:
         """Whether it is a log of jobs that run to completion."""
         if self.is_generated or is_cluster(self.trace) or not self.is_timed:
@@ -350,6 +355,7 @@ class Request:
         variants = [policy_traits(one, self.given.folder, cluster, self._kubernetes) for one in fragments]
         return variants[0]._replace(
             points=frozenset().union(*(variant.points for variant in variants)),
+            scores=variants[0].scores if all(one.scores == variants[0].scores for one in variants) else {},
             lacks_scores=all(variant.lacks_scores for variant in variants),
         )
 

@@ -58,6 +58,7 @@ def comparison_table(
     Examples:
         >>> import rich
         >>> rich.print(ksched.report.comparison_table(ksched.compare(ksched.open_results("results/example"))))
+        No policy does better than default.
         pack ...
         Workload generated (synthetic): 38 jobs (40 pods) on 6 nodes of ...
     """

@@ -52,7 +52,9 @@ def without_rejected(source: Source, cluster: AssembledCluster) -> Source:
     if claims_gpus(setup.replay):  # those nodes have their GPUs as devices
         nodes = list(setup.nodes())
     on_offer = [offer for feature in cluster.features for offer in feature.nodes_on_offer()]
-    reasons = _EmptyCluster(setup.trace(), nodes, on_offer, _ignored_resources(cluster)).reasons(demands)
+    filters = [{entry.plugin.name for entry in profile.points["filter"]} for profile in setup.scheduler.profiles]
+    keeps_taints = all("TaintToleration" in names for names in filters)
+    reasons = _EmptyCluster(setup.trace(), nodes, on_offer, _ignored_resources(cluster), keeps_taints).reasons(demands)
     if not reasons:
         return source
     rejected = tuple((replay.part(slice(at, at + 1))[0], f"{REJECTED}: {reasons[at]}") for at in sorted(reasons))
@@ -75,8 +77,14 @@ class _EmptyCluster:
     """All nodes that a run may have at some time, by their size."""
 
     def __init__(
-        self, trace: Trace, nodes: Iterable[Node], on_offer: Iterable[tuple[Node, int]], ignored: set[str]
+        self,
+        trace: Trace,
+        nodes: Iterable[Node],
+        on_offer: Iterable[tuple[Node, int]],
+        ignored: set[str],
+        keeps_taints: bool,
     ) -> None:
+        self._keeps_taints = keeps_taints
         self._trace = trace
         self._shapes = shapes_of(trace)
         self._specs = self._shapes.templates()
@@ -135,8 +143,11 @@ class _EmptyCluster:
 
     def _count(self, size: _Size, template: int, enough: int) -> int:
         """Count the nodes of a size that admit a template, until there are ``enough``."""
-        admitting = (node for node in size.nodes if _admits(node, self._specs[template]))
+        admitting = (node for node in size.nodes if self._admits(node, self._specs[template]))
         return size.on_offer + sum(1 for _ in islice(admitting, enough))
+
+    def _admits(self, node: Node, spec: PodSpec) -> bool:
+        return spec.selects(node) and (not self._keeps_taints or is_tolerated(spec, node))
 
     def _holds_gang(self, members: Sequence[tuple[int, int]], quorum: int, node_limit: int) -> bool:
         """Test a gang, given the shape and number of its pods, and how many of them may share a node."""
@@ -184,10 +195,6 @@ class _EmptyCluster:
         if any(map(self._specs[template].selects, nodes)):
             return "node(s) had untolerated taint(s)"
         return "node(s) didn't match Pod's node affinity/selector"
-
-
-def _admits(node: Node, spec: PodSpec) -> bool:
-    return spec.selects(node) and is_tolerated(spec, node)
 
 
 def _times(asked: Array, room: Array) -> int:

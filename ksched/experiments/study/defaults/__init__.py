@@ -88,7 +88,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         baseline, choices = policies.choose_baseline(request, facts, asked)
         draft.apply(choices)
         listed = draft.policies
-        if baseline.label not in listed:
+        if not request.baseline or baseline.label not in listed:
             listed = {baseline.label: baseline.keys, **listed}
             request = request.with_roles(baseline.label)
         elif baseline.scores:

@@ -10,7 +10,7 @@ from ksched.experiments.study.defaults.panel import PACKING, Kind, Panel, panel_
 from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
 from ksched.experiments.study.defaults.setting import measures_a_saving, source_of_estimates
 from ksched.experiments.study.draft import Explained, Setting, Step
-from ksched.experiments.study.facts import Fact, Facts, Moves, RecordMatch
+from ksched.experiments.study.facts import Fact, Facts, Moves, Purpose, RecordMatch
 from ksched.experiments.study.flags import advice, unused_label
 from ksched.experiments.study.policy_traits import (
     Baseline,
@@ -71,7 +71,8 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
         if not request.keys.get("baseline"):
             choices.append(Setting("baseline", {"policy": label}, "it is the first policy"))
         baseline = Baseline(label, {}, {}, {}, {})
-        if listed := request.policies.get(label):
+        listed = request.policies.get(label)
+        if listed and request.purpose is not Purpose.SIZING:  # there each policy gets an answer of its own
             baseline = Baseline(label, listed.keys, listed.scores, listed.autoscaler, listed.sizing)
     else:
         name, reason = _usual_baseline(request, facts, asked)

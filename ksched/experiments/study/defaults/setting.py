@@ -13,6 +13,7 @@ from ksched.experiments.study.facts import Facts, Purpose
 from ksched.experiments.study.flags import advice
 from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, GivenTrace, Request
 from ksched.report.analysis.primary import own_metrics
+from ksched.runs.estimates import Estimates
 from ksched.runs.policies.names import names_time_limits
 from ksched.traces.analysis.traits import has_services, has_virtual_machines
 from ksched.traces.named.named_workloads import is_named_workload
@@ -69,8 +70,9 @@ def choose_interruption_rules(request: Request, facts: Facts) -> Iterator[Step]:
         yield Setting("cluster.on_preemption", rule, reason)
     if rule and evicts and not values("autoscaling.on_eviction"):
         yield Setting(f"{request.feature_key('autoscaling')}.on_eviction", rule, reason)
-    # Without a rule, the overheads act only on the candidates of a search that suspend jobs.
-    may_resume = rule == "resume" or (request.is_search and not (rule or request.has_quotas))
+    # Without a rule, the overheads act only on the rivals, and the candidates of a search, that suspend jobs.
+    may_suspend = request.is_search or any("jobs" in policy.points for policy in request.policies.values())
+    may_resume = rule == "resume" or (may_suspend and not (rule or request.has_quotas))
     if may_resume and not values("job_overheads"):
         yield Setting("cluster.job_overheads", JOB_OVERHEADS, "resuming a job is not free")
 
@@ -91,6 +93,8 @@ def _interruption_rule(request: Request, facts: Facts, evicts: bool) -> tuple[st
     planners = {label for label, policy in request.policies.items() if "jobs" in policy.points}
     if not planners:
         return "", ""
+    if not request.has_quotas and planners.isdisjoint({request.baseline, *request.studied}):
+        return "", ""  # a rival must not change what the others lose in a preemption
     if not request.has_quotas:
         return "resume", "a policy may suspend jobs, and all policies get the same rule"
     if stops(request, facts).suspensions or planners - {request.baseline, *request.studied}:
@@ -212,24 +216,27 @@ def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[
 
 
 def source_of_estimates(request: Request) -> str:
-    """Return where the run time estimates come from. Only an oracle has its own."""
-    if (own := request.traces[0].keys.replay.estimates) is not None:
-        return own.source
-    if any(names_time_limits(policy.names) for policy in request.policies.values()):
-        return "requested"
-    has_limits = all(valid(given.trace.workloads, "requested_runtime_us").any() for given in request.traces)
-    return "requested" if has_limits else "run-time"
+    """Return where the estimates of the first trace come from."""
+    estimates, _ = _choose_estimates(request, request.traces[0])
+    return Estimates.model_validate(estimates).source
 
 
 def _choose_estimates(request: Request, given: GivenTrace) -> tuple[Any, str]:
-    source = source_of_estimates(request)
-    if request.traces[0].keys.replay.estimates is not None:
-        return source, "the first trace has them"
-    if source == "run-time":
-        return source, "the jobs have no time limits; the summary names any policy that reads the true times"
-    if given.has_tables or not valid(given.trace.workloads, "requested_runtime_us").all():
-        return {"source": source, "missing": "longest"}, "a job without a time limit gets the longest of the others"
-    return source, "every job has a time limit"
+    """Choose by each table's own time limits. The training traces of a search follow the trace that tests it."""
+    own = (request.traces[0] if request.is_search else given).keys.replay.estimates
+    if own is not None:
+        return own.model_dump(exclude_defaults=True) | {"source": own.source}, "the first trace has them"
+    has_limit = valid(given.trace.workloads, "requested_runtime_us")
+    if given.has_other_tables or (has_limit.any() and not has_limit.all()):
+        return {
+            "source": "requested",
+            "missing": "longest",
+        }, "a job without a time limit gets the longest of the others"
+    if has_limit.any():
+        return "requested", "every job has a time limit"
+    if any(names_time_limits(policy.names) for policy in request.policies.values()):
+        return "requested", "a policy's name asks for them"
+    return "run-time", "the jobs have no time limits; the summary names any policy that reads the true times"
 
 
 def draws_order(request: Request, given: GivenTrace, asked: Asked) -> bool:
