@@ -32,7 +32,12 @@ policies:
       plugins: ["ksched_plugins.job_policies.rack_consolidation:RackConsolidation"]
       args: {RackConsolidation: {topologyKey: zone}}
     CriticalPathFirst: "ksched_plugins.job_policies.critical_path_first:CriticalPathFirst"
-    CarbonDelay: "ksched_plugins.job_policies.carbon_delay:CarbonDelay"
+    CarbonDelay:
+      plugins: ["ksched_plugins.job_policies.carbon_delay:CarbonDelay"]
+      args:
+        CarbonDelay:  # a stylised solar day, since no scenario has a signal
+          intensity: [400, 400, 400, 400, 400, 400, 400, 400, 400, 200, 200, 200,
+                      200, 200, 200, 200, 400, 400, 400, 400, 400, 400, 400, 400]
 
 # Experiment keys of every scenario.
 common:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.result_directory.layout import ResultDirectory, State
+from ksched.errors import InputError
 from ksched.experiments.identity import run_id
 from ksched.framework.configure.used_files import IN_MEMORY, UsedFiles, changed_files
 from ksched.runs.run_spec import RunSpec
@@ -22,14 +23,12 @@ def used_facts(spec: RunSpec, used: UsedFiles) -> dict[str, Any]:
     return {USED: {"folders": _folders(spec), "files": entries}} if entries else {}
 
 
-def outdated_file_warnings(used: UsedFiles) -> tuple[str, ...]:
-    """Warn of the files of which a run has used an earlier version."""
+def require_current_files(used: UsedFiles) -> None:
+    """Raise InputError if a run has used an earlier version of a file, which its process had read before an edit."""
     entries = [entry for entry in used.entries() if entry["sha256"] != IN_MEMORY]
-    return tuple(
-        f"plugin state: {path} changed after this process read it, so the run used its earlier content. "
-        "Repeat the run in a new process"
-        for path in changed_files(entries)
-    )
+    if changed := changed_files(entries):
+        problem = "the file changed after this process read it, so the run used its earlier content"
+        raise InputError(problem, where=changed[0], hint="repeat the run in a new process, or restart the notebook")
 
 
 def is_outdated(spec: RunSpec, facts: Mapping[str, Any]) -> bool:

@@ -10,13 +10,13 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import Any
 
-from ksched.common.plugin_warnings import PLUGIN_MISTAKE, is_about_plugin
+from ksched.common.plugin_warnings import is_about_plugin
 from ksched.common.result_directory.layout import SCHEMA_VERSION
 from ksched.common.stored_notes import run_warnings
-from ksched.common.warning_record import Rank, of_kind
+from ksched.common.warning_record import Rank
 from ksched.errors import InputError, KschedError
 from ksched.experiments.identity import installed_ksched
-from ksched.experiments.reuse import current_state, outdated_file_warnings, used_facts
+from ksched.experiments.reuse import current_state, require_current_files, used_facts
 from ksched.experiments.store import Claimed, ResultStore, pretty_json
 from ksched.experiments.worker_process import release_memory
 from ksched.framework.configure.import_state import interpreter_lock
@@ -90,14 +90,13 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
                 output = simulate(spec, progress)
         else:
             output = _simulate_external(spec, progress)
+        require_current_files(used)
     except (Exception, SystemExit) as error:
         message = describe(error) + _pickle_hint(error)
         record_failure(spec, store, message, "".join(traceback.format_exception(error)))
         return RunOutcome(spec.run_id, "failed", message, time.perf_counter() - wall)
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
     release_memory()  # before Parquet is written, which takes memory too
-    outdated = of_kind(PLUGIN_MISTAKE, outdated_file_warnings(used), Rank.DECISIVE)
-    output = replace(output, records=(*output.records, *outdated))
     store.commit(spec.run_id, _finished_facts(spec, output) | used_facts(spec, used), output.tables)
     store.write(store.timing_file(spec.run_id), pretty_json(_timing(output, wall, cpu)))
     release_memory()

@@ -37,7 +37,6 @@ from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, resolve_metrics
 from ksched.report.analysis.risks import has_limits
 from ksched.report.analysis.rules import (
-    DIFFERENT_MOVES,
     INPUT_ADVICE,
     combined,
     difference_in_rules,
@@ -258,9 +257,7 @@ class Judge:
             own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
             where = workload if len(grid.workloads) > 1 else None
             note = difference_in_rules(own._replace(lacked=frozenset()), other._replace(lacked=frozenset()))
-            if note == DIFFERENT_MOVES:  # a search that sets only one of the two keys keeps its values
-                self._warnings[f"a candidate and the baseline {note}"] = None
-            elif note:
+            if note:
                 raise InputError(f"the candidate and the baseline {note}", where=where)
             if own.splits_gpu_shares and other.splits_gpu_shares is False:
                 raise InputError(

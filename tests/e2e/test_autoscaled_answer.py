@@ -5,7 +5,7 @@ import pytest
 
 import ksched
 from ksched.report import RunTables
-from ksched.report.analysis.advantages import preference_warnings
+from ksched.report.analysis.preferences import preference_warnings
 from ksched.report.answer.record import Obstacle
 from ksched.report.metrics.bounds import COST
 from tests.e2e.recordings import Recording

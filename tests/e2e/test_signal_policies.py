@@ -164,16 +164,15 @@ def test_a_policy_plans_by_the_data_that_judges_it(policy, signals, energy):
     assert starts_s(result) == [3 * HOUR_S]
 
 
-@pytest.mark.parametrize(
-    ("args", "signals", "warning"),
-    [
-        ({}, None, "invented solar day; give --signals FILE"),
-        ({}, hourly(wind=day(3)), "--arg signal=wind"),
-        ({"intensity": day(5)}, hourly(carbon=day(3)), "plans by its argument intensity"),
-    ],
-)
-def test_a_plan_by_other_data_gets_a_warning(args, signals, warning):
-    assert warning in str(compared(delay(**args), signals=signals).answer)
+def test_a_plan_by_other_data_is_named():
+    answer = compared(delay(intensity=day(5)), signals=hourly(carbon=day(3))).answer
+    assert "plans by its argument intensity" in str(answer)
+
+
+@pytest.mark.parametrize(("signals", "remedy"), [(None, "--signals FILE"), (hourly(wind=day(3)), "--arg signal=wind")])
+def test_a_delay_without_a_signal_is_refused(signals, remedy):
+    with pytest.raises(ksched.errors.KschedError, match=remedy):
+        replay("CarbonDelay", signals)
 
 
 @pytest.mark.parametrize("args", [{}, {"intensity": day(3)}])

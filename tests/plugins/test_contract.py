@@ -42,6 +42,7 @@ VARIANTS: list[tuple[str, dict[str, Any]]] = [
         },
     ),
     ("FirstFit", {"order": "table"}),
+    ("CarbonDelay", {"intensity": [400, 200]}),
     ("GpuShare", {"deviceSelection": "worst_fit"}),
     ("RequireLabel", {"key": "pool", "value": None}),
     ("BestFit", {"resources": {"gpu": 2, "memory": 1}}),

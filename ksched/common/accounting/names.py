@@ -14,5 +14,6 @@ CONSTRAINTS = "constraints"
 GPU_DEVICES = "gpu-devices"
 TOPOLOGY = "topology"
 ADMISSION = "admission"
-RULES = (GANGS, QUOTAS, CONSTRAINTS, GPU_DEVICES, TOPOLOGY, ADMISSION)
+PREFERENCES = "preferences"
+RULES = (GANGS, QUOTAS, CONSTRAINTS, GPU_DEVICES, TOPOLOGY, ADMISSION, PREFERENCES)
 """The rules that every policy has to keep, unless the experiment ``studies`` them (ksched.report.analysis.rules)."""

@@ -146,7 +146,17 @@ def implied_config(facts: Mapping[str, Any]) -> dict[str, Any]:
     for since, migrate in _CONFIG_MIGRATIONS:
         if _release(facts) < since:
             migrate(config)
+    if _release(facts) < (0, 17) and not facts.get("forecast"):
+        _restore_solar_day(config)
     return config
+
+
+def _restore_solar_day(config: dict[str, Any]) -> None:
+    """CarbonDelay planned by a built-in day if it had no forecast to read."""
+    for profile in config["policy"].get("profiles", ()):
+        for plugin in profile.get("pluginConfig", ()):
+            if plugin["name"] == "CarbonDelay" and not plugin["args"].get("intensity"):
+                plugin["args"]["intensity"] = [400] * 9 + [200] * 7 + [400] * 8
 
 
 def _release(facts: Mapping[str, Any]) -> tuple[int, int]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -13,7 +12,7 @@ from ksched.common.files import read_json
 from ksched.common.result_directory.layout import ORIGIN
 from ksched.common.result_directory.named_code import with_moved_files
 from ksched.common.shell import quoted
-from ksched.errors import InputError, PluginWarning
+from ksched.errors import InputError
 from ksched.experiments.expand import expand
 from ksched.experiments.file import FILE, read_experiment
 from ksched.runs.policies import Policy, PolicyFragment, policy_of
@@ -43,7 +42,7 @@ def choose_policy(given: str | Path | Mapping[str, Any] | None, name: str | None
             return _read_unnamed(text, name)
         document = mapping
     policy = policy_of_experiment(document, path, name)
-    _warn_of_starting_values(document, name)
+    _require_tuned(document, name)
     return policy
 
 
@@ -78,8 +77,8 @@ def policy_of_experiment(document: Document, path: Path, name: str | None) -> Po
     return policy_of(fragment, experiment.folder, first.policy.where(), None if version is None else str(version))
 
 
-def _warn_of_starting_values(experiment: Document, name: str | None) -> None:
-    """Warn if the chosen policy of a valid experiment has arguments that ``ksched tune`` has yet to search."""
+def _require_tuned(experiment: Document, name: str | None) -> None:
+    """Raise InputError if the chosen policy has arguments that ``ksched tune`` has yet to search."""
     keys = experiment.data
     if not keys.get("tune"):
         return
@@ -88,9 +87,8 @@ def _warn_of_starting_values(experiment: Document, name: str | None) -> None:
         chosen = chosen.get(name) or chosen.get(name.partition(",")[0])
     written = str([keys.get("policy"), chosen])
     if untuned := [argument for argument in keys["tune"]["arguments"] if f"${{{argument}}}" in written]:
-        warnings.warn(
-            f"{experiment.where(('tune', 'arguments'))}: the policy has the starting values of {', '.join(untuned)}, "
-            "not tuned ones: name the result directory of `ksched tune` instead",
-            PluginWarning,
-            stacklevel=3,
+        raise InputError(
+            f"the policy has only the starting values of {', '.join(untuned)}, which are yet to be tuned",
+            where=experiment.where(("tune", "arguments")),
+            hint="run `ksched tune` on this file with -o DIR, and name that result directory instead",
         )

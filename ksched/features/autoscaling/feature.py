@@ -119,6 +119,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def check(self, replay: Mapping[str, Any]) -> None:
         self.require_timed_replay(replay)
+        if self._strategies and replay["expand"] == "pods":
+            problem = "the descheduler moves only pods that have an owner, and this replay has bare pods"
+            raise InputError(problem, where=self._where("descheduler"), hint="set `replay: {expand: workloads}`")
         if not self._fleet.shapes:
             return
         if claims_gpus(replay):
@@ -283,10 +286,6 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         found = list(self.scenario_warnings())
         if self._replaced:
             found += dropped_lifetimes(self.setup.trace(), self._replaced)
-        has_bare_pods = self.setup.replay is not None and self.setup.replay["expand"] == "pods"
-        if self._strategies and has_bare_pods:
-            text = "the descheduler moves only pods that have an owner: set `replay: {expand: workloads}`"
-            found.append(WarningRecord("idle-descheduler", text, rank=Rank.DECISIVE))
         reserved = {group for reservation in self._fleet.reservations for group in reservation.groups}
         machines = [machine for machine in self.components.cloud.machines if machine.group in reserved]
         if any(machine.ordered or machine.returned is not None for machine in machines):

@@ -28,6 +28,16 @@ def question(workload: Workload) -> tuple[str, ...]:
     return ("job_completion_mean",)
 
 
+def repeats_failures(cluster: Mapping[str, Any]) -> bool:
+    """Return whether every seed loses the same part of the nodes. A failure of all nodes leaves nothing to luck."""
+    scheduled = node_failures(cluster, "schedule")
+    if node_failures(cluster, "rates"):
+        return False
+    if any((target.get("share") or 1) < 1 and not target.get("node") for target in scheduled):
+        return False
+    return any(target.get(key) for target in scheduled for key in ("node", "zone", "labels"))
+
+
 def node_failures(cluster: Mapping[str, Any], key: str) -> list[Mapping[str, Any]]:
     """List the targets of those faults under ``schedule`` or ``rates`` that take nodes out of service."""
     entries = (cluster.get("faults") or {}).get(key) or ()

@@ -203,10 +203,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
         found = [warning for level in self._levels for warning in level.planner.warnings]
         found += [warning for level in self._levels for warning in level.planner.confirmed.warnings()]
         if self._has_shrunk:
-            text = (
-                "elastic jobs ran below their submitted size, and their wait includes the time that their pods take "
-                "turns; compare JCT instead"
-            )
+            text = "the wait of an elastic job below its submitted size includes the time that its pods take turns"
             found.append(WarningRecord("shrunk-jobs", text, rank=Rank.DECISIVE))
         for policy in self._policies.values():
             for column, name in policy.named_owners:

@@ -32,6 +32,7 @@ from ksched.report.analysis.estimates import (
     Estimate,
     estimate,
     pair_values,
+    rests_on_one_failure,
     trace_objection,
     typical_of,
     why_no_bootstrap,
@@ -545,6 +546,8 @@ def _can_test(comparison: Comparison, workloads: Sequence[str], metric: Metric, 
     grid = comparison._grid
     if grid is None:
         return True
+    if any(rests_on_one_failure(grid, metric, workload, sides[0]) for workload in workloads):
+        return False
     resampled = [workload for workload in workloads if workload in grid.resampled]
     if resampled:
         # The draws of a recorded trace are no replicates, so they cannot be averaged with any.

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from ksched.report.analysis import unmeasured
 from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.rules import broken_rule, difference_in_rules
-from ksched.report.analysis.work import Gap, Shortfall, WorkBySeed, exceeded_limit, less_work, rules_by_seed
+from ksched.report.analysis.work import Gap, WorkBySeed, exceeded_limit, less_work, rules_by_seed
 from ksched.report.metrics.registry import Metric
 
 
@@ -31,6 +31,14 @@ class Claim(NamedTuple):
     loads: Loads
     overall: tuple[unmeasured.BySeed, unmeasured.BySeed] = ({}, {})
 
+    @property
+    def is_ahead(self) -> bool:
+        """Whether the policy has the better value."""
+        value, other_value = self.values.values()
+        if self.metric.better == "lower":
+            return value < other_value
+        return self.metric.better == "higher" and value > other_value
+
 
 class Eligibility(NamedTuple):
     """What speaks against a policy's win over another on one workload.
@@ -38,13 +46,13 @@ class Eligibility(NamedTuple):
     Attributes:
         gap: A broken rule, less work or an exceeded risk limit. It bars a win whatever the values are.
         conflict: How the rules of the two differed, so that neither can win; otherwise empty.
-        idling: The missing load that may explain its lead in the claimed metric.
+        idling: The missing load, or the ignored preference, that may explain its lead in the claimed metric.
         charge: What to add to its value in that metric, because jobs that are not measured paid for it.
     """
 
     gap: Gap | None = None
     conflict: str = ""
-    idling: Shortfall | None = None
+    idling: Gap | None = None
     charge: float = 0.0
 
     @property
@@ -54,7 +62,9 @@ class Eligibility(NamedTuple):
 
     def with_claim(self, claim: Claim) -> Eligibility:
         """Add the checks that depend on the metric."""
-        idling = claim.loads.shortfall(claim.workload, claim.metric, claim.part, claim.values)
+        idling: Gap | None = claim.loads.shortfall(claim.workload, claim.metric, claim.part, claim.values)
+        if idling is None and claim.is_ahead:
+            idling = claim.loads.preferences.violation(claim.workload, *claim.values)
         return self._replace(idling=idling, charge=unmeasured.charge(claim.metric, *claim.overall))
 
 

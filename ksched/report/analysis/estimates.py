@@ -10,7 +10,9 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from ksched.common import features
 from ksched.common.significance import fewest_replicates
+from ksched.question import MEAN_JCT
 from ksched.report import statistics
 from ksched.report.analysis import periods, unmeasured
 from ksched.report.analysis.collection import Collected
@@ -158,8 +160,22 @@ def estimate(
     if not objection and result.is_contradicted:
         objection = Reason.NOT_OVERALL
     has_sign = result.typical.low > 0 or result.typical.high < 0
-    common = _common_counts(collected, metric, workload, policy)
-    return replace(result, objection=objection if has_sign else None, common=common)
+    if not has_sign:
+        objection = None
+    if rests_on_one_failure(grid, metric, workload, policy):
+        objection = Reason.SAME_FAILURES
+    return replace(result, objection=objection, common=_common_counts(collected, metric, workload, policy))
+
+
+def rests_on_one_failure(grid: Grid, metric: Metric, workload: str, policy: str) -> bool:
+    """Return whether a metric measures the harm of a failure that may just have missed a policy's pods."""
+    if metric.topic != "outages" and metric.name != MEAN_JCT:
+        return False
+    runs = grid.runs_of(workload, policy)
+    if not any(run.counts.get("faults") for run in runs):
+        return False
+    cluster = runs[0].config.get("cluster") or {}
+    return any(one.repeats_failures(cluster) for one in features.modules() if hasattr(one, "repeats_failures"))
 
 
 def _common_counts(collected: Collected, metric: Metric, workload: str, policy: str) -> tuple[float, float] | None:

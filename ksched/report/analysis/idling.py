@@ -22,6 +22,7 @@ from ksched.common.accounting.arrays import Bools, Floats
 from ksched.common.accounting.states import INTERRUPTED
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.question import FEW_WAITING, IN_USE, PROVISIONED
+from ksched.report.analysis.preferences import MissedPreferences
 from ksched.report.analysis.work import PACE, QUEUE, Shortfall
 from ksched.report.data.billing import batch_end_us
 from ksched.report.data.column_arrays import columns_of
@@ -108,10 +109,12 @@ class Loads:
 
     Attributes:
         automatic: The names of the primary metrics, if ksched chose them.
+        preferences: How often that work was placed against a preference.
     """
 
     def __init__(self, automatic: Collection[str] = ()) -> None:
         self.automatic = automatic
+        self.preferences = MissedPreferences()
         self._waiting: dict[tuple[str, str], dict[str, float]] = {}
         self._by_seed: dict[tuple[str, str, Covers], dict[str, _Load]] = {}
         self._has_separate_periods: set[str] = set()
@@ -119,6 +122,7 @@ class Loads:
 
     def add(self, workload: str, policy: str, seed: str, run: RunTables, metrics: Collection[Metric]) -> None:
         """Measure a run for those of the metrics that describe the cluster."""
+        self.preferences.add(workload, policy, seed, run)
         if not run.run.pending_time_meaningful:
             return
         if run.run.replicate.get("kind") == SEPARATE_PERIOD:

@@ -33,6 +33,7 @@ class Reason(StrEnum):
     OPPOSITE_SETTINGS = "the settings disagree"
     NOT_OVERALL = "the jobs that are not measured offset it"
     FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
+    SAME_FAILURES = "the same nodes fail in every run (`share` or `rates` draws them)"
     TUNED_ON_TRACE = "the policy was tuned on this trace"
 
 

@@ -13,11 +13,12 @@ from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord, of_kind, unseen
-from ksched.question import OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
-from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
+from ksched.question import MEAN_JCT, OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
+from ksched.report.analysis.advantages import foresight, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
 from ksched.report.analysis.plugin_effects import effect_warnings
+from ksched.report.analysis.preferences import preference_warnings
 from ksched.report.analysis.primary import chosen_metrics, skipped_code
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
@@ -266,6 +267,8 @@ def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRec
         cell = next(cell_of[key] for key in keys if key in cell_of)
         for warning in select(run_warnings(run.facts, imported)):
             if warning.kind == "rate-limit" and not comparison.question.topic.is_about_times:
+                continue
+            if warning.kind == "shrunk-jobs" and comparison.question.metric == MEAN_JCT:  # it concerns only waits
                 continue
             text = warning.message
             # Each replay repeats a warning with its own counts.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
@@ -226,9 +225,9 @@ def _weight_targets(argument: Argument, text: str, policy: Policy) -> list[Targe
         if type(value) is not int or value < 0:
             problem = f"the weight of the score {name} must be an integer of at least 0, not {value!r}"
             raise InputError(problem, where=OPTION, hint=f"write, for example, {argument.label}=0,1,5")
-    if len(scores.references) == 1:
+    if len(scores.references) == 1 and len(set(argument.values) - {0}) > 1:
         problem = f"{name} is the only score of {text}, so all weights above 0 give the same result"
-        warnings.warn(f"{OPTION}: {problem}: add others, as in --policy default+PLUGIN", stacklevel=2)
+        raise InputError(problem, where=OPTION, hint=f"add other scores, as in --policy default+{text}")
     return [Target(text, name, ("score", scores.references[name]), scores.weights)]
 
 

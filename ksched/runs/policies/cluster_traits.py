@@ -32,6 +32,7 @@ class ClusterTraits:
         queues: The recorded objects of Kueue as JSON, if there are any.
         enforces_quotas: Whether their quotas apply.
         scheduler_names: The schedulers that pods name; None if the pods are not known in advance.
+        has_node_order: Whether a user's table lists the nodes in another order than that of their names.
     """
 
     shares_gpus: bool = False
@@ -40,6 +41,7 @@ class ClusterTraits:
     queues: str = ""
     enforces_quotas: bool = False
     scheduler_names: frozenset[str] | None = None
+    has_node_order: bool = False
 
     @classmethod
     def of_trace(cls, trace: Trace) -> ClusterTraits:
@@ -53,6 +55,7 @@ class ClusterTraits:
             queues=json.dumps(queues) if queues else "",
             enforces_quotas=bool(queues),
             scheduler_names=scheduler_names(trace),
+            has_node_order=_has_node_order(trace),
         )
 
     @classmethod
@@ -84,6 +87,14 @@ class ClusterTraits:
 
 ANY_CLUSTER = ClusterTraits(shares_gpus=True, has_gangs=True)
 """A cluster whose pods are not known in advance. The plugins for these traits leave other pods where they would go."""
+
+
+def _has_node_order(trace: Trace) -> bool:
+    has_table = any(field.startswith("nodes.") for field in trace.manifest.columns)
+    if not (has_table or trace.manifest.applied.has_other_nodes):
+        return False
+    names = trace.nodes["name"].to_pylist()
+    return bool(names != sorted(names))
 
 
 def _pods_and_templates(obj: Any) -> Iterator[Any]:

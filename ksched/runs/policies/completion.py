@@ -25,6 +25,7 @@ from ksched.runs.run_spec import SchedulerSource
 GANG_PLUGIN = "ksched_plugins.groups.coscheduling:Coscheduling"
 ONE_PER_NODE_PLUGIN = "ksched_plugins.groups.one_pod_per_node:OnePodPerNode"
 _GPU_PLUGIN = "GpuShare"
+_FIRST_FIT = "FirstFit"
 _REASONS = {
     _GPU_PLUGIN: "places a pod that asks for a share of a GPU on one device",
     KUEUE: "enforces the recorded quotas",
@@ -68,6 +69,8 @@ def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = No
     source = written
     if cluster.shares_gpus and not policy.is_explicit:
         source = _with_gpu_devices(source)
+    if cluster.has_node_order:
+        source = replace(source, data={**source.data, "profiles": list(map(_in_table_order, source.data["profiles"]))})
     if cluster.queues:
         source = under_recorded_queues(source, json.loads(cluster.queues), enable=cluster.enforces_quotas)
     if cluster.has_gangs:
@@ -98,6 +101,20 @@ def _with_gpu_devices(source: SchedulerSource) -> SchedulerSource:
     if _GPU_PLUGIN in (*_plugin_names(profile, source), *names_under(profile.get("plugins") or {}, "disabled")):
         return source
     return replace(source, data={**source.data, "profiles": [_enabling(profile, [_GPU_PLUGIN])]})
+
+
+def _in_table_order(profile: dict[str, Any]) -> dict[str, Any]:
+    """Make FirstFit follow the node table, unless the profile gives it an order."""
+    if _FIRST_FIT not in map(_short, _enabled(profile)):
+        return profile
+    others = []
+    args = {"order": "table"}
+    for entry in profile.get("pluginConfig") or ():
+        if _short(entry["name"]) == _FIRST_FIT:
+            args |= entry.get("args") or {}
+        else:
+            others.append(entry)
+    return {**profile, "pluginConfig": [*others, {"name": _FIRST_FIT, "args": args}]}
 
 
 def _plugin_names(profile: Mapping[str, Any], source: SchedulerSource) -> Iterator[str]:

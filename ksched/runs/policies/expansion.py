@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from pathlib import Path
 from typing import Any
 
@@ -88,8 +87,8 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
             "preScore",
             "score",
         }:
-            text = f"{where}: {name} only implements Score, which is ignored under 'filter'"
-            warnings.warn(f"{text}: write score: {{{name}: 1}}", stacklevel=2)
+            problem = f"{name} only implements Score, so it would do nothing under 'filter'"
+            raise InputError(problem, where=where, hint=f"write score: {{{name}: 1}}")
     sorting = [name for name, record in records.items() if record.implements("queueSort")]
     if sorting:
         plugins["queueSort"] = {"disabled": [{"name": "*"}], "enabled": [{"name": name} for name in sorting]}

@@ -88,13 +88,12 @@ ESTIMATING_POLICIES = {
     "peft": QueuePolicy("Each job takes the gap from which its workflow could end first.", ("PEFT",)),
 }
 """They take any estimates. If none are set, they get the time limits, or the true run times if a job has no limit."""
-FIRST_IN_TABLE = "first-fit-table"
 _BY_PRICE = {"signal": PRICE}
 QUEUE_POLICIES = {
     **SURVEYED_QUEUE_POLICIES,
     **ESTIMATING_POLICIES,
     "edf": QueuePolicy("The earliest deadline first.", ("EarliestDeadlineFirst",)),
-    FIRST_IN_TABLE: QueuePolicy(
+    "first-fit-table": QueuePolicy(
         "Each pod takes the first node of the node table that fits.",
         ("FirstFit",),
         args={"FirstFit": {"order": "table"}},

@@ -9,6 +9,7 @@ from pydantic import Field, NonNegativeFloat
 
 from ksched.common.shell import quoted
 from ksched.common.signals import CARBON, PRICE, daily_series
+from ksched.errors import PluginError
 from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView
 from ksched.tables.arrays import FloatArray
@@ -17,7 +18,7 @@ from ksched_plugins.plugin_args import PluginArgs
 
 _HOUR_S = 3600
 _US_PER_S = 1e6
-_SOLAR_DAY = (400,) * 9 + (200,) * 7 + (400,) * 8
+_HOURS_PER_DAY = 24
 _USUAL_DELAY_S = 8 * _HOUR_S
 _PRECISION_S = 1e-3
 
@@ -30,7 +31,7 @@ class CarbonDelayArgs(PluginArgs):
         None,
         min_length=1,
         description="g CO2 per kWh in each step from time 0, repeated, in place of the signal; 24 hourly values begin "
-        "at midnight if the trace has dates. Without either, a stylised solar day, with a warning",
+        "at midnight if the trace has dates",
     )
     step_seconds: float = Field(3600, ge=1, description="the length of a step of `intensity`")
     max_delay_seconds: float | None = Field(
@@ -59,8 +60,8 @@ class _Turn(NamedTuple):
 class CarbonDelay:
     """Holds each job until the start that gives its estimated run the lowest carbon intensity, within its deadline.
 
-    It reads the forecast of the signal, or of `energy.carbon`, as the mean over the nodes that the job fits. It
-    combines with any queue policy and any score.
+    It needs a signal, `energy.carbon` or the argument `intensity`. Of a forecast, it reads the mean over the nodes that
+    the job fits. It combines with any queue policy and any score.
 
     Source: Wiesner et al., Let's Wait Awhile, Middleware 2021
     Claimed: lower emissions from jobs that can wait for some hours
@@ -99,12 +100,11 @@ class CarbonDelay:
             if signal in signals and (args.intensity, args.step_seconds) != (written, _HOUR_S):
                 plan.warn(f"it plans by its argument intensity; remove that to plan by the input's {signal}")
             return None
-        if signal == CARBON and CARBON not in signals:
-            remedy = "give --signals FILE or --energy carbon=[24 values]"
-            if signals:
-                remedy = f"to use the input's signal, give --arg signal={quoted(min(signals))}"
-            plan.warn(f"the input has no carbon intensity, so it plans by an invented solar day; {remedy}")
-            return None
+        if not signals:
+            shown_signals().refuse(signal)
+        if args.signal is None and signal not in signals:
+            hint = f"to plan by another signal, give --arg signal={quoted(min(signals))}"
+            raise PluginError("the input has neither a carbon intensity nor a price", hint=hint)
         return signal
 
     def _next_turn(self, plan: JobPlan, jobs: JobTable, row: int, nodes: NodeView, signal: str | None) -> _Turn:
@@ -138,8 +138,9 @@ class CarbonDelay:
 
     def _repeated_curve(self, now_s: float, end_s: float) -> _Curve:
         step_s = self._args.step_seconds
-        by_step = self._args.intensity or _SOLAR_DAY
-        if len(by_step) == len(_SOLAR_DAY) and step_s == _HOUR_S:
+        by_step = self._args.intensity
+        assert by_step is not None
+        if len(by_step) == _HOURS_PER_DAY and step_s == _HOUR_S:
             days = daily_series(by_step, shown_signals().start, round(now_s * _US_PER_S), round(end_s * _US_PER_S))
             return _Curve(np.concatenate([[now_s], days.times_us[1:] / _US_PER_S, [end_s]]), days.values)
         values = np.array(by_step, dtype=np.float64)

@@ -27,12 +27,14 @@ class FirstFitArgs(PluginArgs):
         "scores; it is exact among 100 nodes",
     )
     order: Literal["name", "table"] = Field(
-        "name", description="the order of the nodes: by name, or as the node table lists them, with later nodes last"
+        "name",
+        description="the order of the nodes: by name, or as the node table lists them, with later nodes last. On your "
+        "own node table, the default is `table`",
     )
 
 
 class FirstFit:
-    """The first node, in the order of names, on which the pod fits.
+    """The first node, in the order of your node table or else of names, on which the pod fits.
 
     Source: Johnson et al., SIAM J. Comput. 3(4), 1974
     Measured: experiments/openb

@@ -288,12 +288,11 @@ def test_a_policy_without_strategies_gets_a_warning(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("expand", ["pods", "workloads"])
-def test_a_replay_of_bare_pods_warns_that_the_descheduler_moves_none(expand, capsys):
+def test_a_replay_of_bare_pods_is_refused_since_the_descheduler_moves_none():
     jobs = pd.DataFrame({"job": ["a"], "submit": 0, "run": 400, "cpu": 1, "mem_gb": 1})
     nodes = pd.DataFrame({"name": ["n0", "n1"], "cpu": 4, "mem_gb": 8})
-    keys = {"autoscaling": {"descheduler": policy(profile())}, "replay": {"expand": expand, "horizon": "6m"}}
-    result = evaluate({"default": {}}, jobs, nodes=nodes, jobs=1, **keys)
-    is_warned = "only pods that have an owner" in " ".join(capsys.readouterr().err.split())
-    was_evicted = len(result.table("pods")) > 1
-    assert (is_warned, was_evicted) == (expand == "pods", expand == "workloads")
+    keys = {"autoscaling": {"descheduler": policy(profile())}, "nodes": nodes, "jobs": 1}
+    with pytest.raises(InputError, match="expand: workloads"):
+        evaluate({"default": {}}, jobs, replay={"expand": "pods", "horizon": "6m"}, **keys)
+    result = evaluate({"default": {}}, jobs, replay={"expand": "workloads", "horizon": "6m"}, **keys)
+    assert len(result.table("pods")) > 1

@@ -4,10 +4,8 @@ from collections import Counter
 
 import pandas as pd
 import pytest
-from typer.testing import CliRunner
 
 import ksched
-from ksched.cli.app import app
 from ksched.framework import Cycle
 from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
@@ -103,25 +101,15 @@ def test_an_explanation_changes_no_later_choice(tmp_path, plugin):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("names", "options", "offer"),
-    [
-        ("ba", "--policy fcfs+ff", "--policy fcfs+first-fit-table"),
-        ("ba", "--policy rr --rival first-fit", "--rival first-fit-table"),
-        ("ba", "--policy rr --baseline FirstFit", "--baseline first-fit-table"),
-        ("ba", "--policy first-fit --arg order=table", None),
-        ("ba", "--policy first-fit-table", None),
-        ("ab", "--policy first-fit", None),
-    ],
-)
-def test_first_fit_offers_the_order_of_the_table(tmp_path, names, options, offer):
-    job_table([1, 1]).to_csv(tmp_path / "jobs.csv", index=False)
-    pd.DataFrame({"name": list(names), "cpu": [2, 4]}).to_csv(tmp_path / "nodes.csv", index=False)
-    command = ["compare", str(tmp_path / "jobs.csv"), "--nodes", str(tmp_path / "nodes.csv"), *options.split()]
-    done = CliRunner().invoke(app, [*command, "--dry-run", "-o", str(tmp_path / "out")])
-    assert done.exit_code == 0, done.output
-    text = " ".join(done.output.split())
-    if offer is None:
-        assert "order of their names" not in text
-    else:
-        assert f"a comes before b; for the table's order, use {offer}" in text
+@pytest.mark.parametrize("replaces_nodes", [False, True])
+def test_first_fit_follows_a_users_table_unless_it_is_given_an_order(tmp_path, replaces_nodes):
+    cores = [1, 1, 1, 3]
+    NODES.to_csv(tmp_path / "nodes.csv", index=False)
+    trace = ksched.traces.from_jobs(job_table(cores), None if replaces_nodes else NODES)
+    keys = {"nodes": tmp_path / "nodes.csv"} if replaces_nodes else {}
+    by_name = {"score": {"FirstFit": 1}, "args": {"FirstFit": {"order": "name"}}}
+    graded = {"score": {"FirstFit": 1}, "args": {"FirstFit": {"graded": True}}}
+    policies = {"plain": "fcfs+first-fit", "graded": graded, "by name": by_name}
+    result = ksched.evaluate(policies, trace, **keys, **QUIET)
+    assert placed(result, "plain") == placed(result, "graded") == ["small", "small", "medium", "medium"]
+    assert placed(result, "by name") == ["edge", "edge", "edge", "large"]

@@ -12,7 +12,7 @@ from rich.console import Console
 
 import ksched
 from ksched.framework import BestOnlyNormalizer
-from ksched.report.analysis.advantages import ignored_preferences
+from ksched.report.analysis.preferences import preference_warnings
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import Work
 from ksched.report.answer.differences import from_baseline
@@ -209,7 +209,7 @@ def test_a_sweep_reads_the_same_in_every_form():
     console.print(one_screen(comparison, 80))
     assert all(policy.removeprefix("mine, ") in console.file.getvalue() for policy in comparison.policies)
     assert "ssd 0 ties with ssd 1" in console.file.getvalue()
-    assert not ignored_preferences(result.results)
+    assert not preference_warnings(result.results)
 
     assert data_of(result.plot("trade_off"))["standing"].tolist() == 2 * ["dominated"] + 3 * ["not dominated"]
     sweep = result.plot("sweep-ssd")

@@ -5,7 +5,6 @@ Each module has the steps of one topic. A step is given what it needs, and retur
 - ``question.py``: the facts that decide the question, its metrics and its title.
 - ``setting.py``: the cluster and the replay.
 - ``policies.py``: the baseline and the rivals.
-- ``node_order.py``: a warning about first fit.
 - ``panel.py``: the built-in policies from which a rival is chosen.
 - ``replicates.py``: what a verdict is tested on.
 """
@@ -17,7 +16,6 @@ from typing import Any, NamedTuple
 
 from ksched.experiments.file import Experiment
 from ksched.experiments.study.defaults import policies, setting
-from ksched.experiments.study.defaults.node_order import warn_of_node_order
 from ksched.experiments.study.defaults.question import ask, choose_primary, title
 from ksched.experiments.study.defaults.replicates import choose_replicates, read_replicates, warn_without_waits
 from ksched.experiments.study.draft import Draft
@@ -77,7 +75,6 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
     draft.apply(setting.choose_traffic_interval(request))
     draft.apply(setting.choose_endpoints(request))
     draft.apply(setting.choose_risk_limits(request))
-    draft.apply(warn_of_node_order(request))
     for trace in request.traces:
         draft.apply(setting.choose_replay(request, asked, trace))
 
@@ -105,7 +102,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
 
     draft.apply(warn_without_waits(request, facts, asked.question, baseline.label))
     shuffled = [trace for trace in request.traces if setting.draws_order(request, trace, asked)]
-    draft.apply(read_replicates(request, asked.question, shuffled))
+    draft.apply(read_replicates(request, shuffled))
     if request.adds_runs:
         draft.apply(setting.choose_placed_again(request, asked))
         rival_count = len(draft.policies.keys() - {baseline.label, *request.studied})

@@ -7,7 +7,7 @@ from typing import Any
 
 from ksched.common.nouns import rounded
 from ksched.common.significance import fewest_replicates
-from ksched.common.warning_record import Rank, WarningRecord
+from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED
 from ksched.experiments.study.draft import Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Purpose
@@ -56,11 +56,8 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
     yield WarningRecord("no-waits", f"{problem}; {remedy}, or a workload such as philly-large")
 
 
-def read_replicates(request: Request, question: Question, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
+def read_replicates(request: Request, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
     """Spell out the replicates that the user asked for. Each seed draws the submission order of ``shuffled``."""
-    if _is_about_failures(request, question) and _has_failures(request) and not _draws_failures(request):
-        text = "every replicate loses the same nodes, so a policy may be lucky; `share` or `rates` draws them"
-        yield WarningRecord("fixed-failures", text, rank=Rank.DECISIVE)
     for given in request.traces:
         if given.values("replicates") == [ONE_REPLAY]:
             # The cells of a named workload stay, since they set the size of its cluster.

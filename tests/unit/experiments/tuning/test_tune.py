@@ -228,10 +228,10 @@ def test_steps_are_exact_decimals(space, allowed):
     assert set(tried) <= allowed
 
 
-def test_a_policy_of_a_tuning_file_warns_of_its_starting_values(folder):
+def test_a_policy_of_a_tuning_file_is_refused_until_it_is_tuned(folder):
     path = written(folder)
-    with pytest.warns(UserWarning, match=r"tuned\.yaml:\d+: .* starting values of pack, kind, not tuned"):
-        assert choose_policy(path, "mix").fragment.score["BestFit"] == 0
+    with pytest.raises(InputError, match=r"(?s)tuned\.yaml:\d+: .* starting values of pack, kind.*result directory"):
+        choose_policy(path, "mix")
     assert not choose_policy(path, "default").fragment.score
 
 

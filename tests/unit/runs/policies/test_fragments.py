@@ -56,7 +56,7 @@ SCORES = {
         {"NodeResourcesFit": 1},
     ),
     "no score at all leaves the choice to the tie-break": ({"score": {}}, {}),
-    "filter adds plugins without their scores": ({"filter": ["GpuShare", "BestFit"]}, DEFAULT),
+    "filter adds plugins without their scores": ({"filter": ["GpuShare"]}, DEFAULT),
     "disable switches a default plugin off": (
         {"disable": ["ImageLocality"]},
         {k: v for k, v in DEFAULT.items() if k != "ImageLocality"},
@@ -68,7 +68,6 @@ SCORES = {
 }
 
 
-@pytest.mark.filterwarnings("ignore:.*only implements Score")
 @pytest.mark.parametrize("case", SCORES, ids=str)
 def test_who_scores(case):
     fragment, expected = SCORES[case]
@@ -148,8 +147,8 @@ def test_bad_policies_are_explained(case):
     assert "x.yaml: policy.p" in str(caught.value)
 
 
-def test_a_plugin_that_only_scores_is_warned_of_among_the_filters():
-    with pytest.warns(UserWarning, match=r"write score: {FreeMemory: 1}"):
+def test_a_plugin_that_only_scores_is_refused_among_the_filters():
+    with pytest.raises(InputError, match=r"write score: {FreeMemory: 1}"):
         effective({"filter": ["FreeMemory"]})
 
 
