@@ -9,7 +9,6 @@ Where to change what:
   ``batch_logs.py``, and its pattern in ``ksched/traces/known_files.py``.
 - To find a table's times: ``lifetimes.py`` tests columns against each other, and ``row_kinds.py`` serves tables
   without any.
-  ``optional_columns.py`` leaves out a column that was found by its words and cannot be read.
 - To read usage or limits in another unit: ``usage_amounts.py``.
   ``usage_files.py`` matches a separate table to the pods, and ``usage_windows.py`` builds the trace's table.
   ``wide_usage.py`` reads a column for each series, and ``pod_lists.py`` gives pods the times of their samples.

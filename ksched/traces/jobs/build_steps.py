@@ -28,7 +28,6 @@ from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
 from ksched.traces.jobs.node_list import NodeFit, Proposal, listed_nodes, proposed_nodes
 from ksched.traces.jobs.node_speeds import on_usable_nodes, with_matrix
-from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
@@ -39,7 +38,7 @@ from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_t
 from ksched.traces.schema import Manifest, SourceFile
 from ksched.traces.signals.coverage import with_signal_table
 from ksched.traces.table_reader.cells import Clock, resource_columns, with_unit_of_nodes
-from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.usual_columns import Taken, offering_to_ignore
 from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.trace import Trace
 
@@ -106,7 +105,8 @@ def convert_jobs(matched: MatchedJobs, nodes: MatchedNodes | None, clock: Clock,
         largest=largest,
         drop_faulty=options.drop_faulty,
     )
-    jobs = read_without_unreadable(table, taken, convert)
+    with offering_to_ignore(taken.values()):
+        jobs = convert(dict(taken))
 
     if matched.is_slurm and table.columns.get("gpu") != "":
         request_shared_gpus(jobs, nodes)

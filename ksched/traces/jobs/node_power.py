@@ -16,30 +16,26 @@ _WATTS = ("idle_watts", "max_watts")
 
 
 def power_columns(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
-    """Read the columns, with NaN for an empty cell.
-
-    Releases up to 0.13 ignored them, so those that cannot be read only get a warning, and leave ``taken``.
-    """
+    """Read the columns, with NaN for an empty cell. One of the two watts by itself leaves ``taken``."""
     columns: dict[str, Array] = {}
-    for names, read in ((_WATTS, _watts), (("pue",), _pue)):
-        present = [name for name in names if name in taken]
-        if not present:
-            continue
-        try:
-            columns |= read(rows, taken)
-        except InputError as error:
-            text = f"not read as {' and '.join(present)} ({error.where}: {error.message})"
-            for name in present:
-                column = taken.pop(name).column
-                rows.warn(column, "unreadable-power", f"{text}; {error.hint or 'correct it'}")
+    watts = [name for name in _WATTS if name in taken]
+    if len(watts) == 1:
+        (lacking,) = set(_WATTS).difference(watts)
+        option = column_option(f"nodes.{lacking}", "COLUMN")
+        rows.note(taken.pop(watts[0]).column, f"gives no power model without {lacking}; add that, or give {option}")
+    try:
+        if len(watts) == len(_WATTS):
+            columns |= _watts(rows, taken)
+        if "pue" in taken:
+            columns |= _pue(rows, taken)
+    except InputError as error:
+        options = " ".join(f"--column nodes.{name}=" for name in (*_WATTS, "pue") if name in taken)
+        hint = f"{error.hint or 'correct it'}, or do without the nodes' power: {options}"
+        raise InputError(error.message, where=error.where, hint=hint) from None
     return columns
 
 
 def _watts(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
-    for name in _WATTS:
-        if name not in taken:
-            hint = f"add it, or name it with {column_option(f'nodes.{name}', 'COLUMN')}"
-            raise InputError(f"no column has {name}", where=rows.where, hint=hint)
     idle, full = (_in_watts(rows, taken[name]) for name in _WATTS)
     rows.refuse(idle < 0, taken["idle_watts"].column, "is negative")
     rows.refuse(full < idle, taken["max_watts"].column, "is less than the idle power")

@@ -91,20 +91,8 @@ def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
 
 
 def has_preferences(rows: Rows, taken: Taken) -> bool:
-    """Tell preferences from other content under the same header. Warn of a column that has both."""
-    if not matches(rows.text(taken.column), r"=|in\s*\(|^\s*!\w").any():
-        return False
-    try:
-        parsed(rows, taken)
-    except InputError as error:
-        example = _EXAMPLES["prefers"]
-        rows.warn(
-            taken.column,
-            "unread-preferences",
-            f"ignored; {error.where}: {error.message}; write for example '{example}'",
-        )
-        return False
-    return True
+    """Tell preferences from other content under the same header."""
+    return bool(matches(rows.text(taken.column), r"=|in\s*\(|^\s*!\w").any())
 
 
 def parse_placement(name: str, text: str) -> list[Any]:

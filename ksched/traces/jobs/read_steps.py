@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import Any, NamedTuple
 
 import pyarrow as pa
@@ -18,7 +17,6 @@ from ksched.traces.jobs.edges import EdgeColumns
 from ksched.traces.jobs.kept_columns import EVERY_COLUMN
 from ksched.traces.jobs.node_list import Proposal, largest_node, read_nodes
 from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
-from ksched.traces.jobs.optional_columns import read_without_unreadable
 from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.pod_lists import lacks_times, take_times_from_usage
 from ksched.traces.jobs.row_kinds import (
@@ -39,7 +37,7 @@ from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.sacct_syntax import SACCT_FIELDS
 from ksched.traces.table_reader.sheets import job_and_node_sheets, shared_workbook
 from ksched.traces.table_reader.table_files import Table, rows_of
-from ksched.traces.table_reader.usual_columns import Taken, UsualHeaders, assign, usual_names
+from ksched.traces.table_reader.usual_columns import Taken, UsualHeaders, assign, offering_to_ignore, usual_names
 from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NAMING, NODE_COLUMNS
 
 
@@ -237,5 +235,6 @@ def read_node_table(
     speeds = Speeds()
     if options.infers:
         speeds = read_speeds(jobs, table, taken, matrix)
-        largest = read_without_unreadable(table, taken, partial(largest_node, table.rows))
+        with offering_to_ignore(taken.values()):
+            largest = largest_node(table.rows, dict(taken))
     return MatchedNodes(table, taken, largest, speeds, None if matrix is None else matrix.rows.source)

@@ -11,7 +11,6 @@ import pyarrow.compute as pc
 
 from ksched.common.accounting.arrays import Groups, is_in
 from ksched.common.csv_files import column_key
-from ksched.common.warning_record import Rank
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.jobs.job_rows import JobRows
@@ -29,6 +28,7 @@ from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.rows import matches, model_lists, translated
 from ksched.traces.schema import PODS, WORKLOADS, EndState, WorkloadKind
 from ksched.traces.table_reader.cells import extended
+from ksched.traces.table_reader.usual_columns import way_to_ignore
 from ksched.traces.table_reader.vocabulary import AT_ONCE, LIMITS, MAY_BE_PREEMPTED, NOT_PREEMPTIBLE, STATES
 from ksched.traces.trace import Array
 from ksched.traces.usage_windows import REUSED_NAME
@@ -140,9 +140,8 @@ def _preemptible(jobs: JobRows) -> pa.Array:
     forbids = matches(words, NOT_PREEMPTIBLE)
     is_unknown = np.asarray(words.is_valid()) & ~allows & ~forbids
     if is_unknown.any():
-        row = int(is_unknown.argmax())
-        text = f"{words[row].as_py()!r} is neither yes nor no, so it protects no job; first: {jobs.rows.place(row)}"
-        jobs.rows.warn(jobs.taken["preemptible"].column, "unknown-value", text, Rank.DECISIVE)
+        taken = jobs.taken["preemptible"]
+        jobs.rows.refuse(is_unknown, taken.column, "is neither yes nor no", f"correct it; {way_to_ignore(taken)}")
     return masked(allows[jobs.first], (allows | forbids)[jobs.first])
 
 

@@ -13,7 +13,6 @@ import numpy as np
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
-from ksched.common.warning_record import Rank
 from ksched.errors import InputError
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.rows import Array, Rows, matches
@@ -45,7 +44,7 @@ def read_measures(
         is_checked: False if a reader of a published format has stated the units.
 
     Raises:
-        InputError: A column that is more than a guess is invalid or ambiguous.
+        InputError: A column is invalid or ambiguous.
     """
     values: dict[str, Array] = {}
     for name, resource in (LIMITS | USED).items():
@@ -59,15 +58,7 @@ def read_measures(
             if header_unit(column) == header_unit(taken["cpu_used"]) and (values["cpu_used"] > 0).any():
                 column = replace(column, unit=taken["cpu_used"].unit)
         measure = _Measure(rows, column, taken.get(resource), {**known, **values}, is_checked)
-        try:
-            values[name], taken[name] = measure.read()
-        except InputError as error:
-            if not column.is_guess:
-                raise
-            problem = error.message.removeprefix(f"column {column.column}: ")
-            text = f"not read as {name}: {problem} ({error.where}); {error.hint or 'correct it'}"
-            rows.warn(column.column, "unread-usage", text, Rank.DECISIVE)
-            del taken[name]
+        values[name], taken[name] = measure.read()
     return values
 
 

@@ -6,7 +6,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import product
@@ -127,6 +128,25 @@ def column_option(option: str, column: str) -> str:
     return "--column " + quoted(f"{option}={column}")
 
 
+def way_to_ignore(taken: Taken) -> str:
+    """Write the advice that leaves a column out."""
+    return f"if {taken.column} is something else, give --column {taken.option}="
+
+
+@contextmanager
+def offering_to_ignore(columns: Iterable[Taken]) -> Iterator[None]:
+    """Add :func:`way_to_ignore` to an InputError about a column that only the words of its header named."""
+    try:
+        yield
+    except InputError as error:
+        for taken in columns:
+            is_about_it = error.message.startswith(f"column {taken.column}:")
+            if is_about_it and (taken.is_guess or _is_named_only_by_words(taken)):
+                hint = f"{error.hint or 'correct it'}; {way_to_ignore(taken)}"
+                raise type(error)(error.message, where=error.where, hint=hint) from None
+        raise
+
+
 def bare_name(column: str, meaning: Meaning) -> str:
     """Return the key of a column without separators, and without a unit of this meaning."""
     return _letters(_unit_of(column, meaning.kind)[0])
@@ -139,7 +159,7 @@ def is_alias(column: str, meaning: Meaning) -> bool:
     return bare_name(column, meaning) in map(_letters, _names(meaning))
 
 
-def is_named_only_by_words(taken: Taken) -> bool:
+def _is_named_only_by_words(taken: Taken) -> bool:
     """Return whether a column's header matches a phrase of its meaning, and no alias."""
     names = {column_key(taken.column): taken.column}
     successful = [find for find in _FINDERS if find(names, taken.meaning, names)]

@@ -192,21 +192,28 @@ def test_an_admission_time_is_offered_as_the_arrival():
         ("memory_req", [512, 900, 700]),
         ("gpu_demand", [1, 2.5, 0]),
         ("ram_demand_gb", ["1", "lots", "2"]),
-        ("job_priority", [1, 2, 4_000_000_000]),
         ("job_deadline", ["03/02/2026 10:00"] * 3),
     ],
 )
-def test_an_unreadable_column_without_an_alias_is_left_out_with_a_warning(header, cells):
+def test_an_unreadable_column_without_an_alias_is_refused_until_it_is_left_out(header, cells):
     jobs = JOBS | {"disk_needed_gb": 5}
-    trace = imported(jobs | {header: cells})
-    assert meaning_hash(trace) == meaning_hash(imported(jobs))
+    with pytest.raises(InputError, match=header) as refusal:
+        imported(jobs | {header: cells})
+    meaning = re.search(r"--column (\w+)=$", refusal.value.hint)[1]
+    assert meaning_hash(imported(jobs | {header: cells}, columns={meaning: ""})) == meaning_hash(imported(jobs))
+
+
+def test_a_column_that_cannot_be_priorities_is_named():
+    trace = imported(JOBS | {"job_priority": [1, 2, 4_000_000_000]})
+    assert meaning_hash(trace) == meaning_hash(imported(JOBS))
     (warning,) = warnings_of(trace)
-    assert header in warning
+    assert "job_priority" in warning
 
 
 def test_the_hint_for_an_ambiguous_unit_reads_the_column():
     nodes = {"cores": [96], "mem_cap": [1]}
-    assert "--unit nodes.memory=GiB" in str(warnings_of(imported(JOBS, nodes)))
+    with pytest.raises(InputError, match=r"--unit nodes\.memory=GiB"):
+        imported(JOBS, nodes)
     assert imported(JOBS, nodes, node_units={"memory": "TiB"}).nodes["memory_b"].to_pylist() == [1 << 40]
     with pytest.raises(InputError, match="ambiguous"):
         imported(JOBS, nodes, node_columns={"memory": "mem_cap"})

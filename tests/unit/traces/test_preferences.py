@@ -59,14 +59,12 @@ def test_a_column_and_a_mark_give_the_same_terms(text, expected):
 
 
 @pytest.mark.parametrize("text", ["disk=ssd:0", "disk=ssd:101", "disk=ssd:high", "disk=ssd;:5", "disk=(ssd"])
-def test_an_invalid_term_is_refused_where_it_was_asked_for_and_named_otherwise(text):
+def test_an_invalid_term_is_refused(text):
     with pytest.raises(InputError, match="prefers"):
         edit_trace(from_jobs(jobs(""), NODES), TraceEdits(mark_jobs={"prefers": text}))
-    with pytest.raises(InputError, match="prefers"):
-        from_jobs(jobs("disk=ssd", text), NODES, columns={"prefers": "prefers"})
-    trace = from_jobs(jobs("disk=ssd", text), NODES)
-    assert terms(trace) == []
-    assert [note for note in trace.notes if note.startswith("warning: jobs, prefers: ignored") and "row 2" in note]
+    with pytest.raises(InputError, match=r"(?s)row 2.*--column prefers="):
+        from_jobs(jobs("disk=ssd", text), NODES)
+    assert terms(from_jobs(jobs("disk=ssd", text), NODES, columns={"prefers": ""})) == []
 
 
 @pytest.mark.parametrize("cells", [("yes", "no"), (1, 2), ("night shifts", "n1, n2"), ("", "")])

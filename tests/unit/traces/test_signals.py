@@ -190,12 +190,20 @@ def test_usual_headers_give_the_watts(cells):
 
 
 @pytest.mark.parametrize(
-    "cells", [{"idle_w": "low", "max_w": 3}, {"idle_w": 5, "max_w": 3}, {"max_w": 3}, {"pue": 0.5}, {"pue": "good"}]
+    "cells", [{"idle_w": "low", "max_w": 3}, {"idle_w": 5, "max_w": 3}, {"pue": 0.5}, {"pue": "ok"}]
 )
-def test_unreadable_watts_only_get_a_warning(cells):
-    trace = from_jobs([JOB], [NODES[0] | cells])
+def test_unreadable_watts_are_refused_with_an_option_that_works(cells):
+    with pytest.raises(InputError) as refusal:
+        from_jobs([JOB], [NODES[0] | cells])
+    ignored = dict.fromkeys(re.findall(r"--column nodes\.(\w+)=", refusal.value.hint), "")
+    trace = from_jobs([JOB], [NODES[0] | cells], node_columns=ignored)
     assert trace.nodes["max_watts"].null_count == trace.nodes["pue"].null_count == 1
-    assert "unreadable-power" in {record.kind for record in trace.manifest.records}
+
+
+def test_the_maximum_watts_alone_give_no_power_model():
+    trace = from_jobs([JOB], [NODES[0] | {"max_w": 3}])
+    assert trace.nodes["max_watts"].null_count == 1
+    assert any("without idle_watts" in note for note in trace.notes)
 
 
 def test_nodes_of_different_watts_are_different_pools():

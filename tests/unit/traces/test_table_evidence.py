@@ -19,9 +19,8 @@ def of_kind(trace, kind):
 
 @pytest.mark.parametrize("request_cell", [None, 0])
 def test_a_request_without_values_lends_no_unit(request_cell):
-    trace = imported({"cpu": [request_cell] * 2, "cpu_usage": [55, 80]})
-    assert of_kind(trace, "unread-usage")
-    assert "usage" not in trace.tables()
+    with pytest.raises(InputError, match="cpu_usage: the unit is ambiguous"):
+        imported({"cpu": [request_cell] * 2, "cpu_usage": [55, 80]})
 
 
 @pytest.mark.parametrize(

@@ -85,12 +85,23 @@ def test_units_of_usage(header, cell, unit, millicores):
         ("cpu_util", "0.4", "--unit cpu_used="),
         ("cpu_percent", "380", "%core"),
         ("cpu_usage", "3 or so", "row 1"),
+    ],
+)
+def test_unclear_usage_is_refused_until_it_is_left_out(header, cell, advice):
+    with pytest.raises(InputError, match=f"(?s){advice}.*--column cpu_used=$"):
+        imported({"cpu": [4], header: cell})
+    assert imported({"cpu": [4], header: cell}, columns={"cpu_used": ""}).table("usage") is None
+
+
+@pytest.mark.parametrize(
+    ("header", "cell", "advice"),
+    [
         ("CPU usage [MHZ]", "380", "frequency"),
         ("container_cpu_usage_seconds_total", "380", "rate"),
         ("app_cpu_usage", "1", "cpu_used=app_cpu_usage"),
     ],
 )
-def test_unclear_usage_gets_a_warning_and_the_jobs_stay(header, cell, advice):
+def test_a_column_that_resembles_usage_gets_a_warning_and_the_jobs_stay(header, cell, advice):
     trace = imported({"cpu": [4], header: cell})
     assert trace.table("usage") is None
     assert any(note.startswith("warning") and header in note and advice in note for note in trace.notes)

@@ -74,14 +74,15 @@ def test_no_policy_stops_a_protected_job(cluster):
 
 
 @pytest.mark.parametrize(
-    ("cells", "read", "warns"),
-    [
-        (["1.0", "0.0", None], [True, False, None], False),
-        (["Y", "N", "on-demand"], [True, False, False], False),
-        (["maybe", "no", "Spot"], [None, False, True], True),
-    ],
+    ("cells", "read"),
+    [(["1.0", "0.0", None], [True, False, None]), (["Y", "Spot", "on-demand"], [True, True, False])],
 )
-def test_only_a_clear_no_protects(cells, read, warns):
-    trace = from_jobs(jobs(preemptible=cells), NODES)
-    assert trace.workloads["preemptible"].to_pylist() == read
-    assert any(record.kind == "unknown-value" for record in trace.manifest.import_records()) == warns
+def test_only_a_clear_no_protects(cells, read):
+    assert from_jobs(jobs(preemptible=cells), NODES).workloads["preemptible"].to_pylist() == read
+
+
+def test_a_word_that_is_neither_yes_nor_no_is_refused():
+    table = jobs(preemptible=["maybe", "no", "Y"])
+    with pytest.raises(ksched.errors.InputError, match=r"(?s)'maybe' is neither.*--column preemptible="):
+        from_jobs(table, NODES)
+    assert not any(from_jobs(table, NODES, columns={"preemptible": ""}).workloads["preemptible"].to_pylist())
