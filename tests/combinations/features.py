@@ -45,6 +45,7 @@ REFUSED_PAIRS = (
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
+    ("descheduler", "bare_pods"),  # it moves only pods that have an owner
     ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
     ("run_time_matrix", "recorded_autoscaler"),

@@ -546,7 +546,7 @@ def _can_test(comparison: Comparison, workloads: Sequence[str], metric: Metric, 
     grid = comparison._grid
     if grid is None:
         return True
-    if any(rests_on_one_failure(grid, metric, workload, sides[0]) for workload in workloads):
+    if any(rests_on_one_failure(grid, metric, workload) for workload in workloads):
         return False
     resampled = [workload for workload in workloads if workload in grid.resampled]
     if resampled:

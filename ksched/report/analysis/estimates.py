@@ -162,16 +162,16 @@ def estimate(
     has_sign = result.typical.low > 0 or result.typical.high < 0
     if not has_sign:
         objection = None
-    if rests_on_one_failure(grid, metric, workload, policy):
+    if rests_on_one_failure(grid, metric, workload):
         objection = Reason.SAME_FAILURES
     return replace(result, objection=objection, common=_common_counts(collected, metric, workload, policy))
 
 
-def rests_on_one_failure(grid: Grid, metric: Metric, workload: str, policy: str) -> bool:
+def rests_on_one_failure(grid: Grid, metric: Metric, workload: str) -> bool:
     """Return whether a metric measures the harm of a failure that may just have missed a policy's pods."""
     if metric.topic != "outages" and metric.name != MEAN_JCT:
         return False
-    runs = grid.runs_of(workload, policy)
+    runs = [run for _, by_policy in grid.of(workload) for run in by_policy.values()]
     if not any(run.counts.get("faults") for run in runs):
         return False
     cluster = runs[0].config.get("cluster") or {}

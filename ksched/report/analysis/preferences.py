@@ -83,18 +83,25 @@ def _missed_in(replay: RunTables, score: str) -> float:
     return value if metric.better == "lower" else 100 - value
 
 
+def _weighs_affinity_itself(run: Run) -> bool:
+    lacks_score = "NodeAffinity" in run.facts.get("unscored", ())
+    return bool(lacks_score and run.facts.get("has_own_score") and run.facts.get("reads_preferences"))
+
+
 def _ignores(run: Run, score: str) -> bool:
     if score not in run.facts.get("unscored", ()):
         return False
     if score == "NodeAffinity":
-        return not (run.facts.get("has_own_score") and run.facts.get("reads_preferences"))
+        return not _weighs_affinity_itself(run)
     # Releases 0.8 and 0.9 took the autoscaler's own taints for the input's.
     return score != "TaintToleration" or not has_only_autoscaler_taints(RunTables(run).replay)
 
 
 def preference_warnings(results: Results) -> list[WarningRecord]:
     """Name the policies that ignore a preference, and the preferences that no node can meet."""
-    ignored = of_kind("ignored-preferences", _ignored_preferences(runs_by_policy(results)), Rank.DECISIVE)
+    by_policy = runs_by_policy(results)
+    texts = [*_ignored_preferences(by_policy), *_outweighed_preferences(by_policy)]
+    ignored = of_kind("ignored-preferences", texts, Rank.DECISIVE)
     return [*ignored, *of_kind("impossible-preferences", _impossible_preferences(results))]
 
 
@@ -113,12 +120,28 @@ def _ignored_preferences(by_policy: Mapping[str, Sequence[Run]]) -> Iterator[str
         )
 
 
+def _outweighed_preferences(by_policy: Mapping[str, Sequence[Run]]) -> Iterator[str]:
+    # Without a policy that has the default score, nothing shows how many preferences can be met.
+    if not _keeping("NodeAffinity", by_policy):
+        return
+    weighing = [policy for policy, runs in by_policy.items() if any(map(_weighs_affinity_itself, runs))]
+    if policies := [policy for policy in weighing if not _serves_it_itself(policy, "NodeAffinity", by_policy)]:
+        yield (
+            f"Fewer pods get a node that they prefer under {first_of(policies, _MAX_NAMED)} than with NodeAffinity. "
+            "To meet more preferences, give `pod.prefers` more weight, or add NodeAffinity to the policy."
+        )
+
+
+def _keeping(score: str, by_policy: Mapping[str, Sequence[Run]]) -> list[Sequence[Run]]:
+    """List the runs of each policy that has a default score."""
+    return [runs for runs in by_policy.values() if not any(score in run.facts.get("unscored", ()) for run in runs)]
+
+
 def _serves_it_itself(policy: str, score: str, by_policy: Mapping[str, Sequence[Run]]) -> bool:
     """Return whether a user's own score serves a preference as well as the policies that have the default score."""
     if score not in _MEASURES or not any(run.facts.get("has_own_score") for run in by_policy[policy]):
         return False
-    keeping = [runs for runs in by_policy.values() if not any(score in run.facts.get("unscored", ()) for run in runs)]
-    usual = max((_missed(runs, score) for runs in keeping), default=0.0)
+    usual = max((_missed(runs, score) for runs in _keeping(score, by_policy)), default=0.0)
     # A sweep may include a weight that switches the preference off.
     variants: dict[frozenset[tuple[str, str]], list[Run]] = {}
     for run in by_policy[policy]:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
+from ksched.common.accounting.names import PREFERENCES
 from ksched.common.nouns import count, first_of
 from ksched.common.power.draw import DEFAULT_ARCHITECTURE, UNKNOWN_GPU
 from ksched.common.power.options import published
@@ -922,7 +923,9 @@ def _bar(answer: Answer, bar: Bar) -> Sentence:
 
 def _voids(answer: Answer, bar: Bar) -> bool:
     """Return whether a reader has to know of a bar before the result."""
-    return isinstance(bar.gap, Violation) or (isinstance(bar.gap, Risk) and bar.policy in answer.policies)
+    if isinstance(bar.gap, Violation) and bar.gap.rule != PREFERENCES:
+        return True
+    return not isinstance(bar.gap, Shortfall) and bar.policy in answer.policies
 
 
 def _violations(answer: Answer) -> list[Sentence]:
@@ -931,6 +934,7 @@ def _violations(answer: Answer) -> list[Sentence]:
 
 def _less_work(answer: Answer) -> Iterator[Sentence]:
     yield from (f"Trade-off: {_bar(answer, bar)}" for bar in answer.bars if bar.is_trade_off)
+    yield from (_bar(answer, bar) for bar in answer.bars if isinstance(bar.gap, Violation) and not _voids(answer, bar))
     bars = [bar for bar in answer.bars if isinstance(bar.gap, Shortfall) and not bar.is_trade_off]
     if len(bars) <= _MAX_NAMED:
         yield from (_bar(answer, bar) for bar in bars)

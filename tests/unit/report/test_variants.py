@@ -201,7 +201,7 @@ def test_a_sweep_reads_the_same_in_every_form():
     nodes = [{"name": disk, "count": 4, "cpu": 4, "mem_gb": 8, "labels": f"disk={disk}"} for disk in ("hdd", "ssd")]
     policies = {"default": {}, "mine": {"score": {Weighted: 1}, "args": {"Weighted": {"ssd": "${ssd}"}}}}
     keys = {"axes": {"ssd": [0, 1, 10, 100]}, "focus": ["mine"], "primary": [NODES], "jobs": 1, "progress": False}
-    result = ksched.evaluate(policies, jobs, nodes=nodes, **keys)
+    result = ksched.evaluate(policies, jobs, nodes=nodes, studies=["preferences"], **keys)
     comparison = result.comparison
     assert result.answer.policies == ["mine, ssd 1"]
 
