@@ -45,7 +45,6 @@ REFUSED_PAIRS = (
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
-    ("descheduler", "bare_pods"),  # it moves only pods that have an owner
     ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
     ("run_time_matrix", "recorded_autoscaler"),
@@ -1070,7 +1069,7 @@ def descheduler(s, rng):
 
 @feature(0.3, needs="descheduler", full_model=True)
 def descheduler_of_finished_pods(s, rng):
-    del s.cluster["autoscaling"]["descheduler"]
+    s.cluster.get("autoscaling", {}).pop("descheduler", None)
     strategies = rng.choice([{"PodLifeTime": {"maxPodLifeTimeSeconds": 200}}, {"RemoveDuplicates": {}}])
     _deschedule(s, rng, strategies, least_replicas=rng.randint(0, 2))
 
@@ -1090,6 +1089,8 @@ def descheduler_by_usage(s, rng):
 
 
 def _deschedule(s, rng, strategies, least_replicas):
+    if s.has("bare_pods"):  # that pair is refused before the run
+        return
     options = {"interval": rng.choice(["100s", "270s"]), "strategies": strategies, "evictor": {"protect": []}}
     if rng.random() < 0.5:
         options = _descheduler_policy(strategies, rng, least_replicas) | {"interval": options["interval"]}
