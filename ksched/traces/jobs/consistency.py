@@ -36,10 +36,6 @@ _LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
 _TOTAL_OPTIONS = "--total cpu --total memory --total gpu for totals, or --total none"
 
 
-class UnsettledTotals(InputError):
-    """Requests may be those of a job or of each of its pods. Ignoring their columns would be no remedy."""
-
-
 class Recorded(NamedTuple):
     """Seconds from each row's start (or else submission) to its end, and its wait; NaN where they are unknown."""
 
@@ -245,7 +241,7 @@ def find_totals(
         columns = " and ".join(taken[name].column for name in votes)
         text = f"{columns} may be the total of a job, or the request of each of its {over}"
         options = " ".join(f"--total {name}" for name in votes)
-        raise UnsettledTotals(text, where=rows.where, hint=f"give {options} for totals, or --total none")
+        raise InputError(text, where=rows.where, hint=f"give {options} for totals, or --total none")
     for name, vote in votes.items():
         if vote is None and name in constant:
             text = f"read as {'totals' if usual else 'per node'} like the other requests, although it is equal"

@@ -143,7 +143,7 @@ def offering_to_ignore(columns: Iterable[Taken]) -> Iterator[None]:
             is_about_it = error.message.startswith(f"column {taken.column}:")
             if is_about_it and (taken.is_guess or _is_named_only_by_words(taken)):
                 hint = f"{error.hint or 'correct it'}; {way_to_ignore(taken)}"
-                raise type(error)(error.message, where=error.where, hint=hint) from None
+                raise InputError(error.message, where=error.where, hint=hint) from None
         raise
 
 
