@@ -101,7 +101,7 @@ def test_bookkeeping_is_no_input(study):
     """Backfilling plans with the speeds, and the record of completed jobs has their deadlines."""
     method = "reads_completed_jobs = True\n    " + ORDER.format("jobs.end_s + len(jobs.completed)")
     _, metric, _ = study(DUE, WITH_SPEEDS, method, "--rival", "none", policy="mine.py+Backfill")
-    assert metric == "job_wait_mean"
+    assert metric == "job_completion_mean"
 
 
 @pytest.mark.parametrize(

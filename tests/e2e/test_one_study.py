@@ -213,26 +213,23 @@ def test_the_dry_run_and_the_report_list_the_choices(cli):
 
 
 @pytest.mark.parametrize(
-    ("keys", "differences"),
+    ("keys", "nodes"),
     [
-        ({}, ["empty cluster", "the cluster's 1.33", "default scores"]),
-        ({"replay": {"start": "empty"}, "kubernetes": "1.36"}, ["default scores"]),
-        ({"primary": ["job_wait_mean"]}, ["the cluster's 1.33", "default scores"]),
-        ({"defaults": "fixed"}, []),
+        ({}, [4, 4]),
+        ({"replay": {"start": "empty"}, "kubernetes": "1.36"}, [1, 1]),
+        ({"primary": ["job_wait_mean"]}, [1, 1]),
+        ({"defaults": "fixed"}, [1, 4]),
     ],
 )
-def test_without_the_key_a_program_keeps_its_results_and_gets_one_warning(capfd, keys, differences):
+def test_a_list_of_policies_gets_the_start_and_the_scores_of_a_study(keys, nodes):
     result = ksched.evaluate(["MostAllocated", "keep.py"], history(), jobs=1, **keys)
-    assert result.summary("nodes_in_use_mean")["nodes_in_use_mean"].tolist() == [1, 4]
-    text = "".join(line for line in capfd.readouterr().err.splitlines() if "defaults: auto" in line)
-    assert text.count("warning:") == bool(differences)
-    assert [one for one in ("empty cluster", "the cluster's 1.33", "default scores") if one in text] == differences
+    assert result.summary("nodes_in_use_mean")["nodes_in_use_mean"].tolist() == nodes
 
 
-def test_an_objective_names_its_empty_start(capfd):
-    with ksched.Objective(history(), metric="nodes_in_use_mean", isolate=False) as objective:
-        assert objective("MostAllocated").value == 1
-    assert capfd.readouterr().err.count("empty cluster") == 1
+@pytest.mark.parametrize(("keys", "nodes"), [({}, 4), ({"defaults": "fixed"}, 1)])
+def test_an_objective_starts_as_recorded(keys, nodes):
+    with ksched.Objective(history(), metric="nodes_in_use_mean", isolate=False, **keys) as objective:
+        assert objective("MostAllocated").value == nodes
 
 
 @pytest.mark.parametrize("baseline", ["MostAllocated", "best-fit", "packer.yaml"])
@@ -328,7 +325,7 @@ def test_a_rival_gets_about_as_many_moves():
 @pytest.mark.parametrize(("scheduler", "used", "text"), [(None, 1, "places all pods"), ("packer", 3, "others keep")])
 def test_a_named_profile_places_all_pods_or_those_that_name_it(cli, capfd, scheduler, used, text):
     assert cli("profile", "export", "MostAllocated", "--scheduler-name", "packer", "-o", "packer.yaml").code == 0
-    result = ksched.evaluate(["packer.yaml"], history(services=3, scheduler=scheduler), jobs=1)
+    result = ksched.evaluate(["packer.yaml"], history(services=3, scheduler=scheduler), defaults="fixed", jobs=1)
     nodes = result.table("pods")["node"]
     assert nodes.notna().all() and nodes.nunique() == used
     assert text in capfd.readouterr().err

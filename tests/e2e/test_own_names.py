@@ -8,7 +8,6 @@ import pytest
 
 import ksched
 from ksched.common.entry_points import entry_points
-from ksched.errors import PluginWarning
 from tests.e2e.test_savings import JOBS, NODES, PRICES, QUIET, SIZES
 
 pytestmark = pytest.mark.slow
@@ -75,5 +74,5 @@ def test_an_oracle_is_one_in_python_too():
     policies = {"first": "shortest-first", "oracle": "shortest-oracle", "in-a-file": {"profile": "shortest-oracle"}}
     waits = ksched.evaluate(policies, trace, **QUIET).summary("job_wait_mean")["job_wait_mean"]
     assert waits.to_dict() == pytest.approx({"first": 365, "oracle": 68.3, "in-a-file": 68.3}, abs=0.1)
-    with pytest.warns(PluginWarning, match="no oracle"):
-        ksched.evaluate({"oracle": "shortest-oracle"}, trace, replay={"estimates": "requested"}, **QUIET)
+    with_limits = ksched.evaluate(policies, trace, replay={"estimates": "requested"}, **QUIET)
+    assert with_limits.summary("job_wait_mean")["job_wait_mean"].equals(waits)

@@ -54,7 +54,7 @@ def without_rejected(source: Source, cluster: AssembledCluster) -> Source:
     on_offer = [offer for feature in cluster.features for offer in feature.nodes_on_offer()]
     filters = [{entry.plugin.name for entry in profile.points["filter"]} for profile in setup.scheduler.profiles]
     keeps_taints = all("TaintToleration" in names for names in filters)
-    reasons = _EmptyCluster(setup.trace(), nodes, on_offer, _ignored_resources(cluster), keeps_taints).reasons(demands)
+    reasons = _EmptyCluster(demands.trace, nodes, on_offer, _ignored_resources(cluster), keeps_taints).reasons(demands)
     if not reasons:
         return source
     rejected = tuple((replay.part(slice(at, at + 1))[0], f"{REJECTED}: {reasons[at]}") for at in sorted(reasons))

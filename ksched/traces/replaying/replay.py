@@ -209,12 +209,14 @@ class PlainJobs(NamedTuple):
 
 
 class Demands(NamedTuple):
-    """For each arrival: the ``shape`` of its pods, their number, and its row in the trace's ``workloads``.
+    """For each arrival: the ``shape`` of its pods, their number, and its row in ``trace.workloads``.
 
     A Kubernetes cluster keeps a service's pods pending, so only its jobs ``may_be_rejected``. Nor may a pod that
     begins on a node.
     """
 
+    trace: Trace
+    """The trace as it is replayed, which may have other shapes than the stored one."""
     shape: Array
     size: Array
     workload: Array
@@ -678,7 +680,8 @@ class _Submissions:
         may_be_rejected = ~np.isin(work.workload_id[self._workload], list(self._with_nodes))
         if work.origins is not None:
             may_be_rejected &= self._completes
-        return Demands(work.shapes.code[self._row], self._stop - self._start, self._workload, may_be_rejected)
+        sizes = self._stop - self._start
+        return Demands(work.trace, work.shapes.code[self._row], sizes, self._workload, may_be_rejected)
 
     def chunks(self, *, bare: bool, rows: bool) -> Iterator[list[Arrival]]:
         """Build the arrivals a chunk at a time, which bounds their memory and keeps this code in the CPU caches."""

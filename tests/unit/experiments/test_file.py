@@ -12,6 +12,7 @@ from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.expand import count_cells, expand
 from ksched.experiments.plan import make_plan
+from ksched.experiments.study.loading import given_experiment
 from tests.unit.experiments.small import make_trace
 
 TRACE = "trace: {path: t}\n"
@@ -20,7 +21,7 @@ TRACE = "trace: {path: t}\n"
 def load(tmp_path: Path, text: str):
     path = tmp_path / "experiment.yaml"
     path.write_text(text)
-    return load_experiment(path)
+    return given_experiment(path)
 
 
 def cells(tmp_path: Path, text: str):

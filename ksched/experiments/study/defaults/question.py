@@ -120,7 +120,8 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     if _plans_jobs(request) and facts.get(Fact.RUN_TIMES, False):
         of_run_times = choose_question(named, workload._replace(changes_run_times=True), known)
         if share >= FEW_WAITING or not stops(request, facts).moves:  # otherwise it moves pods to free nodes
-            return Asked(of_run_times, "a policy suspends or resizes jobs, which changes their run times")
+            reason = "a policy suspends or resizes jobs, which changes their run times"
+            return Asked(of_run_times, reason, probes_moves=Fact.STOPS in facts.open)
     if share >= FEW_WAITING:
         is_known = Fact.WAITS in facts.measured
         return Asked(usual, "jobs wait" if is_known else "assuming that jobs wait")

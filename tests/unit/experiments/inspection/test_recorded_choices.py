@@ -34,7 +34,8 @@ def run(folder, decisions):
     sizes = [1, 1, 2, 1, 2, 2, 1, 3, 1, 2]
     pods = [{"t_submit": 10 * i * S, "run_us": 45 * S, "cpu_milli": 1e3 * size} for i, size in enumerate(sizes)]
     make_trace(folder, pods, [{"cpu_milli": 2000.0}] * 2)
-    trace = {"path": "trace", "replay": {"mode": "timestamp", "expand": "pods", "decisions": decisions}}
+    replay = {"mode": "timestamp", "expand": "pods", "decisions": decisions, "unfit_jobs": "wait"}
+    trace = {"path": "trace", "replay": replay}
     path = experiment_file(folder, trace=trace, baseline={"policy": "spread"}, axes={"policy": POLICIES, "seed": [1]})
     ksched.run_experiment(path, folder / "out", jobs=1)
     return folder / "out"

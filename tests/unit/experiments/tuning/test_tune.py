@@ -75,7 +75,7 @@ def test_the_search_finds_the_values_that_pack_and_judges_them_on_the_other_trac
     assert tuned.policies["mix"]["score"]["BestFit"] == tuned.best[0]["pack"]
     judged = tuned.sweep.table("pods")
     assert set(judged["policy"]) == {"default", "mix"}
-    assert ksched.compare(tuned.sweep.results).primary == (("pending_mean", ""), ("scheduled_pods", ""))
+    assert ksched.compare(tuned.sweep.results).primary == (("pending_mean", ""),)
     waited = (judged["t_scheduled_us"] - judged["t_create_us"]).groupby(judged["policy"]).mean()
     assert waited["mix"] < waited["default"]
     assert pd.read_csv(tuned.search / "trials.csv")["pack"].tolist() == tuned.trials["pack"].tolist()
@@ -115,7 +115,7 @@ def test_several_goals_give_the_policies_that_no_other_beats(folder: Path) -> No
         ({"train": {"colour": [42]}}, r"tuned.yaml:\d+: tune.train.colour: 'colour'.* axis"),
         ({"arguments": {"pack": {"from": 3, "to": 1}}}, r"tuned.yaml:\d+: tune.arguments.pack.* range"),
         ({"arguments": {"pack": [1, 2]}}, r"\$\{kind\} is not an axis"),
-        ({"arguments": {**TUNE["arguments"], "more": [1]}}, r"tuned.yaml:\d+: tune.arguments.more: .*does not use"),
+        ({"arguments": {**TUNE["arguments"], "more": [1]}}, r"tuned.yaml:\d+: tune.arguments.more: .*never used"),
         ({"arguments": {"pack": [1], "kind": ["Least"]}}, r"tuned.yaml:\d+: .*scoringStrategy"),
     ],
 )
