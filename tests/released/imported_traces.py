@@ -24,7 +24,8 @@ def placements(trace: Path, output: Path) -> str:
     tables = []
     for number, replay in enumerate(REPLAYS[trace.name]):
         results = output / str(number)
-        ksched.evaluate(POLICIES, trace, replay=replay, seed=1, output=results, jobs=1, progress=False)
+        keys = {"replay": replay, "seed": 1, "defaults": "fixed"}
+        ksched.evaluate(POLICIES, trace, output=results, jobs=1, progress=False, **keys)
         runs = ksched.open_results(results).finished
         tables += [run.table("pods")[COLUMNS].assign(replay=number, policy=run.axes["policy"]) for run in runs]
     return pd.concat(tables).sort_values(["replay", "policy", "pod"]).to_csv(index=False, lineterminator="\n")

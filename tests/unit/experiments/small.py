@@ -84,8 +84,8 @@ def make_trace(
 
 
 def experiment_file(folder: Path, **keys: Any) -> Path:
-    """An experiment file on the trace of :func:`make_trace`."""
-    data = {"name": "small", "trace": {"path": "trace", "replay": {"mode": "timestamp"}}, **keys}
+    """An experiment file on the trace of :func:`make_trace`, which simulates only what its keys say."""
+    data = {"name": "small", "defaults": "fixed", "trace": {"path": "trace", "replay": {"mode": "timestamp"}}, **keys}
     path = folder / "experiment.yaml"
     path.write_text(yaml.safe_dump(data, sort_keys=False))
     return path

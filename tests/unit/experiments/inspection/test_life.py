@@ -62,7 +62,7 @@ def test_a_pod_is_followed_through_every_component(results: Path) -> None:
         ),
     ]
     lines = str(found).splitlines()
-    assert lines[0].startswith("default/w1 in policy=default seed=2")
+    assert lines[0].startswith("default/w1 in seed=2")
     assert lines[1] == " 2 s  api-server  created"
 
 

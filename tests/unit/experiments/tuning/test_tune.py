@@ -13,10 +13,10 @@ pytest.importorskip("optuna", reason="needs the extra tune")
 
 import ksched
 from ksched.errors import InputError
-from ksched.experiments import load_experiment
 from ksched.experiments.expand import expand
 from ksched.experiments.file import plain_keys, rewritten
 from ksched.experiments.inspection.chosen_policy import choose_policy
+from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.experiments.tuning.candidates import with_candidates
 from ksched.experiments.tuning.search import Search, Trial
@@ -185,7 +185,7 @@ tune:
 @pytest.mark.parametrize("training", [False, True])
 def test_candidates_keep_the_text_of_every_value(tmp_path: Path, training: bool) -> None:
     (tmp_path / "typed.yaml").write_text(TYPED)
-    original = load_experiment(tmp_path / "typed.yaml")
+    original = given_experiment(tmp_path / "typed.yaml")
     assert original.axis_values["version"] == ["1.10"]
     experiment = with_candidates(original, "mine", {"best": {"version": 1.2, "weight": 3}}, training=training)
     default, best = expand(experiment)
@@ -204,7 +204,7 @@ def test_candidates_keep_the_text_of_every_value(tmp_path: Path, training: bool)
 
 def test_an_edited_value_does_not_get_its_former_text(tmp_path: Path) -> None:
     (tmp_path / "e.yaml").write_text("name: e\ntrace: {path: t, edit: {load: 1.50, to: 1.50}}")
-    original = load_experiment(tmp_path / "e.yaml")
+    original = given_experiment(tmp_path / "e.yaml")
     keys = plain_keys(original) | {"trace": {"path": "t", "edit": {"load": 3.0, "to": 1.5}}}
     document = rewritten(original, keys, "with another load").document
     assert [document.written(("trace", "edit", key)) for key in ("load", "to")] == ["3.0", "1.50"]
