@@ -22,7 +22,14 @@ from ksched.report.analysis.work import WorkMeter, did_all_work
 from ksched.report.data.counting import common_periods, is_measured, measured_alike
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.needs import TIMED
-from ksched.report.metrics.registry import Metric, all_metrics, find_metric, is_shipped
+from ksched.report.metrics.registry import (
+    Metric,
+    all_metrics,
+    find_metric,
+    is_shipped,
+    shipped_metrics,
+    unaltered_names,
+)
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, simulate
 from ksched.tables import NodeView
@@ -161,6 +168,12 @@ class OfResults(Reward):
     metric: Metric
     part: str
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle a shipped metric by its name, since its function may be a closure."""
+        if unaltered_names([self.metric]):
+            return _of_shipped, (type(self), self.metric.name, self.part)
+        return type(self), (self.metric, self.part)
+
     @property
     def reads_decisions(self) -> bool:
         """Only a user's metric may."""
@@ -204,6 +217,10 @@ class OfResults(Reward):
         return -value if self.metric.better == "lower" else value
 
 
+def _of_shipped(kind: type[OfResults], name: str, part: str) -> OfResults:
+    return kind(shipped_metrics()[name], part)
+
+
 class Stepwise(OfResults):
     """A metric of which each step gets the part that falls into its time. The sum is that of :class:`OfResults`."""
 
@@ -218,7 +235,14 @@ class Stepwise(OfResults):
 
     def at_end(self, episode: Episode) -> float:
         """Settle what no step has covered, such as a penalty, gangs, or the time until a slower reference ends."""
+        if episode.is_truncated and not self._can_settle(episode):
+            return 0.0
         return super().at_end(episode) - episode.earned
+
+    def _can_settle(self, episode: Episode) -> bool:
+        """Return whether the metric has a value, for which the horizon may have come too early."""
+        judged = episode.reference if episode.did_less_work() else episode.tables
+        return not math.isnan(self.metric(judged).get(self.part, math.nan))
 
 
 class _TimeAverage(Stepwise):

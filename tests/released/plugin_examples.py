@@ -81,7 +81,7 @@ def replayed(path):
     }.get(name, (reference, {}))
     # These releases added no GpuShare here, so a pod could be spread over devices. That result has been corrected.
     policy = ({"profile": policy} if isinstance(policy, str) else policy) | {"disable": ["GpuShare"]}
-    keys = {"trace": pd.DataFrame(JOBS), "nodes": pd.DataFrame(NODES)} | keys
+    keys = {"trace": pd.DataFrame(JOBS), "nodes": pd.DataFrame(NODES), "defaults": "fixed"} | keys
     result = ksched.evaluate({"example": policy}, jobs=1, progress=False, **keys)
     pods = result.table("pods")
     rows = pods[["pod", "node", "t_scheduled_us", "t_end_us"]].astype(object)

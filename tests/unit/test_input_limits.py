@@ -12,9 +12,9 @@ DEPLOYMENT = """{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spe
   selector: {matchLabels: {a: b}},
   template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: c}]}}}}"""
 CASES = {
-    "replicas": ("traces import in.yaml", "submit,replicas\n0,1000000000\n"),
-    "pods": ("traces import in.yaml", "submit,replicas\n" + "0,1000000\n" * 101),
-    "nodes": ("traces import in.yaml --nodes in.yaml", "submit,count\n0,10000000\n"),
+    "replicas": ("traces import in.csv", "submit,replicas\n0,1000000000\n"),
+    "pods": ("traces import in.csv", "submit,replicas\n" + "0,1000000\n" * 101),
+    "nodes": ("traces import in.csv --nodes in.csv", "submit,count\n0,10000000\n"),
     "edited nodes": ("traces edit quickstart --nodes 1000000000 -o out", ""),
     "played nodes": ("play in.yaml", "nodes: 10000000"),
     "played replicas": ("play in.yaml", DEPLOYMENT),
@@ -33,7 +33,7 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_absurd_sizes_are_refused_under_a_memory_cap(tmp_path, case):
     command, text = CASES[case]
-    (tmp_path / "in.yaml").write_text(text)
+    (tmp_path / ("in.csv" if "in.csv" in command else "in.yaml")).write_text(text)
     line = f'ulimit -v 4000000; OMP_NUM_THREADS=1 exec "{sys.executable}" -m ksched {command}'
     result = subprocess.run(["sh", "-c", line], cwd=tmp_path, capture_output=True, text=True, check=False, timeout=120)
     assert result.returncode == 2, result.stderr

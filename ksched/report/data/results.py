@@ -160,6 +160,8 @@ class Run:
         return rows
 
     def _rows(self, table: str, columns: Sequence[str] | None) -> list[dict[str, Any]]:
+        if table not in self.counts:
+            return []
         rows = self._read(table)
         if table == "pods" and "jobs" not in self.counts:
             rows = self._derive_accounts()[table]

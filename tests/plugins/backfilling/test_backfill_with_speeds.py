@@ -18,7 +18,8 @@ pytestmark = pytest.mark.slow
 def evaluate(policy, jobs, nodes, **keys):
     trace = ksched.traces.from_jobs(pd.DataFrame(jobs), pd.DataFrame(nodes), gangs=True, **keys.pop("reading", {}))
     replay = {"estimates": "run-time", "expand": "pods"}
-    return ksched.evaluate({"mine": policy}, trace, replay=replay, jobs=1, progress=False, isolate=False, **keys)
+    keys |= {"replay": replay, "defaults": "fixed"}
+    return ksched.evaluate({"mine": policy}, trace, jobs=1, progress=False, isolate=False, **keys)
 
 
 class Mover:

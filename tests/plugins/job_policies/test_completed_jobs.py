@@ -26,7 +26,7 @@ def reports(folder, pods, *, expand="pods", policy="Reporter", **keys):
     """Return the distinct tables that the policy saw, each with the time at which it first did."""
     held = {"workload_id": 99, "cpu_milli": 2000.0}
     make_trace(folder, [*pods, held], [{}, {}], gangs=True)
-    replay = {"mode": "timestamp", "expand": expand, "horizon": "1000s"}
+    replay = {"mode": "timestamp", "expand": expand, "horizon": "1000s", "unfit_jobs": "wait"}
     output = run_one(folder, replay, policy={"plugins": [f"{__name__}:{policy}"]}, **keys)
     events = columns(output, "job_events", "t_us", "reason")
     return [(t_us / S, reason) for t_us, reason in events if (reason or "").startswith("[")]

@@ -21,7 +21,6 @@ def test_a_preemptor_that_has_stalled_gets_its_planned_nodes(full_model):
     jobs = pd.DataFrame(PODS, columns=["job", "submit", "run", "cpu", "mem_gb", "pods", "gang_min"])
     nodes = pd.DataFrame({"name": ["n0", "n1", "n2", "n3"], "cpu": [8, 4, 12, 6.5], "mem_gb": [16, 24, 16, 10]})
     options = {"replay": {"estimates": "run-time", "expand": "pods"}, "cluster": {"full_model": full_model}}
-    result = ksched.evaluate(
-        {"srt": "ShortestRemainingTime"}, jobs, nodes=nodes, on_preemption="resume", jobs=1, progress=False, **options
-    )
+    options |= {"on_preemption": "resume", "defaults": "fixed"}
+    result = ksched.evaluate({"srt": "ShortestRemainingTime"}, jobs, nodes=nodes, jobs=1, progress=False, **options)
     assert result.table("jobs").set_index("job").jct_s.to_dict() == {"long": 320, "middle": 230 + 30, "short": 30}

@@ -7,7 +7,6 @@ import pytest
 import ksched
 from ksched.common import features
 from ksched.report import all_metrics
-from ksched.report.page.validity import ranked_warnings
 from tests.unit.features.usage.traces import Replica, trace_of
 
 pytestmark = pytest.mark.slow
@@ -96,11 +95,6 @@ def test_the_whole_bill_is_given_if_it_contradicts_the_hourly_cost():
     assert (bill.value, bill.other_value) == pytest.approx((10 * 8, 8 * 8 + 10 * 4), rel=0.02)
 
 
-@pytest.mark.parametrize(("primary", "is_warned"), [([], True), (["startup_mean"], False)])
-def test_fixed_defaults_keep_their_first_metric_and_name_the_other(primary, is_warned):
-    result = ksched.evaluate("FirstFit", jobs(), cluster={"images": {}}, defaults="fixed", primary=primary, **QUIET)
-    comparison = ksched.compare(result.results)
-    assert comparison.question.metrics[-1] == "startup_mean"
-    assert (comparison.question.metric == "startup_mean") == bool(primary)
-    kinds = [warning.kind for warning in ranked_warnings(comparison)]
-    assert ("new-question" in kinds) == is_warned
+def test_fixed_defaults_ask_the_question_of_a_feature_too():
+    result = ksched.evaluate("FirstFit", jobs(), cluster={"images": {}}, defaults="fixed", **QUIET)
+    assert ksched.compare(result.results).question.metric == "startup_mean"

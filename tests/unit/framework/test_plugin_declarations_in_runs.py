@@ -100,7 +100,12 @@ class Observing(Packing):
         self.normalizer = BestOnlyNormalizer()
 
 
-class Changing(Packing):
+class Scaled(Packing):
+    def score(self, cycle, pod, nodes):
+        return 100 * super().score(cycle, pod, nodes)
+
+
+class Changing(Scaled):
     def post_bind(self, cycle, pod, node_name):
         self.normalizer = BestOnlyNormalizer()
 
@@ -118,6 +123,6 @@ def test_a_later_change_is_warned_of():
 
 
 def test_an_own_method_may_have_the_name_of_a_declaration():
-    result = run(type("Own", (Packing,), {"cluster_wide_state": lambda self: 1}))
+    result = run(type("Own", (Scaled,), {"cluster_wide_state": lambda self: 1}))
     assert result.table("jobs")["state"].tolist() == ["completed"] * len(JOBS)
     assert "cluster_wide_state is a method" in printed(result)

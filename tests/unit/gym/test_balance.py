@@ -83,7 +83,7 @@ def test_each_agent_sees_the_used_share_at_the_last_scrape(action):
 
 def test_a_plugin_sees_the_arrays_of_the_agent_and_repeats_its_episode():
     trace = workload(0)
-    rewards, states = play(ksched.gym.make(trace, extra_observations=EXTRAS, **SETTING), least_used)
+    rewards, states = play(ksched.gym.make(trace, reward="waiting", extra_observations=EXTRAS, **SETTING), least_used)
     result = ksched.evaluate([plugin_of("used")], trace, seed=1, jobs=1, progress=False, **SETTING)
     assert -sum(rewards) == pytest.approx(result.summary("job_wait_mean").iloc[0, 0], abs=1e-9)
     assert sum(rewards) < 0
@@ -168,8 +168,8 @@ def test_the_sum_of_the_steps_ranks_policies_as_a_comparison_does(metric, seed):
 @pytest.mark.parametrize("action", ["node", "job", "job-node"])
 def test_the_steps_leave_nothing_to_settle_at_the_end(metric, action, monkeypatch):
     settled = []
-    at_end = ksched.gym.rewards.StepImbalance.at_end
-    monkeypatch.setattr(ksched.gym.rewards.StepImbalance, "at_end", lambda *both: settled.append(at_end(*both)) or 0)
+    at_end = ksched.gym.rewards.Stepwise.at_end
+    monkeypatch.setattr(ksched.gym.rewards.Stepwise, "at_end", lambda *both: settled.append(at_end(*both)) or 0)
     env = ksched.gym.make(workload(3), action=action, reward=f"step:{metric}", **SETTING)
     rewards, _ = play(env, lambda state: 0)
     assert sum(rewards) < -1
@@ -184,7 +184,7 @@ def test_the_steps_leave_nothing_to_settle_at_the_end(metric, action, monkeypatc
         ({"reward": "imbalance_mean.gpu"}, "needs nodes with GPUs"),
         ({"reward": "imbalance_mean"}, "one of imbalance_mean.cpu"),
         ({"reward": "service_outage"}, "needs services"),
-        ({"reward": "step:makespan"}, "only imbalance_mean and usage_imbalance"),
+        ({"reward": "step:job_wait_p99"}, "can be paid at each step"),
         ({"reward": "step:imbalance_mean.cpu", "replay": {"mode": "snapshot"}}, "needs a replay with times"),
         ({"extra_observations": ["usage:cpu"]}, "usage:cpu needs usage"),
         ({"extra_observations": ["usage:cpu"], "action": "job"}, "usage:cpu needs usage"),

@@ -191,7 +191,7 @@ def test_an_abandoned_episode_is_freed():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("reward", "action", "message"),
-    [("waiting", None, "from 0 to 32"), (None, 0, "a metric or a function"), (lambda step: "x", 0, "returned 'x'")],
+    [("waiting", None, "from 0 to 32"), (1, 0, "a metric or a function"), (lambda step: "x", 0, "returned 'x'")],
 )
 def test_an_action_or_reward_that_is_no_number_is_refused(reward, action, message):
     with pytest.raises(InputError, match=message):

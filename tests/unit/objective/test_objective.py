@@ -58,8 +58,8 @@ def test_every_form_of_a_candidate_has_the_value_that_evaluate_gives(objective, 
     forms = [source(PACKS), [source(PACKS)], mine, tmp_path / "mine.py", scope["Mine"], scope["Mine"]()]
     outcomes = objective.map([None, sjf, *forms], jobs=1)
     for label, outcome in zip(["default", "fifo", *["mine"] * len(forms)], outcomes, strict=True):
-        assert (outcome.error, outcome.value) == (None, expected["job_completion_mean"][label])
-        assert outcome.metrics["job_wait_mean"] == expected["job_wait_mean"][label]
+        assert (outcome.error, outcome.value) == (None, expected["job_wait_mean"][label])
+        assert outcome.metrics["job_completion_mean"] == expected["job_completion_mean"][label]
 
 
 @pytest.mark.parametrize(
@@ -247,41 +247,25 @@ def test_without_isolation_values_are_the_same_and_no_error_is_inherited(objecti
 
 
 @pytest.mark.slow
-def test_the_default_metric_of_a_workflow_is_mean_jct_with_a_warning(capsys):
+def test_the_default_metric_of_a_workflow_is_its_makespan():
     chain = [{"job": "a", "run": 30, "cpu": 1, "after": None}, {"job": "b", "run": 10, "cpu": 1, "after": "a"}]
     with ksched.Objective(chain, nodes=NODES, isolate=False) as objective:
-        assert objective(None).value == pytest.approx(20)
-    assert "judges workflows by the mean JCT of their jobs instead of makespan" in capsys.readouterr().err
-    with ksched.Objective(chain, nodes=NODES, isolate=False, defaults="auto") as objective:
         assert objective(None).value == pytest.approx(40)
 
 
 @pytest.mark.slow
-def test_a_default_metric_that_was_mean_jct_in_an_earlier_release_warns(tmp_path):
-    keys = {"nodes": NODES, "isolate": False}
-    with pytest.warns(UserWarning, match="scheduled_pods, but up to ksched 0.7 it was job_completion_mean") as caught:
-        objective = ksched.Objective(JOBS, primary=["scheduled_pods"], **keys)
-    with objective:
-        assert (objective.direction, objective(None).value) == ("maximize", len(JOBS))
-    assert [(one.filename, "metric=" in str(one.message)) for one in caught] == [(__file__, True)]
-    # Any warning fails a test.
-    for unchanged in ({"primary": ["job_completion_mean"]}, {"primary": ["makespan"], "metric": "makespan"}):
-        with ksched.Objective(JOBS, **unchanged, **keys) as objective:
-            assert objective.direction == "minimize"
-
-
-@pytest.mark.slow
-def test_an_objective_names_the_metric_to_use_where_no_job_waits(capsys):
-    for nodes, metric in [
-        (NODES.assign(cpu=100), "nodes_in_use_mean"),
-        (NODES.assign(cpu=100, price=2), "cost_in_use"),
-    ]:
-        nodes = nodes.assign(mem_gb=100)
-        with ksched.Objective(JOBS, nodes=nodes, isolate=False):
-            assert f"will not differ in mean JCT: to compare them, pass metric={metric!r}" in capsys.readouterr().err
-    for keys in ({"nodes": NODES}, {"nodes": nodes, "metric": "job_completion_mean"}):
-        with ksched.Objective(JOBS, isolate=False, **keys):
-            assert "no job waits" not in capsys.readouterr().err
+@pytest.mark.parametrize(
+    ("keys", "goal"),
+    [
+        ({"nodes": NODES}, "minimize job_wait_mean"),
+        ({"nodes": NODES, "primary": ["scheduled_pods"]}, "maximize scheduled_pods"),
+        ({"nodes": NODES.assign(cpu=100, mem_gb=100)}, "minimize nodes_in_use_mean"),
+        ({"nodes": NODES.assign(cpu=100, mem_gb=100, price=2)}, "minimize cost_in_use"),
+    ],
+)
+def test_the_default_metric_is_the_primary_one(keys, goal):
+    with ksched.Objective(JOBS, isolate=False, **keys) as objective:
+        assert goal in repr(objective)
 
 
 @pytest.mark.slow

@@ -15,7 +15,8 @@ from ksched.report.page.validity import warnings
 def test_a_single_node_gives_a_tie_and_advice_that_applies(cpu, submit, remedy):
     jobs = pd.DataFrame({"job": ["a", "b"], "submit": submit, "run": 100, "cpu": cpu, "mem_gb": 0})
     nodes = pd.DataFrame({"name": ["n"], "cpu": 2 * cpu, "mem_gb": 0})
-    result = ksched.evaluate(["default", "MostAllocated"], jobs, nodes=nodes, jobs=1, progress=False)
+    trace = ksched.traces.from_jobs(jobs, nodes, columns={} if cpu else {"cpu": ""})
+    result = ksched.evaluate(["default", "MostAllocated"], trace, jobs=1, progress=False)
     (advice,) = [text for text in warnings(result.comparison) if "cannot distinguish" in text]
     assert [one for one in ("--load", "more pods", "requests") if one in advice] == [remedy]
 

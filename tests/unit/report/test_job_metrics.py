@@ -46,9 +46,8 @@ def write_experiment(folder: Path, jobs, policies, *, nodes=1, replay=(), **keys
     (folder / "policy.py").write_text(HEADROOM)
     trace = {"path": "trace", "replay": {"mode": "timestamp", "expand": "pods", **dict(replay)}}
     path = folder / "experiment.yaml"
-    path.write_text(
-        yaml.safe_dump({"name": "e", "axes": {"policy": policies}, "trace": trace, **keys}, sort_keys=False)
-    )
+    data = {"name": "e", "defaults": "fixed", "axes": {"policy": policies}, "trace": trace, **keys}
+    path.write_text(yaml.safe_dump(data, sort_keys=False))
     return path
 
 

@@ -136,7 +136,7 @@ def test_draws_of_users_need_seven_of_them(users):
 
 @pytest.fixture(scope="module")
 def eight_draws():
-    return evaluate(POLICIES, queue(), replicates={"draws": 8}).comparison
+    return evaluate(POLICIES, queue(), replicates={"draws": 8}, defaults="fixed").comparison
 
 
 def test_eight_draws_give_a_verdict_on_the_default_metrics(eight_draws):

@@ -68,6 +68,7 @@ TAINT = table([{}, {}], [{}, {"taints": "team=a:NoSchedule"}])
 SSD = table([{"node_selector": "disk=ssd"}] * 2, [{"labels": "disk=ssd"}, {}])
 MODEL = table([{"gpu": 1, "gpu_model": "A"}] * 2, [{"gpu": 1, "gpu_model": model} for model in "AB"])
 APART = table([{"num_nodes": 2, "cpu": 2}], [{"cpu": 64, "mem_gb": 64}, {}])
+APART = {"workload": ksched.traces.from_jobs(APART["workload"], APART["nodes"], totals=["none"])}
 SHARES = table([{"cpu": 1, "gpu": 0.6}] * 3, [{"gpu": 2}])
 RACK = table(
     [{"pods": 1}, PAIR | {"labels": "kueue.x-k8s.io/podset-required-topology=rack"}],
@@ -172,7 +173,7 @@ def test_recorded_quotas_bind_the_baseline_too_unless_they_are_under_study(tmp_p
     assert experiment.document.data["studies"] == ["quotas"]
 
 
-@pytest.mark.parametrize(("studies", "value"), [([], float("inf")), (["quotas"], 100)])
+@pytest.mark.parametrize(("studies", "value"), [([], float("inf")), (["quotas"], 0)])
 def test_an_objective_keeps_the_quotas_of_its_baseline(studies, value):
     with ksched.Objective(baseline=kueue(a=LENDING, b=LENDING), studies=studies, **TEAMS) as objective:
         outcome = objective({})

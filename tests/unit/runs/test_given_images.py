@@ -148,7 +148,7 @@ def test_a_comparison_assumes_a_bandwidth_and_says_so(tmp_path, monkeypatch, cap
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("clusters", "asks_about_start_up"),
-    [([{}, {"images": {"node_bandwidth": "50M"}}], True), ([{}, {"images": None}], False)],
+    [([{"images": {}}, {"images": {"node_bandwidth": "50M"}}], True), ([{"images": {}}, {}], False)],
 )
 def test_start_up_is_the_primary_metric_only_if_every_cluster_pulls(clusters, asks_about_start_up):
     traits = question_traits(with_sizes(table([0, 30], "a:1", image_mb=800), NODE))
@@ -157,10 +157,9 @@ def test_start_up_is_the_primary_metric_only_if_every_cluster_pulls(clusters, as
 
 
 @pytest.mark.slow
-def test_fixed_defaults_pull_nothing_and_warn(capsys):
-    result = ksched.evaluate(["default"], with_sizes(table([0], "a:1", image_mb=800)))
+def test_fixed_defaults_pull_nothing():
+    result = ksched.evaluate(["default"], with_sizes(table([0], "a:1", image_mb=800)), defaults="fixed")
     assert result.table("pods").t_running_us.tolist() == [0]
-    assert "pulls no images" in capsys.readouterr().err
 
 
 @pytest.mark.slow

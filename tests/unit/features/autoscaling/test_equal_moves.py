@@ -44,6 +44,7 @@ def moved_by(actor, on_preemption, on_eviction, *, pods=1, expand="workloads"):
         on_preemption=on_preemption,
         autoscaling=autoscaling | {"on_eviction": on_eviction},
         job_overheads={"start": "5s", "suspend": "70s", "migrate": "30s"},
+        defaults="fixed",
         **QUIET,
     )
 

@@ -20,7 +20,8 @@ def folder(tmp_path):
 
 
 def run(folder, expand="workloads", **autoscaling):
-    return run_one(folder, {"mode": "timestamp", "expand": expand}, autoscaling=autoscaling, seed=1)
+    replay = {"mode": "timestamp", "expand": expand, "unfit_jobs": "wait"}
+    return run_one(folder, replay, autoscaling=autoscaling, seed=1)
 
 
 @pytest.mark.slow

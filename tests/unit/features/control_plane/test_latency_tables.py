@@ -30,7 +30,7 @@ def test_the_phases_of_a_start_follow_each_other_without_a_gap(tmp_path):
 @pytest.mark.slow
 def test_pods_that_never_ran_have_no_start(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 5000.0}, {}])
-    output = run_one(tmp_path, {"mode": "timestamp"}, cluster={"scheduler": {"decision": "1ms"}})
+    output = run_one(tmp_path, {"mode": "timestamp", "unfit_jobs": "wait"}, cluster={"scheduler": {"decision": "1ms"}})
     assert columns(output, "startup", "row") == [(1,)]
 
 

@@ -24,7 +24,7 @@ def run(folder, cpus, *, cluster=None, connection=None, submit=0, mode="timestam
         "cluster": cluster or {},
     }
     if mode == "timestamp":
-        experiment["trace"]["replay"]["expand"] = "pods"
+        experiment["trace"]["replay"] |= {"expand": "pods", "unfit_jobs": "wait"}
     sweep = ksched.run_experiment(experiment, folder, jobs=1, progress=False)
     sweep.raise_failures()
     (finished,) = sweep.results.finished

@@ -262,9 +262,8 @@ def test_a_resumed_job_does_the_rest_of_its_work_at_the_speed_of_its_new_node():
     # The urgent job takes the fast node after 10 s, in which the other has done 40 of its 100 s of work.
     jobs = {"job": ["long", "urgent"], "submit": [0, 10], "run": [100, 4000], "cpu": [1, 2], "priority": [0, 9]}
     nodes = {"name": ["fast", "slow"], "cpu": [2, 1], "speed": [4, 0.5]}
-    result = ksched.evaluate(
-        {"mine": Quickest}, pd.DataFrame(jobs), nodes=nodes, cluster={"on_preemption": "resume"}, jobs=1
-    )
+    keys = {"on_preemption": "resume", "defaults": "fixed"}
+    result = ksched.evaluate({"mine": Quickest}, pd.DataFrame(jobs), nodes=nodes, jobs=1, **keys)
     last = durations(result).query("workload == 'long'").iloc[-1]
     assert (last["node"], last["seconds"]) == ("slow", 120)
 

@@ -53,7 +53,8 @@ def test_a_late_answer_is_lost_and_a_near_replica_is_busier():
 
 
 def test_a_pending_replica_saves_no_traffic():
-    result = replay(cluster([("camera", 0, 0, 600), ("camera", 9, 0, 600), ("model", 0, 0, 600)]), {"calls": CALLS})
+    trace = cluster([("camera", 0, 0, 600), ("camera", 9, 0, 600), ("model", 0, 0, 600)])
+    result = replay(trace, {"calls": CALLS}, replay={"unfit_jobs": "wait"})
     assert values(result, "colocated_traffic", "traffic_leaving_node", "unplaced_traffic") == pytest.approx([50] * 3)
 
 

@@ -71,11 +71,10 @@ def test_a_starved_job_takes_longer_and_its_series_follows_its_work():
     assert values(ksched.evaluate(["default"], trace, **AUTO), "job_completion_mean") == [400]
 
 
-def test_fixed_defaults_keep_their_results_and_warn(capfd):
+@pytest.mark.parametrize(("keys", "jct_s"), [({}, 600), ({"usage": {}}, 600), ({"defaults": "fixed"}, 300)])
+def test_measured_usage_slows_a_job_unless_the_defaults_are_fixed(keys, jct_s):
     trace = trace_of(Replica("job", {0: (8, 0)}, run=300))
-    for keys, warning in (({}, "ignores the trace's measured usage"), ({"usage": {}}, "at full speed")):
-        assert values(ksched.evaluate(["default"], trace, jobs=1, **keys), "job_completion_mean") == [300]
-        assert warning in capfd.readouterr().err
+    assert values(ksched.evaluate(["default"], trace, jobs=1, **keys), "job_completion_mean") == [jct_s]
 
 
 def test_samples_cost_no_events(monkeypatch):
@@ -167,11 +166,9 @@ def test_the_nodes_of_sampled_services_count_until_the_last_sample():
 
 
 @pytest.mark.parametrize("policy", [None, "BestFit"])
-def test_an_agent_is_rewarded_by_measured_usage(policy, capfd):
+def test_an_agent_is_rewarded_by_measured_usage(policy):
     gym = pytest.importorskip("ksched.gym", exc_type=ImportError)
     trace = trace_of(Replica("a", {0: (3, 1)}), Replica("b", {0: (2, 1)}), nodes=2)
-    with gym.make(trace, policy=policy, reward="unserved_cpu", defaults="auto") as env:
+    with gym.make(trace, policy=policy, reward="unserved_cpu") as env:
         env.reset(seed=1)
         assert [env.step(0)[1] for _ in "ab"] == pytest.approx([0, -20])
-    gym.make(trace).close()
-    assert capfd.readouterr().err.count("ignore the measured usage") == 1

@@ -80,7 +80,7 @@ class Reporter:
 def reports(folder, pods, machines=({},), **keys):
     """Return, by time, the last ``done_s`` and completed jobs that the policy saw."""
     make_trace(folder, [*pods, {"workload_id": 99, "cpu_milli": 9000.0}], machines, gangs=True)
-    replay = {"mode": "timestamp", "expand": "pods", "horizon": "200s"}
+    replay = {"mode": "timestamp", "expand": "pods", "horizon": "200s", "unfit_jobs": "wait"}
     output = run_one(folder, replay, policy={"plugins": [f"{__name__}:Reporter"]}, **keys)
     events = columns(output, "job_events", "t_us", "reason")
     return {t_us / S: literal_eval(reason) for t_us, reason in events if (reason or "").startswith("([")}

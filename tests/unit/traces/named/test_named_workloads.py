@@ -118,10 +118,8 @@ def test_huawei_has_the_first_16_days_and_no_estimates(invented_vms):
 
 
 @pytest.mark.slow
-def test_an_objective_warns_that_the_metric_of_huawei_was_once_mean_jct(invented_vms):
-    with pytest.warns(UserWarning, match="nodes_in_use_mean, but up to ksched 0.7 it was job_completion_mean"):
-        objective = ksched.Objective("huawei", data=invented_vms, isolate=False)
-    with objective:
+def test_an_objective_has_the_metric_of_its_workload(invented_vms):
+    with ksched.Objective("huawei", data=invented_vms, isolate=False) as objective:
         assert "minimize nodes_in_use_mean" in repr(objective)
 
 
