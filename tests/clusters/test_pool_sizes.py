@@ -186,7 +186,8 @@ def test_a_comparison_leads_with_the_nodes_freed_and_never_with_a_policy_that_le
     assert [comparison.mean("best-fit", "cluster", name) for name in names] == [5, 0, 100, 100]
     assert [comparison.mean("default", "cluster", name) for name in names] == [2, 0, 25, 50]
     assert finding(comparison).startswith("best-fit has 3 more nodes freed than default (5 against 2).")
-    assert "more services on one node (1 against 0)" in finding(comparison)
+    assert "higher share of a service on one node (100.0% against 25.0%)" in finding(comparison)
+    assert "more services on one node" not in finding(comparison), "only than a policy that places none"
     assert "on the 6 nodes" in finding(comparison) and "Every policy leaves" not in finding(comparison)
     assert recorded_value(comparison, "cluster", MetricColumn("service_node_share", "", "")) == 25
 

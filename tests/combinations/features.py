@@ -1085,7 +1085,8 @@ def descheduler_by_usage(s, rng):
     )
     args["metricsUtilization"] = {"source": "KubernetesMetrics"}
     _deschedule(s, rng, {"LowNodeUtilization": args}, least_replicas=0)
-    s.configure(autoscaling={"descheduler": {"interval": "310s"}})  # lets an evicted job finish
+    if not s.has("bare_pods"):
+        s.configure(autoscaling={"descheduler": {"interval": "310s"}})  # lets an evicted job finish
 
 
 def _deschedule(s, rng, strategies, least_replicas):

@@ -274,7 +274,7 @@ def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path, monkeypatc
 def plain_tables(**first_job):
     jobs = [{"job": f"job-{n}", "submit_s": n, "run_s": 10, "cpu_milli": 2000, "priority": 0} for n in range(8)]
     jobs[0] |= first_job
-    nodes = [{"name": f"n{n}", "cpu_milli": 2000} for n in range(2)]
+    nodes = [{"name": f"n{n}", "cpu_milli": 2000, "gpus": 0} for n in range(2)]
     return {"jobs": jobs, "nodes": nodes, "signals": [{"time_s": 0, "carbon": 1}, {"time_s": 10**7, "carbon": 2}]}
 
 

@@ -19,6 +19,7 @@ from ksched.report.page.terminal import answer_lines
 from ksched.runs.source import trace_of
 from ksched.traces import from_jobs, write_trace
 
+GIVEN = "Given the exact run times, "
 ORDER = """
 class Order:
     name = "Order"
@@ -153,14 +154,14 @@ def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
     finding, progress = compare(cli, *words)
     tie = r"mine has the same mean job wait as shortest-oracle\+Backfill \(.*?\)"
-    assert re.match(rf"{tie}\. mine is better than default", finding)
+    assert re.match(rf"{GIVEN}{tie}\. {GIVEN}mine is better than default", finding)
     assert re.search(r"Of 11 built-in policies, .*shortest-oracle\+Backfill.* tie for the first place", finding)
     # Three policies replay the trace and six draws. Nine further members of the panel replay only the trace.
     assert "30 runs done" in progress
 
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(-jobs.estimate_s)"))
     finding, progress = compare(cli, *words)
-    assert finding.startswith("mine is worse than default") and "it is worse" in finding
+    assert finding.startswith(f"{GIVEN}mine is worse than default") and "it is worse" in finding
     assert "7 runs done" in progress and "14 kept" in progress
 
     Path("elsewhere").mkdir()
@@ -189,7 +190,7 @@ def test_a_long_trace_is_replayed_once_for_each_policy(cli, long_study):
     finding = long_study.finding
     progress = long_study.progress
     assert re.match(
-        r"mine is better than default: \S+ lower mean JCT.* all 12 periods.* Against fcfs .* better", finding
+        rf"{GIVEN}mine is better than default: \S+ lower mean JCT.* all 12 periods.* Against fcfs .* better", finding
     )
     assert "3 runs done" in progress and "draws" not in progress
 

@@ -144,7 +144,9 @@ def test_a_recorded_start_needs_recorded_nodes():
 
 
 def test_an_experiment_says_that_it_places_running_pods_afresh(history):
-    result = ksched.evaluate({"default": {}, "most": "MostAllocated"}, history, prices=PRICES, **QUIET)
+    result = ksched.evaluate(
+        {"default": {}, "most": "MostAllocated"}, history, prices=PRICES, replay={"start": "empty"}, **QUIET
+    )
     assert "All pods are placed afresh, even the 4 that were running" in str(result.answer)
 
 
@@ -175,7 +177,7 @@ def test_compare_answers_from_today_and_after_all_pods_have_moved(history, cli):
 
 
 def test_the_picture_groups_nodes_by_pool_and_leaves_daemons_out(history):
-    result = ksched.evaluate({"first": "FirstFit", "default": {}}, history, prices=PRICES, **QUIET)
+    result = ksched.evaluate({"first": "FirstFit", "default": {}}, history, prices=PRICES, defaults="fixed", **QUIET)
     use = node_use(result.comparison, result.comparison.workloads[0], "cpu")
     assert use.groups == {"large": 0, "small": 1}
     cells = use.cells.query("policy == 'first'")
@@ -251,7 +253,7 @@ def test_the_value_of_pods_placed_again_is_that_of_an_empty_start(replicates):
     policies = {"default": {}, "packed": "MostAllocated"}
     keys = {"replicates": replicates, "primary": ["nodes_in_use_mean"], **QUIET}
     recorded = ksched.evaluate(policies, history, replay={"start": "recorded"}, placed_again=True, **keys)
-    empty = ksched.evaluate(policies, history, **keys)
+    empty = ksched.evaluate(policies, history, replay={"start": "empty"}, **keys)
     assert recorded.answer.findings[0].placed_again == pytest.approx(empty.answer.findings[0].result.value)
 
 

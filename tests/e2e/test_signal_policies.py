@@ -125,7 +125,9 @@ def test_the_summary_names_the_foresight(keys, text):
 def test_a_job_of_one_kilowatt_takes_the_two_cleanest_hours(interrupts, hours, grams):
     signals = hourly(carbon=[500, 100, 400, 300, 50, 10])
     job = {"run_s": 2 * HOUR_S, "deadline_s": 5 * HOUR_S}
-    result = replay(delay(interrupts=interrupts), signals, **job, replay=EXACT, on_preemption="resume")
+    result = replay(
+        delay(interrupts=interrupts), signals, **job, replay=EXACT, on_preemption="resume", defaults="fixed"
+    )
     assert starts_s(result) == [hour * HOUR_S for hour in hours]
     assert result.summary(["job_carbon"]).iloc[0, 0] == pytest.approx(grams / 1000)
 

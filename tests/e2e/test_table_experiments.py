@@ -185,7 +185,7 @@ def test_files_frames_and_experiments_list_the_same_replicates():
     assert len(expected) == 2
     assert planned({"jobs": "seed?.csv", "nodes": ONE_NODE, "units": {"run": "min"}}) == expected
     trace = {"jobs": paths, "nodes": "one.csv", "units": {"run": "min"}}
-    Path("listed.yaml").write_text(json.dumps({"name": "evaluate", "trace": trace}))
+    Path("listed.yaml").write_text(json.dumps({"name": "evaluate", "trace": trace, "axes": {"policy": ["default"]}}))
     assert not ksched.run_experiment("listed.yaml", "out", jobs=1, progress=False).result.done
     assert len(planned(drawn_jobs(1).to_dict("records"), nodes=ONE_NODE)) == 1
 
