@@ -208,6 +208,8 @@ def _replay_keys(request: Request, asked: Asked, given: GivenTrace) -> Iterator[
         yield "order", "shuffle", "the input has no arrival times; `given` keeps its order"
     if given.is_timed and is_named_workload(given.trace) and not request.cluster_values("autoscaling.descheduler"):
         yield "expand", "pods", "Job objects only cost time on a named workload"
+    if given.is_timed and request.sets_requests:
+        yield "unfit_jobs", "wait", "a policy may shrink a job, and all policies get the same rule"
     if given.filled_resource not in (None, "gpu"):
         yield "resource", given.filled_resource, "it is the scarcest resource"
     # No shipped metric reads the decisions, but a user's may.
