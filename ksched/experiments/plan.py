@@ -533,9 +533,9 @@ def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfigurati
 
 def _require_demand(trace: TraceSummary, replay: dict[str, Any]) -> None:
     """Refuse a job table that lacks the requests or the run times on which every result would depend."""
-    waivers = {NO_REQUESTS: "to replay them as they are, give --column cpu="}
+    waivers = {NO_REQUESTS: "to replay them as they are, give the table with --column cpu="}
     if replay["mode"] == "timestamp" and not trace.question_traits.has_run_times:
-        waivers[NO_RUN_TIMES] = "if they never end, give --column run="
+        waivers[NO_RUN_TIMES] = "if they never end, give the table with --column run="
     for record in trace.records:
         if record.kind in waivers:
             raise InputError(record.text, where=trace.name, hint=f"{_remedy(record, trace)}; {waivers[record.kind]}")

@@ -117,7 +117,8 @@ def test_a_scheduler_that_dies_or_stalls_fails_the_run_with_its_log(fault, limit
 def test_kube_scheduler_preempts_and_rejects_as_the_model_does():
     jobs = pd.concat([JOBS.assign(priority=[0, 1, 100, 0]), HUGE.assign(priority=0)])
     policy = {"command": "kube-scheduler", "args": {"NodeResourcesFit": {"scoringStrategy": {"type": "MostAllocated"}}}}
-    sweep = run(policy, jobs, cluster={"preset": "realistic"}, kubernetes="1.34")
+    replay = {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait"}
+    sweep = run(policy, jobs, replay, cluster={"preset": "realistic"}, kubernetes="1.34")
     sweep.raise_failures()
     columns = ["workload", "outcome", "reason"]
     real, modelled = (sweep.table("pods", columns, policy=name)[columns] for name in ("external", "default"))

@@ -104,6 +104,6 @@ def test_no_warning_is_about_a_metric_that_ksched_chose():
 
 def test_objective_warns_of_a_backlog_that_its_metric_ignores():
     jobs = jobs_of(submit=np.arange(20) / 10, cpu=0.1, run=6000)
-    with ksched.Objective(jobs, nodes=NODES, metric="nodes_in_use_mean") as objective:
+    with ksched.Objective(jobs, nodes=NODES, metric="nodes_in_use_mean", defaults="fixed") as objective:
         outcome = objective({"profile": "FirstFit", "decision_time": "500ms"})
     assert any("85% of the jobs queue" in warning for warning in outcome.warnings)

@@ -89,8 +89,8 @@ def test_a_weight_leaves_the_other_scores_alone(policy, arguments, changed):
     assert weights_of(keys_of(policy, *arguments)) == weights_of(keys_of(policy)) | changed
 
 
-def test_the_weight_of_an_only_score_gets_a_warning():
-    with pytest.warns(UserWarning, match="only score"):
+def test_the_weight_of_an_only_score_is_refused():
+    with pytest.raises(InputError, match="only score"):
         keys_of("mine.py", "score_weight=1,2")
 
 

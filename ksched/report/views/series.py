@@ -223,7 +223,7 @@ def binned(
     if seed is not None:
         runs = {policy: [run for run in group if run.seed == seed] for policy, group in runs.items()}
     end_us = until([run.t_end_us for group in runs.values() for run in group] or [0])
-    if not end_us:
+    if not end_us or not any(runs.values()):
         return pd.DataFrame(columns=["policy", "panel", "x", "value", "lo", "hi"])
     edges = np.linspace(0, end_us / 1e6, points(comparison, len(panels)) + 1)
     key = ("curves", table, *panels, edges)

@@ -117,16 +117,18 @@ def check_assumed_times(jobs: JobRows, assumed: Mapping[str, str], given: Collec
     ``given`` are the meanings whose unit an option states. Their user has seen which others are assumed.
     """
     run = jobs.taken.get("run")
-    if run is None or jobs.clock.dates or np.isfinite(jobs.recorded.span).any():
+    if run is None or np.isfinite(jobs.recorded.span).any():
         return
     arrival = jobs.taken.get("submit") or jobs.taken["start"]
-    # The run times have shown the unit of a time limit.
-    bare = [name for name, unit in assumed.items() if unit == "s" and name != "time_limit"]
+    # The run times have shown the unit of a time limit, and a Unix time shows its own.
+    shown = ("time_limit", "submit", "start") if jobs.clock.dates else ("time_limit",)
+    bare = [name for name, unit in assumed.items() if unit == "s" and name not in shown]
     stated = arrival if "run" in bare else run
     factor = UNITS["duration"].get(stated.unit or "s", 1)
     if not bare or factor == 1 or stated.option in given:
         return
-    if jobs.submit.max() / US_PER_S * factor > _YEAR_S and stated is run:  # such arrivals cannot be in hours or days
+    spans_years = jobs.submit.max() / US_PER_S * factor > _YEAR_S
+    if spans_years and stated is run and not jobs.clock.dates:  # such arrivals cannot be in hours or days
         return
     columns = " and ".join(jobs.taken[name].column for name in bare)
     same, seconds = (" ".join(f"--unit {name}={unit}" for name in bare) for unit in (stated.unit, "s"))

@@ -160,7 +160,7 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
             listed.table, listed.taken, jobs.clock, jobs.zero, listed.speeds, options.dropped_columns
         )
         if options.infers:
-            _leave_out_unoffered(jobs, listed, nodes)
+            _leave_out_unoffered(jobs, listed, nodes, notes)
 
     round_bytes(jobs, nodes)
     scale = cpu_scale(jobs, nodes)
@@ -169,12 +169,24 @@ def build_nodes(jobs: JobRows, listed: MatchedNodes | None, measured: Measured, 
     return BuiltNodes(nodes, notes, scale, constants, reading)
 
 
-def _leave_out_unoffered(jobs: JobRows, listed: MatchedNodes, nodes: pa.Table) -> None:
+def _leave_out_unoffered(jobs: JobRows, listed: MatchedNodes, nodes: pa.Table, notes: list[WarningRecord]) -> None:
     """Leave out the requests of resources that the node table has no column for. Their amount is unknown, not zero."""
     for name in REQUESTS:
         may_be_extended = name == "gpu" and "extended" in nodes.column_names
         if name not in listed.taken and not may_be_extended:
             jobs.leave_out(name)
+    if "gpu" in jobs.unoffered and "gpu" not in listed.table.columns:
+        _refuse_uncounted_gpus(listed, notes)
+
+
+def _refuse_uncounted_gpus(listed: MatchedNodes, notes: list[WarningRecord]) -> None:
+    """Refuse nodes that seem to have the GPUs which the jobs request, since these would decide who waits."""
+    signs = [note.text.partition("; ")[2] for note in notes if (note.kind, note.subject) == ("missing-column", "gpu")]
+    if not {"gpu_model", "gpu_memory"}.isdisjoint(listed.taken):
+        signs.append("add a column gpu, or give --column nodes.gpu=COLUMN")
+    if signs:
+        text = "the jobs request GPUs, but no column is read as the nodes' number of GPUs"
+        raise InputError(text, where=listed.table.rows.where, hint=f"{signs[0]}; --column gpu= ignores the requests")
 
 
 def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str, float]) -> None:

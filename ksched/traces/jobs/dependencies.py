@@ -478,6 +478,7 @@ def _check_unknown(
         raise first.fault(f"is not the name of one job in {jobs.rows.where}, and no other dependency matches", hint)
     if not drop_faulty:
         hint = "correct it or, if the table is cut from a longer log, leave out such dependencies with --drop-faulty"
+        hint += _way_to_ignore(first, jobs.rows)
         raise first.fault(f"names no job in {jobs.rows.where} ({len(unknown):,} of {total:,} dependencies)", hint)
 
 

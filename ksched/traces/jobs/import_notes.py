@@ -192,7 +192,7 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[WarningRecord]:
         most = max((entry["qty"] for entry in offered if entry["name"] == name), default=0)
         too_large[f"request more {name} per pod than any node has"] = jobs.rows.numbers(name) > most
     for problem, rows in too_large.items():
-        yield from _warning(jobs, rows, problem, UNFIT_PODS)
+        yield from _warning(jobs, rows, problem, NO_JOB_FITS if rows.all() else UNFIT_PODS)
     node_problems = {
         "no CPU": (cpu == 0) & ("cpu" not in jobs.unoffered),
         "more than 2,000 cores": cpu > 2e6,

@@ -16,7 +16,7 @@ _NUMPY_SCALAR = re.compile(r"np\.\w+\((.*?)\)")
 _QUOTED = re.compile(r"""(['"])(.*?)\1""")
 _SLURM_CONDITION = re.compile(r"\bafter(?:ok|any|notok|corr)?((?::[\d_]+)+)(?:\(\w+\))?\??")
 _VALUE_OF_KEY = re.compile(r":\s*[\d.]+")
-_NO_JOB = ("-1", "nan", "None", "null")
+_NO_JOB = ("-1", "nan", "None", "null", "nil", "no", "No", "\N{EN DASH}", "\N{EM DASH}")
 """What a job without predecessors may list, unless a job has that name."""
 
 
