@@ -239,7 +239,7 @@ def test_a_combination_replays_the_drawn_jobs(cli, seed, route, replicates):  # 
     runs = ksched.open_results("out").finished
     assert len({run.seed for run in runs}) == replicates
     for run in runs:
-        path = f"jobs{run.seed}.csv" if replicates > 1 else "jobs1.csv"
+        path = f"jobs{run.axes['seed']}.csv" if replicates > 1 else "jobs1.csv"
         tables = drawn[path]
         pods = run.arrow("pods").to_pandas().sort_values("workload")
         jobs = zip(tables.starts_s, tables.run_s, tables.cpu, strict=True)

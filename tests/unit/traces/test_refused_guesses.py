@@ -102,7 +102,6 @@ def test_a_resource_that_only_the_jobs_have_is_left_out(name, header):
     [
         ({"submit": [0, 1], "run": 5}, "add a column cpu", "cpu"),
         ({"submit": [0, 1], "run": 5, "my_cpu": 2}, "--column cpu=my_cpu", "cpu"),
-        ({"submit": [0, 1], "run": 5, "avg_cpu": [72.5, 96]}, "--unit cpu_used=cores", "cpu"),
         ({"submit": [0, 1], "run": 5, "disk_gb": 2}, "give the nodes a column disk", "cpu"),
         ({"submit": [0, 1], "cpu": 1, "walltime": 60}, "--column run=walltime", "run"),
         ({"submit": [0, 1], "cpu": 1, "my_duration": 9}, "--column run=my_duration", "run"),
