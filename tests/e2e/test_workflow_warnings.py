@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+import ksched
+
 pytestmark = pytest.mark.slow
 
 QUICK = ("-j", "1", "--no-figures", "-o", "out")
@@ -22,10 +24,10 @@ def test_a_dependency_on_no_job_is_refused(cli):
 
 
 @pytest.mark.parametrize("primary", ["", "primary: [makespan]"])
-def test_fixed_defaults_warn_that_they_judge_a_workflow_by_waits(cli, primary):
+def test_an_experiment_file_judges_a_workflow_by_its_makespan(cli, primary):
     Path("jobs.csv").write_text(JOBS)
     Path("nodes.csv").write_text("name,cpu\np,1\n")
     Path("flow.yaml").write_text(EXPERIMENT + primary)
     done = cli("compare", "flow.yaml", *QUICK)
     assert done.code == 0
-    assert ("judges workflows by the waits" in " ".join(done.err.split())) == (not primary)
+    assert ksched.compare(ksched.open_results("out")).question.metric == "makespan"
