@@ -111,6 +111,7 @@ def main() -> None:
         replicates={"cells": CELLS},
         seed=cells,
         primary=[COST, EVICTIONS],
+        defaults="fixed",
         autoscaling={"groups": machine_types(), "scaler": "karpenter", "on_eviction": "resume"},
         replay={"expand": "pods", "decisions": "none"},
     )

@@ -4,6 +4,7 @@
 #
 # All policies keep kube-scheduler's default filters and add GpuShare, which places GPU pods device by device.
 name: batches
+defaults: fixed
 question: >
   Do pods wait less when nodes are chosen for all that wait together, and is the best such plan better than a greedy one?
 baseline: {policy: default}

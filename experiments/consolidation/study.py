@@ -21,6 +21,7 @@ SCORE = "MostAllocated"
 BUDGETS = (0.25, 0.5, 1, 2, 4, 8)
 THRESHOLDS = (10, 20, 30, 50)
 SHARED = {
+    "defaults": "fixed",
     "replicates": {"cells": 8},
     "replay": {"expand": "pods", "decisions": "none"},
     "on_preemption": "resume",

@@ -138,7 +138,7 @@ def main() -> None:
 
     def evaluate(name: str, *arguments: Any, **keys: Any) -> Any:
         keys |= {"replay": {"decisions": "none"}, "output": options.output / name, "jobs": options.jobs}
-        return ksched.evaluate(*arguments, progress=False, **keys)
+        return ksched.evaluate(*arguments, defaults="fixed", progress=False, **keys)
 
     wrong_expectations(evaluate)
     departures(evaluate)

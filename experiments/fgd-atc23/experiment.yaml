@@ -5,6 +5,7 @@
 #
 # The trace's files do not ship with ksched; see README.md for where to get them.
 name: fgd-atc23
+defaults: fixed
 question: >
   How much of a GPU cluster do six placement policies still allocate, and how much of what is idle is fragments, while
   demand grows to 130 % of its GPUs?

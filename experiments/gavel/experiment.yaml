@@ -1,5 +1,6 @@
 # Two of Gavel's policies on one of its traces: README.md compares them with Gavel's simulator.
 name: gavel
+defaults: fixed
 question: What does max-min fairness gain from knowing each job's speed on each GPU model?
 baseline: {policy: agnostic}
 primary: [job_completion_mean]

@@ -3,6 +3,7 @@
 #   ksched compare experiments/ideas/experiment.yaml
 #
 name: ideas
+defaults: fixed
 question: What does each of six small ideas win over the default scheduler, and what does it cost?
 baseline: {policy: default}
 primary: [job_wait_mean]

@@ -3,6 +3,7 @@
 #   ksched compare experiments/ideas/philly.yaml --data DIR
 #
 name: ideas-philly
+defaults: fixed
 question: What does each of six small ideas win on a real day, and what does it cost?
 baseline: {policy: default}
 

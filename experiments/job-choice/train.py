@@ -58,7 +58,9 @@ class Policy(MaskableMultiInputActorCriticPolicy):
 
 
 def train(tables: list[pd.DataFrame], steps: int, seed: int, weights: Path) -> None:
-    envs = [partial(ksched.gym.make, jobs, nodes=NODES, action="job", replay=REPLAY) for jobs in tables]
+    envs = [
+        partial(ksched.gym.make, jobs, nodes=NODES, action="job", reward="waiting", replay=REPLAY) for jobs in tables
+    ]
     env = VecNormalize(VecMonitor(DummyVecEnv(envs)), norm_obs=False, gamma=0.99)
     model = MaskablePPO(
         Policy, env, n_steps=128, batch_size=16 * len(envs), n_epochs=4, gamma=0.99, learning_rate=3e-3,
@@ -77,7 +79,9 @@ def compare(tables: list[pd.DataFrame], weights: Path) -> pd.DataFrame:
         policies[f"{label}, strict"] = {"plugins": [plugin], "args": {plugin: {"headOfLine": True}}}
         policies[label] = {"plugins": [plugin]}
     traces = {"trace": dict(enumerate(tables))}
-    result = ksched.evaluate(policies, nodes=NODES, axes=traces, replay=REPLAY, jobs=1, progress=False)
+    result = ksched.evaluate(
+        policies, nodes=NODES, axes=traces, replay=REPLAY, defaults="fixed", jobs=1, progress=False
+    )
     values = result.summary(METRICS)
     waits, table = values[METRICS[0]].unstack(), values.groupby("policy", sort=False).mean()
     for policy in table.index[1:]:

@@ -3,6 +3,7 @@
 #   ksched compare experiments/learned/experiment.yaml
 #
 name: learned
+defaults: fixed
 question: >
   Does a network that was trained to fill one small cluster let pods wait less than the default scheduler does, on
   another workload?

@@ -40,6 +40,7 @@ def main() -> None:
     def measure(name: str, policies: dict[str, object], **replay: object) -> pd.DataFrame:
         replay |= {"expand": "pods", "decisions": "none"}
         keys = {"output": options.output / options.workload / name, "jobs": options.jobs, "replay": replay}
+        keys["defaults"] = "fixed"
         values = ksched.evaluate(policies, options.workload, progress=False, **keys, **replicates).comparison.per_run
         return values[values["metric"].isin(METRICS)].pivot_table("value", ["policy", "seed"], "metric")
 

@@ -5,6 +5,7 @@
 #
 # Every policy keeps kube-scheduler's default filters and adds GpuShare, which places GPU pods device by device.
 name: openb
+defaults: fixed
 question: >
   When demand grows beyond the GPUs of a production cluster, how much of it does each placement policy still serve,
   and how much capacity does it leave stranded?

@@ -3,6 +3,7 @@
 #   ksched compare experiments/philly-windows --data DIR
 #
 name: philly-windows
+defaults: fixed
 question: Does best fit shorten waits on a GPU cluster, in quiet weeks as in busy ones?
 primary: [job_wait_mean, job_completion_mean]
 

@@ -34,6 +34,7 @@ def main() -> None:
         axes={"memory": WEIGHTS},
         focus=["Ssd"],
         seed=[0],
+        defaults="fixed",
         replay={"expand": "pods", "decisions": "none"},
     )
     print(result.summary(METRICS).round(2).to_string())

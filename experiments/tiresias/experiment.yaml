@@ -1,6 +1,7 @@
 # Published comparisons of queue policies, repeated: README.md says how near the numbers come.
 # First: python experiments/tiresias/prepare.py
 name: tiresias
+defaults: fixed
 question: Which order of the queue gives training jobs the shortest completion times?
 baseline: {policy: tiresias}
 primary: [job_completion_mean, job_wait_mean]

@@ -2,6 +2,7 @@
 #
 #   ksched compare experiments/topology/experiment.yaml
 name: topology
+defaults: fixed
 question: What does keeping a gang in few racks cost in wait, and what does it gain in JCT?
 baseline: {policy: packed}
 primary: [job_completion_mean, job_wait_mean]

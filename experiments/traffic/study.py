@@ -48,7 +48,8 @@ def _measure_start(name: str, folder: Path) -> pd.DataFrame:
     trace = ksched.load_trace("bytedance-m3", data=folder)
     # The published placements know no limit on the pods of a node.
     replay = {"horizon": "1h", "max_pods": 1000}
-    return ksched.evaluate({"start": {}}, trace, replay=replay, jobs=1).summary(METRICS).rename({"start": name})
+    result = ksched.evaluate({"start": {}}, trace, replay=replay, defaults="fixed", jobs=1)
+    return result.summary(METRICS).rename({"start": name})
 
 
 def main() -> None:
