@@ -77,7 +77,7 @@ def traces(tmp_path_factory):
 def experiment(name, reference, traces):
     """Return the keys of an experiment that uses the plugin ``name`` through a ``reference`` to its class."""
     jobs = {"path": str(traces / "jobs"), "replay": {"mode": "timestamp", "horizon": "1h", "decisions": "all"}}
-    if name == "CleanestNode":
+    if name in ("CleanestNode", "CarbonDelay"):
         jobs["path"] = str(traces / "signals")
     if name in DESCHEDULING:
         descheduler = {"interval": "2m", "strategies": {reference: STRATEGY_ARGS.get(name)}}
