@@ -275,16 +275,15 @@ class Workloads:
             trace = self._summary(source, _as_json(edits))
         estimates = model.replay.estimates
         replay = model.replay
-        lacks_limits = estimates is not None and estimates.source == "requested" and not trace.asks_run_times
-        if lacks_limits and estimates is not None and estimates.missing == "longest":
+        if estimates is not None and estimates.source == "requested" and not trace.asks_run_times:
+            if estimates.missing != "longest":
+                raise InputError(
+                    "the trace has no requested run times",
+                    where=fragment.where(("replay", "estimates")),
+                    hint="import the jobs' time limits, name plugins such as Fifo+Backfill or an oracle such as "
+                    "shortest-oracle, or write `replay: {estimates: history}` in an experiment file",
+                )
             replay = replay.model_copy(update={"estimates": estimates.without_limits()})
-        elif lacks_limits:
-            raise InputError(
-                "the trace has no requested run times",
-                where=fragment.where(("replay", "estimates")),
-                hint="import the jobs' time limits, name plugins such as Fifo+Backfill or an oracle such as "
-                "shortest-oracle, or write `replay: {estimates: history}` in an experiment file",
-            )
         if replay.start == "recorded" and not trace.has_recorded_nodes:
             hint = "use the history of a cluster, or start: empty"
             where = fragment.where(("replay", "start"))

@@ -48,7 +48,7 @@ class PlacedPods(Level):
 
 
 class NodesInUse(Level):
-    """Their number."""
+    """The number of nodes in use."""
 
     def _value(self, nodes: NodeView) -> float:
         return float(nodes.in_use.sum())

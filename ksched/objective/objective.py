@@ -114,7 +114,8 @@ class Objective:
         if "rivals" in keys:
             raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
         is_automatic = metric is None and not keys.get("primary")
-        keys |= {} if metric is None else {"primary": texts[:1]}
+        if metric is not None:
+            keys["primary"] = texts[:1]
         unresolved = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
         planner = plan_search(unresolved, data, functions, notify=to_stderr)
         experiment = _of_baseline(planner, holds_out=bool(holdout))

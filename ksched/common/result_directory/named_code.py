@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import read_documents
+from ksched.common.entry_points import SHIPPED_PACKAGES
 from ksched.common.files import read_json
 from ksched.common.result_directory.layout import INPUTS, ORIGIN, ResultDirectory, possible_places
 from ksched.common.warning_record import print_warning
@@ -25,7 +26,6 @@ from ksched.errors import InputError
 VARIABLE = "KSCHED_RUN_CODE"
 _FILE = re.compile(r"(.+\.(?:py|pkl))(?::.+)?")
 _MODULE = re.compile(r"([^\W\d][\w.]*):[^\W\d][\w.]*")
-_SHIPPED = ("ksched", "ksched_plugins")
 
 
 def place_of(directory: Path) -> str:
@@ -86,7 +86,7 @@ def metric_code(references: Iterable[object], folder: Path) -> Iterator[str]:
         target = str(reference).rpartition(":")[0]
         if target.endswith(".py"):
             yield os.path.abspath(folder / target)
-        elif target and target.partition(".")[0] not in _SHIPPED:
+        elif target and target.partition(".")[0] not in SHIPPED_PACKAGES:
             yield f"the module {target}"
 
 
@@ -141,7 +141,7 @@ def _texts(value: object, key: object) -> Iterator[tuple[object, str]]:
 def _is_users_module(name: str) -> bool:
     """Tell a module from an image or a taint, which have a colon too, without importing it."""
     top = name.partition(".")[0]
-    if top in _SHIPPED:
+    if top in SHIPPED_PACKAGES:
         return False
     return top in sys.modules or os.path.isdir(top) or os.path.isfile(f"{top}.py") or find_spec(top) is not None
 

@@ -22,12 +22,12 @@ from typing import NamedTuple
 from zlib import crc32
 
 from ksched.common.cache_files import cached_text
+from ksched.common.entry_points import SHIPPED_PACKAGES
 from ksched.framework.configure.loaded_modules import changed_variables, loaded_digest
 from ksched.framework.configure.used_files import note_identified
 from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of
 
-_OURS = ("ksched", "ksched_plugins")
-_FOLDERS = tuple(f"{name}/" for name in _OURS)
+_FOLDERS = tuple(f"{name}/" for name in SHIPPED_PACKAGES)
 _BEFORE_RUNS = (
     "ksched/experiments/__init__.py",
     "ksched/experiments/inspection/__init__.py",
@@ -94,7 +94,7 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     def folder_of(name: str) -> Path | None:
         if name == top:
             return root
-        return _folder_of_ours(name) if name in _OURS else root if top is None else None
+        return _folder_of_ours(name) if name in SHIPPED_PACKAGES else root if top is None else None
 
     sources = imported_sources([file], root, folder_of, read, without=run_sources())
     users = {path: data for path, data in sources.items() if not path.startswith(_FOLDERS)}
@@ -141,7 +141,7 @@ _read_shipped = cache(read_source)
 @cache
 def _installation_state() -> str:
     """Return a hash that changes with any file of ksched or its plugins."""
-    states = "".join(_file_states(root / name) for name in _OURS if (root := _folder_of_ours(name)))
+    states = "".join(_file_states(root / name) for name in SHIPPED_PACKAGES if (root := _folder_of_ours(name)))
     return hashlib.sha256((states + run_digest()).encode()).hexdigest()
 
 

@@ -41,16 +41,19 @@ def without_rejected(source: Source, cluster: AssembledCluster) -> Source:
     setup = cluster.setup
     replay = source.replay
     assert replay is not None and setup.replay is not None and setup.scheduler is not None
-    demands = replay.demands()
-    if demands is None or setup.replay.get("unfit_jobs") == "wait":
+    if setup.replay.get("unfit_jobs") == "wait":
         return source
     if setup.scheduler.sets_requests:  # the requests that count are not yet known
         return source
+    demands = replay.demands()
+    if demands is None:
+        return source
 
-    nodes = source.nodes()
-    nodes += [obj for change in source.node_changes for obj in change.objects if isinstance(obj, Node)]
-    if claims_gpus(setup.replay):  # those nodes have their GPUs as devices
+    if claims_gpus(setup.replay):  # the source's nodes have their GPUs as devices
         nodes = list(setup.nodes())
+    else:
+        nodes = source.nodes()
+        nodes += [obj for change in source.node_changes for obj in change.objects if isinstance(obj, Node)]
     on_offer = [offer for feature in cluster.features for offer in feature.nodes_on_offer()]
     filters = [{entry.plugin.name for entry in profile.points["filter"]} for profile in setup.scheduler.profiles]
     keeps_taints = all("TaintToleration" in names for names in filters)

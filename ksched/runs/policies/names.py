@@ -87,7 +87,7 @@ ESTIMATING_POLICIES = {
     "cpop": QueuePolicy("A workflow's critical path runs on the node that is fastest for it.", ("CPOP",)),
     "peft": QueuePolicy("Each job takes the gap from which its workflow could end first.", ("PEFT",)),
 }
-"""They take any estimates. If none are set, they get the time limits, or the true run times if a job has no limit."""
+"""They take any estimates. If none are set, they get the time limits, or the true run times if no job has one."""
 _BY_PRICE = {"signal": PRICE}
 QUEUE_POLICIES = {
     **SURVEYED_QUEUE_POLICIES,

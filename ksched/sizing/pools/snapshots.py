@@ -122,9 +122,10 @@ def size_pools(
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)
             watch.check_scores(len(cluster.present))
-            unknown.check_resources(partial(_known_names, trace, cluster, profiles[0]))
+            known_names = partial(_known_names, trace, cluster, profiles[0])
+            unknown.check_resources(known_names)
             of_plugins += watch.warnings()
-            of_plugins += unknown.warnings(partial(_known_names, trace, cluster, profiles[0]))
+            of_plugins += unknown.warnings(known_names)
             trials = sorted(pool_plan.sized.trials.items(), key=lambda item: -item[1])
             pending = {sum(sizes): count for sizes, count in trials}
             samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}

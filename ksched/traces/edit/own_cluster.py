@@ -80,7 +80,8 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
         text = f"the recorded nodes of {count(placed, 'pod', ',')} are dropped, so each policy places them afresh"
         notes.append(WarningRecord("dropped-placements", text, count=placed))
     result = keep_nodes(tables, tables["nodes"].slice(0, 0)) | {"nodes": nodes}
-    for name in () if reading is None else _unoffered(result["pods"], nodes, manifest):
+    unoffered = [] if reading is None else _unoffered(result["pods"], nodes, manifest)
+    for name in unoffered:
         result["pods"] = _without_requests(result["pods"], name)
         text = f"{name} requests: left out, no column of the nodes is read as {name}"
         notes.append(inference(text) if name == "disk" else WarningRecord("idle-column", text, name, Rank.DECISIVE))

@@ -60,6 +60,10 @@ class Fields:
         meaning = self.meanings[name].partition(",")[0].removeprefix("nodes.")
         return self.types.get(name, TEXT if meaning in (LEFT_OUT, *_TEXTS) else NUMBER)
 
+    def values(self, rows: Rows, name: str) -> Any:
+        """Read a field as text or as numbers, by its type."""
+        return rows.text(name).to_pandas() if self.type_of(name) == TEXT else rows.numbers(name)
+
     def only(self, file: str, *names: str) -> Fields:
         """Declare another use of the file, which leaves out all but these fields."""
         meanings = {name: meaning if name in names else LEFT_OUT for name, meaning in self.meanings.items()}

@@ -19,7 +19,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
-from ksched.common.csv_files import TEXT, text_lines
+from ksched.common.csv_files import text_lines
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.build import table_of
@@ -132,7 +132,7 @@ def tab_separated(files: RawFiles, path: Path, *layouts: Fields) -> pd.DataFrame
     jobs = {}
     for name in fields.used:
         rows.refuse(np.asarray(rows.text(name).is_null()), name, "is not a value")
-        jobs[name] = rows.text(name).to_pandas() if fields.type_of(name) == TEXT else rows.numbers(name)
+        jobs[name] = fields.values(rows, name)
     return pd.DataFrame(jobs)
 
 

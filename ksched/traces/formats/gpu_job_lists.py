@@ -9,7 +9,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.common.csv_files import TEXT, column_key
+from ksched.common.csv_files import column_key
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
@@ -68,7 +68,7 @@ def job_columns(fields: Fields, rows: Rows) -> pd.DataFrame:
     columns = {}
     for name in fields.used:
         meaning = fields.meanings[name].replace("pods, gpu", "gpus")
-        columns[meaning] = rows.text(name).to_pandas() if fields.type_of(name) == TEXT else rows.numbers(name)
+        columns[meaning] = fields.values(rows, name)
     return pd.DataFrame(columns)
 
 

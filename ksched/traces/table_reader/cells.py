@@ -406,8 +406,9 @@ def _format_hint(rows: Rows, column: str) -> str:
     """Offer the formats in which all dates of a column can be read."""
     cells = rows.text(column)
     cells = cells.filter(matches(cells, "[1-9]")).unique()
+    forms = _likely_formats(cells[0].as_py()) if len(cells) else ()
     options = []
-    for form in _likely_formats(cells[0].as_py()) if len(cells) else ():
+    for form in forms:
         if _fitting_share(rows, column, form) < 1:  # a sample rules out most
             continue
         with suppress(ValueError, re.error):

@@ -230,10 +230,8 @@ def _choose_estimates(request: Request, given: GivenTrace) -> tuple[Any, str]:
         return own.model_dump(exclude_defaults=True) | {"source": own.source}, "the first trace has them"
     has_limit = valid(given.trace.workloads, "requested_runtime_us")
     if given.has_other_tables or (has_limit.any() and not has_limit.all()):
-        return {
-            "source": "requested",
-            "missing": "longest",
-        }, "a job without a time limit gets the longest of the others"
+        filled = {"source": "requested", "missing": "longest"}
+        return filled, "a job without a time limit gets the longest of the others"
     if has_limit.any():
         return "requested", "every job has a time limit"
     if any(names_time_limits(policy.names) for policy in request.policies.values()):
