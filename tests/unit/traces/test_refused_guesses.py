@@ -140,3 +140,10 @@ def test_no_format_is_suggested_that_misses_a_cell():
     with pytest.raises(InputError) as refusal:
         from_jobs({"submit": ["02/03/2026 09:00:00", "02/03/2026"], "run": 5, "cpu": 1})
     assert not re.search("%", refusal.value.hint)
+
+
+@pytest.mark.slow
+def test_a_replay_without_times_needs_no_run_times():
+    trace = from_jobs(pd.DataFrame({"submit": [0, 1], "cpu": 1, "walltime": 60}), pd.DataFrame(NODES))
+    result = ksched.evaluate(["default"], trace, replay={"mode": "snapshot"}, jobs=1, progress=False)
+    assert result.table("pods")["node"].notna().tolist() == [True, True]
