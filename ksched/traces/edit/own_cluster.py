@@ -70,7 +70,7 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
     reading = None
     notes: list[WarningRecord] = []
     if Path(wanted).is_file():
-        nodes, constants, notes, reading = _read_nodes(wanted, manifest, cluster)
+        nodes, constants, notes, reading = _read_nodes(wanted, tables["pods"], manifest, cluster)
     elif Path(wanted).exists() or is_known_trace(wanted):
         nodes, constants = _nodes_of_trace(wanted, manifest, data)
     else:
@@ -118,10 +118,10 @@ def _without_requests(pods: pa.Table, name: str) -> pa.Table:
     return with_column(pods, "containers", containers.cast(pods["containers"].type))
 
 
-def _read_nodes(path: str, manifest: Manifest, cluster: OwnCluster) -> ListedNodes:
+def _read_nodes(path: str, pods: pa.Table, manifest: Manifest, cluster: OwnCluster) -> ListedNodes:
     """Read a node table in the units of a trace."""
     # These import pandas.
-    from ksched.traces.jobs.node_list import listed_nodes, read_nodes
+    from ksched.traces.jobs.node_list import listed_nodes, read_nodes, refuse_uncounted_gpus
     from ksched.traces.jobs.node_speeds import other_speeds
     from ksched.traces.table_reader.cells import Clock
 
@@ -131,6 +131,8 @@ def _read_nodes(path: str, manifest: Manifest, cluster: OwnCluster) -> ListedNod
     clock = Clock(keys["time_format"], keys["timezone"])
     listed = listed_nodes(table, taken, clock, manifest.epoch_unix_us or 0, speeds, keys["drop_columns"])
     nodes = conform(listed.table, NODES, path)
+    if "gpu" in _unoffered(pods, nodes, manifest):
+        refuse_uncounted_gpus(table, taken, listed.notes, waiver="--column nodes.gpu=")
     if manifest.importer == _FROM_JOBS and manifest.cpu_unit == "normalised":
         # The import of the jobs has multiplied their CPU, to keep it in whole millicores.
         nodes = with_column(nodes, "cpu_milli", column(nodes, "cpu_milli") * round(manifest.cpu_scale / 1000))

@@ -26,7 +26,7 @@ from ksched.traces.jobs.identities import named_containers, with_containers, wit
 from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
-from ksched.traces.jobs.node_list import NodeFit, Proposal, listed_nodes, proposed_nodes
+from ksched.traces.jobs.node_list import NodeFit, Proposal, listed_nodes, proposed_nodes, refuse_uncounted_gpus
 from ksched.traces.jobs.node_speeds import on_usable_nodes, with_matrix
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
@@ -175,18 +175,8 @@ def _leave_out_unoffered(jobs: JobRows, listed: MatchedNodes, nodes: pa.Table, n
         may_be_extended = name == "gpu" and "extended" in nodes.column_names
         if name not in listed.taken and not may_be_extended:
             jobs.leave_out(name)
-    if "gpu" in jobs.unoffered and "gpu" not in listed.table.columns:
-        _refuse_uncounted_gpus(listed, notes)
-
-
-def _refuse_uncounted_gpus(listed: MatchedNodes, notes: list[WarningRecord]) -> None:
-    """Refuse nodes that seem to have the GPUs which the jobs request, since these would decide who waits."""
-    signs = [note.text.partition("; ")[2] for note in notes if (note.kind, note.subject) == ("missing-column", "gpu")]
-    if not {"gpu_model", "gpu_memory"}.isdisjoint(listed.taken):
-        signs.append("add a column gpu, or give --column nodes.gpu=COLUMN")
-    if signs:
-        text = "the jobs request GPUs, but no column is read as the nodes' number of GPUs"
-        raise InputError(text, where=listed.table.rows.where, hint=f"{signs[0]}; --column gpu= ignores the requests")
+    if "gpu" in jobs.unoffered:
+        refuse_uncounted_gpus(listed.table, listed.taken, notes, waiver="--column gpu=")
 
 
 def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str, float]) -> None:

@@ -15,11 +15,13 @@ from ksched.traces.jobs.read_steps import MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.rows import Array, matches
-from ksched.traces.table_reader.cells import amounts
-from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias
+from ksched.traces.table_reader.cells import amounts, has_units
+from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias, way_to_ignore
 from ksched.traces.table_reader.vocabulary import MEANINGS, NODE_MEANINGS, Meaning
 
 _MIB = 2**20
+_MAX_TOO_LARGE = 0.1
+"""The share of the requests that may exceed every GPU without speaking against an assumed unit."""
 _TOTAL = "ksched.dev/gpu-memory-mib"
 """The memory of all GPUs of a node. Where GPUs differ, a share of the largest is too little on the others."""
 
@@ -53,16 +55,19 @@ def request_gpu_memory(jobs: JobRows, nodes: MatchedNodes | None) -> None:
     """Raise the ``jobs``' shares of a GPU to their memory, and add the resources that keep them off smaller GPUs.
 
     Raises:
-        InputError: The nodes do not state the memory of their GPUs.
+        InputError: The nodes do not state the memory of their GPUs, or contradict an assumed unit.
     """
     column = jobs.taken["gpu_memory"].column
     sizes, gpus = _gpus_of_nodes(nodes)
     if nodes is None or not sizes.any():
         hint = "give the node table the columns gpu and gpu_memory, or leave out --column gpu_memory"
         raise InputError(f"column {column}: no node has GPUs of a known memory", where=jobs.rows.where, hint=hint)
+    is_bare = jobs.taken["gpu_memory"].unit is None and not has_units(jobs.rows, column)
     asked, jobs.taken["gpu_memory"] = amounts(jobs.rows, jobs.taken["gpu_memory"])
     jobs.rows.refuse(asked < 0, column, "is negative")
     asked = np.nan_to_num(asked)
+    if is_bare:
+        _check_assumed_unit(jobs, asked[asked > 0] > sizes.max())
 
     # Rounding up keeps the shares of one GPU within its memory.
     milli = np.minimum(np.ceil((1000 * asked / sizes.max()).round(6)), 1000).astype(np.int64)
@@ -79,6 +84,15 @@ def request_gpu_memory(jobs: JobRows, nodes: MatchedNodes | None) -> None:
     for size in distinct[distinct < asked.max()]:
         name = f"ksched.dev/gpu-memory-above-{size / _MIB:.0f}mib"
         add_resource(jobs, requests * (asked > size), nodes.table, capacities * (sizes > size), name)
+
+
+def _check_assumed_unit(jobs: JobRows, is_too_large: Array) -> None:
+    """Refuse bare numbers if many exceed every GPU. They may be in another unit, or percentages."""
+    if is_too_large.sum() <= _MAX_TOO_LARGE * len(is_too_large):
+        return
+    taken = jobs.taken["gpu_memory"]
+    text = f"column {taken.column} has no unit, and as {taken.unit}, {is_too_large.sum():,} jobs would fit no GPU"
+    raise InputError(text, where=jobs.rows.where, hint=f"{taken.unit_hint('MiB', 'GiB')}; {way_to_ignore(taken)}")
 
 
 def _gpus_of_nodes(nodes: MatchedNodes | None) -> tuple[Array, Array]:

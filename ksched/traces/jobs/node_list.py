@@ -163,6 +163,20 @@ def listed_nodes(
     return ListedNodes(nodes, constants, notes, reading)
 
 
+def refuse_uncounted_gpus(
+    table: InputTable, taken: Collection[str], notes: Sequence[WarningRecord], *, waiver: str
+) -> None:
+    """Refuse nodes that seem to have the GPUs which the jobs request, since these would decide who waits."""
+    if "gpu" in taken or "gpu" in table.columns:
+        return
+    signs = [note.text.partition("; ")[2] for note in notes if (note.kind, note.subject) == ("missing-column", "gpu")]
+    if not {"gpu_model", "gpu_memory"}.isdisjoint(taken):
+        signs.append("add a column gpu, or give --column nodes.gpu=COLUMN")
+    if signs:
+        text = "the jobs request GPUs, but no column is read as the nodes' number of GPUs"
+        raise InputError(text, where=table.rows.where, hint=f"{signs[0]}; {waiver} ignores the requests")
+
+
 def node_table(
     rows: Rows,
     taken: dict[str, Taken],

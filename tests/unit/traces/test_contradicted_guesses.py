@@ -4,6 +4,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
+from ksched.traces.edit import TraceEdits, edit_trace
 
 GPU_JOBS = {"submit": [0, 60], "run": [1550, 2044], "cpu": 2, "gpu": 4}
 DATES = ["2024-01-01 00:00:00", "2024-01-01 00:01:00"]
@@ -40,3 +41,27 @@ def test_unix_times_need_no_unit_beside_run_times_in_minutes():
 def test_a_word_for_nothing_is_no_missing_job(word):
     trace = from_jobs({"job": ["a", "b"], "submit": 0, "run": 5, "cpu": 1, "after": [word, "a"]})
     assert [bool(names) for names in trace.workloads["deps"].to_pylist()] == [False, True]
+
+
+def test_other_nodes_for_a_stored_trace_must_count_their_gpus_too(tmp_path):
+    (tmp_path / "nodes.csv").write_text("name,cpu,accel\na,64,8\n")
+    trace = from_jobs(GPU_JOBS)
+
+    def requests(**keys):
+        edits = TraceEdits(nodes=str(tmp_path / "nodes.csv"), cluster=keys)
+        return edit_trace(trace, edits).pods["gpu_count"].to_pylist()
+
+    with pytest.raises(InputError, match=r"nodes\.gpu=accel; --column nodes\.gpu= "):
+        requests()
+    assert requests(node_columns={"gpu": "accel"}) == [4, 4]
+    assert requests(node_columns={"gpu": ""}) == [0, 0]
+
+
+def test_bare_gpu_memory_must_fit_the_gpus():
+    nodes = {"name": ["a"], "cpu": 64, "gpu": 4, "gpu_memory_gib": 40}
+    jobs = {"submit": range(10), "run": 5, "cpu": 1, "gpu": 0.01, "gpu_memory": [20] * 8 + [80] * 2}
+    with pytest.raises(InputError, match=r"(?s)2 jobs would fit no GPU.*--unit gpu_memory=.*--column gpu_memory="):
+        from_jobs(jobs, nodes)
+    assert from_jobs(jobs, nodes, units={"gpu_memory": "GiB"}).pods["gpu_milli"][0].as_py() == 500
+    assert from_jobs(jobs, nodes, columns={"gpu_memory": ""}).pods["gpu_milli"][0].as_py() == 10
+    assert len(from_jobs(jobs | {"gpu_memory": [20] * 9 + [80]}, nodes).pods) == 10
