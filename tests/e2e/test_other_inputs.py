@@ -78,6 +78,14 @@ def test_a_primary_metric_may_be_a_function():
         assert result.summary()["job_count"].tolist() == [3]
 
 
+def test_a_primary_metric_may_be_an_undecorated_function():
+    def job_count(run):
+        return len(run.jobs)
+
+    result = ksched.evaluate(["default"], JOBS, nodes=NODES, primary=[job_count], progress=False)
+    assert result.summary()["job_count"].tolist() == [3]
+
+
 def test_the_action_space_samples_under_the_mask():
     env = ksched.gym.make(JOBS, nodes=NODES)
     _, info = env.reset(seed=1)

@@ -113,6 +113,13 @@ def test_a_profile_of_batsim_that_fails_ends_its_sequence(tmp_path: Path) -> Non
     assert column(trace, "workloads", "final_state") == [EndState.FINISH, EndState.FAIL, EndState.FAIL, EndState.FINISH]
 
 
+def test_a_profile_of_batsim_that_contains_itself_has_no_run_time(tmp_path: Path) -> None:
+    wait = {"type": "delay", "delay": 2}
+    endless = {"type": "composed", "seq": ["wait", "endless"]}
+    trace = load_trace("batsim", data=batsim(tmp_path, wait=wait, endless=endless))
+    assert column(trace, "pods", "run_us") == [2 * S, 2 * S]
+
+
 def test_a_job_of_batsim_without_its_fields_is_named(tmp_path: Path) -> None:
     path = batsim(tmp_path, wait={"type": "delay", "delay": 10})
     path.write_text(path.read_text().replace('"res"', '"hosts"'))
