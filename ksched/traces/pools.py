@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -38,6 +39,8 @@ _PASSING_TAINTS = (
     *(f"{kind}-taint.cluster-autoscaler.kubernetes.io/" for kind in ("ignore", "startup", "status")),
 )
 """The beginnings of taints that describe a node's state, and not its purpose."""
+_NUMBERING = re.compile(r"(?:[-.]\d*)+$|\d+$")
+"""The end of a name that tells a pool's nodes apart. It leaves "t4" of t4-0, "ip" of ip-10-0-1 and "n" of n1."""
 _OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled", "created")
 _HARDWARE = (
     "cpu_milli",
@@ -217,7 +220,7 @@ def _size_classes(keys: Sequence[Hashable], sizes: Sequence[int]) -> list[int]:
 def _names(pools: Sequence[Sequence[Row]]) -> list[str]:
     """Name pools by their label, or else by their nodes. Equal names are disambiguated by size or by number."""
     labels = [dict(rows[0]["labels"] or ()) for rows in pools]
-    stems = [_common_prefix([row["name"] for row in rows]).rstrip("0123456789-.") for rows in pools]
+    stems = [_NUMBERING.sub("", _common_prefix([row["name"] for row in rows])) for rows in pools]
     names = [
         pool_label(own) or own.get(INSTANCE_TYPE_LABEL) or stem or "nodes"
         for own, stem in zip(labels, stems, strict=True)

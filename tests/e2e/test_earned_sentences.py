@@ -40,9 +40,9 @@ def test_an_incomparable_change_is_no_trade_off_and_its_mark_says_why(cli):
     """The default puts the small pod on the large node, so its gang starts late and holds less in the window."""
     jobs = "job,task,submit_s,run_s,cpu\ng,small,0,600,5\ng,large,0,600,13\n"
     text = summary(cli, jobs, "name,cpu\nbig,16\nlittle,6\n", "--gangs", "--policy", "MostAllocated")
-    assert "‡ incomparable: default did less work in the measured time" in text
+    assert "‡ incomparable: default had less work on its nodes in the measured time" in text
     assert "Trade-off" not in text
-    assert "default did less work in the measured time" in Path("out/report/tables/main.tex").read_text()
+    assert "default had less work on its nodes in the measured time" in Path("out/report/tables/main.tex").read_text()
 
 
 @pytest.mark.parametrize(("full_watts", "depends"), [(200, True), (400, False)])

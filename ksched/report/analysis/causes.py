@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -14,6 +14,7 @@ from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, s
 from ksched.report.data.counting import job_arrivals_us
 from ksched.report.data.job_classes import OWNERS, Floats, fastest_seconds, job_owners, positions
 from ksched.report.data.own_columns import PREFIX, cell_labels, few_valued, own_cells, own_headers
+from ksched.report.data.owners import listed_owners
 from ksched.report.data.results import RunTables, once_a_run
 
 SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
@@ -33,7 +34,7 @@ _RUN_TIMES = {
 _PERIODS = {"second": (1, (1, 10, 30)), "minute": (_MINUTE, (1, 5, 10, 30)), "hour": (_HOUR, (1, 3, 6))}
 _PERIODS |= {"day": (_DAY, (1, 3, 7, 14, 30, 90, 365))}
 _MAX_PERIODS = 16
-_MAX_OWNERS = 12
+_MAX_VALUES = 12
 _MAX_OWN_COLUMNS = 3
 _owners = once_a_run(job_owners)
 
@@ -50,10 +51,12 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         ``largest_job_s`` the part of its one job that has the largest in the direction of the group's.
     """
     headers: list[str] | None = None
+    owners: dict[str, list[str]] = {}
     found: dict[str, list[Arrays]] = {metric: [] for metric in (*SPLIT, TIME_ON_NODES)}
     for own, baseline in pairs:
         if headers is None:
             headers = _splitting_headers(own, baseline)
+            owners = listed_owners(own.run)
         if not own.run.pending_time_meaningful:
             continue
         for metric, jobs in _job_parts(own, baseline, headers).items():
@@ -64,7 +67,7 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         if not replicates:
             continue
         jobs = {name: np.concatenate([one[name] for one in replicates]) for name in replicates[0]}
-        for by, groups in _groupings(pd.DataFrame(jobs), headers or ()).items():
+        for by, groups in _groupings(pd.DataFrame(jobs), owners, headers or ()).items():
             rows += [(metric, by, *sums) for sums in _sum_groups(jobs, groups, len(replicates))]
     return pd.DataFrame(rows, columns=COLUMNS)
 
@@ -112,7 +115,7 @@ def _sum_groups(jobs: Arrays, groups: pd.Categorical[Any], replicates: int) -> I
 
 def _splitting_headers(own: RunTables, baseline: RunTables) -> list[str]:
     read = {name for one in (own, baseline) for name in one.run.facts.get("columns_read", {}).get("job", ())}
-    return few_valued(own.run, "jobs", read, _MAX_OWNERS)[:_MAX_OWN_COLUMNS]
+    return few_valued(own.run, "jobs", read, _MAX_VALUES)[:_MAX_OWN_COLUMNS]
 
 
 def _own_labels(run: RunTables, jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
@@ -129,7 +132,7 @@ def _times(jobs: ColumnArrays, column: str) -> Floats:
     return np.where(jobs.is_known("t_start_us"), jobs.floats(column), np.nan)
 
 
-def _groupings(jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
+def _groupings(jobs: pd.DataFrame, owners: Mapping[str, Sequence[str]], headers: Sequence[str]) -> dict[str, Any]:
     run_s = jobs["nominal_s"].to_numpy(dtype="float64", na_value=np.nan)
     names = [*(f"jobs that run {text}" for text in _RUN_TIMES.values()), "services"]
     found = {
@@ -139,21 +142,21 @@ def _groupings(jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
     }
     for owner in OWNERS:
         if jobs[owner].nunique() > 1:
-            found[owner] = _largest_parts(jobs, owner, f"jobs of {owner}", f"jobs of other {owner}s")
+            found[owner] = _by_value(jobs[owner], owners[owner], f"jobs of {owner}", f"jobs of other {owner}s")
             break
     for header in headers:
         column = PREFIX + header
         if jobs[column].nunique() > 1:
             by = column if header in found else header
-            found[by] = _largest_parts(jobs, column, f"jobs with {header}", f"jobs with another {header}")
+            values = jobs[column].value_counts().index[:_MAX_VALUES]
+            found[by] = _by_value(jobs[column], values, f"jobs with {header}", f"jobs with another {header}")
     return found
 
 
-def _largest_parts(jobs: pd.DataFrame, column: str, opening: str, others: str) -> pd.Categorical[Any]:
-    """Give each of a column's values with the largest parts a group, and all others one."""
-    weight = jobs["part_s"].groupby(jobs[column]).sum().abs().sort_values(ascending=False, kind="stable")
-    named = {name: f"{opening} {name}" for name in weight.index[:_MAX_OWNERS]}
-    labels = jobs[column].map(named).fillna(others)
+def _by_value(cells: pd.Series[Any], values: Iterable[str], opening: str, others: str) -> pd.Categorical[Any]:
+    """Give each of some values of a column a group, and all others one."""
+    named = {value: f"{opening} {value}" for value in values}
+    labels = cells.map(named).fillna(others)
     return pd.Categorical(labels, [*named.values(), others])
 
 

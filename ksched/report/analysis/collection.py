@@ -34,6 +34,7 @@ from ksched.report.data.counting import Period, arrival_window, common_periods
 from ksched.report.data.job_classes import Rows
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
+from ksched.report.data.owners import listed_owners
 from ksched.report.data.queueing import waiting_share
 from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
 from ksched.report.data.windows import ALL_WINDOWS, whole_replay
@@ -233,7 +234,7 @@ def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]
         return values
 
     shipped = [name for name in known if name in collected.shipped]
-    values = kept(tables.run, ("metrics", " ".join(shipped)), partial(measure, shipped))
+    values = kept(tables.run, ("metrics", " ".join(shipped), listed_owners(tables.run)), partial(measure, shipped))
     # The rest are the user's metrics, and those that failed in the report that stored these values.
     values |= measure([name for name in known if name not in values])
     return {name: values[name] for name in known if name not in collected.failures}
@@ -246,7 +247,8 @@ def _over_all_jobs(
         names = [name for name in known if name not in collected.failures]
         shipped = {name: known[name] for name in names if name in collected.shipped}
         try:
-            values = kept(tables.run, ("overall", " ".join(shipped)), partial(over_all_jobs, shipped.values(), tables))
+            key = ("overall", " ".join(shipped), listed_owners(tables.run))
+            values = kept(tables.run, key, partial(over_all_jobs, shipped.values(), tables))
             if own := [known[name] for name in names if name not in shipped]:
                 values |= over_all_jobs(own, tables)
             return {key: Overall(*value) for key, value in values.items()}
@@ -293,12 +295,13 @@ def _collect_common(
         value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited)
         return (common, max(each)), {part: (value[part], base[part]) for part in value if part in base}
 
+    inputs = ("common", reference.run, listed_owners(tables.run))
     for metric in known.values():
         if metric.common is None or metric.name in collected.failures:
             continue
         try:
             if metric.name in collected.shipped:
-                counts, both = kept(tables.run, ("common", metric.name, reference.run), partial(measure, metric))
+                counts, both = kept(tables.run, (metric.name, *inputs), partial(measure, metric))
             else:
                 counts, both = measure(metric)
         except PluginError as error:

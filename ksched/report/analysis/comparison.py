@@ -59,7 +59,7 @@ from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, Shortfall, WorkBySe
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import since_release
-from ksched.report.metrics.registry import Function, Metric
+from ksched.report.metrics.registry import Function, Metric, part_value
 from ksched.report.page.numbers import Change, change, has_typical, shown_change
 from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.signed_ranks import TypicalChange
@@ -598,7 +598,7 @@ def _family(
 
 
 def _parts(collected: Collected, known: Mapping[str, Metric]) -> dict[str, list[str]]:
-    """List each metric's parts over all runs: counts by reason in descending order, others as they appear."""
+    """List each metric's parts over all runs: the largest first if they are amounts, or else as they appear."""
     parts: dict[str, list[str]] = {}
     for name, metric in known.items():
         totals: dict[str, float] = {}
@@ -621,10 +621,10 @@ def _per_run(known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], co
             collected.runs[workload, pair, policy].run_id,
             name,
             part,
-            own[name].get(part, math.nan),
+            part_value(metric, own[name], part),
         )
         for (workload, pair, policy), own in collected.values.items()
-        for name in known
+        for name, metric in known.items()
         for part in parts[name]
     ]
     return pd.DataFrame(rows, columns=["policy", "workload", "seed", "run_id", "metric", "part", "value"])
@@ -746,7 +746,7 @@ def _mark_incomparable(
         if not row["comparable"] and gap:
             row["why_incomparable"] = f"{favoured} {gap.fault}"
             if isinstance(gap, Shortfall) and gap.measure == "load":  # the same jobs may have run later
-                row["why_incomparable"] += " in the measured time"
+                row["why_incomparable"] = f"{favoured} had less work on its nodes in the measured time"
             row["note"] = "; ".join(filter(None, [row["note"], row["why_incomparable"]]))
             if row["verdict"] in ("better", "worse"):
                 row["verdict"] = INCOMPARABLE

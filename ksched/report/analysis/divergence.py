@@ -73,12 +73,9 @@ def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any
     path = comparison.results.directory / FILE
     if entries is None:
         entries = _read(path).get("entries", ())
-    workloads = {
-        (policy, run_id): workload
-        for policy, workload, run_id in comparison.per_run[["policy", "workload", "run_id"]]
-        .drop_duplicates()
-        .itertuples(index=False)
-    }
+    # A trace that is replayed whole beside its periods or draws has no row in per_run.
+    runs = pd.concat([comparison.per_run, comparison.per_replay])[["policy", "workload", "run_id"]].drop_duplicates()
+    workloads = {(policy, run_id): workload for policy, workload, run_id in runs.itertuples(index=False)}
     found = []
     try:
         for entry in entries:

@@ -20,7 +20,7 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.ties import is_tie
 from ksched.report.data.windows import ALL_WINDOWS
-from ksched.report.metrics.registry import Metric
+from ksched.report.metrics.registry import Metric, part_value
 from ksched.report.statistics import samples, trace_bootstrap
 from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.signed_ranks import TypicalChange, paired_changes, typical_change
@@ -100,8 +100,8 @@ def pair_values(
     if metric.common is not None:
         value, base = collected.common.get(cell, {}).get(metric.name, {}).get(part, (math.nan, math.nan))
     else:
-        value = collected.values[cell][metric.name].get(part, metric.parts_default)
-        base = collected.values[workload, pair, baseline][metric.name].get(part, metric.parts_default)
+        value = part_value(metric, collected.values[cell][metric.name], part)
+        base = part_value(metric, collected.values[workload, pair, baseline][metric.name], part)
     return (base, base) if metric.unit == "s" and is_tie(metric, value, base) else (value, base)
 
 

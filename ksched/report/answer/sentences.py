@@ -832,7 +832,11 @@ def _counted_costs(answer: Answer, costs: Sequence[Difference]) -> str:
     largest_first = sorted(costs, key=lambda cost: -cost.share)
     counts = Counter(_direction(cost.overall or cost) for cost in largest_first)
     named = list(counts)[:MAX_NAMED_REGRESSIONS]
-    return listed([f"{name} on {counts[name]} of {len(answer.workloads)} {answer.workload_noun}s" for name in named])
+    text = listed([f"{name} on {counts[name]} of {len(answer.workloads)} {answer.workload_noun}s" for name in named])
+    if all(counts[name] == len(answer.workloads) for name in named):
+        return text
+    # The tables also show the differences that are small, or may be chance.
+    return f"{text}, counting only clear differences"
 
 
 def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:

@@ -31,6 +31,7 @@ from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import fastest_seconds, is_daemon
 from ksched.report.data.job_classes import positions as rows_in
+from ksched.report.data.owners import SharedOwners
 from ksched.report.data.windows import horizon_us, select_window
 from ksched.units import US_PER_HOUR
 
@@ -68,8 +69,10 @@ class SharedTimeline:
 
 
 def measured_alike(runs: Iterable[Run]) -> list[Run]:
-    """Narrow each run to the window of its cell, and give those of one workload the same periods."""
-    return with_common_periods([select_window(run) for run in runs])
+    """Narrow each run to the window of its cell, list the same owners in all, and share a workload's periods."""
+    windows = [replace(select_window(run), _owners=None) for run in runs]
+    owners = SharedOwners(windows)
+    return with_common_periods([replace(run, _owners=owners) for run in windows])
 
 
 def with_common_periods(runs: list[Run]) -> list[Run]:

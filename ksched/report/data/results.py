@@ -45,6 +45,7 @@ from ksched.report.data.windows import whole_replay
 
 if TYPE_CHECKING:
     from ksched.report.data.measurements import RunMeasurements
+    from ksched.report.data.owners import SharedOwners
     from ksched.runs.run_spec import RunOutput, RunSpec
 
 STOP_FILE = "until.json"
@@ -104,6 +105,7 @@ class Run:
     _longest: Run | None = field(default=None, repr=False, compare=False, kw_only=True)
     """The run on the same workload that ends last."""
     _shared: counting.SharedTimeline | None = field(default=None, repr=False, compare=False, kw_only=True)
+    _owners: SharedOwners | None = field(default=None, repr=False, compare=False, kw_only=True)
     _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
     _missed_faults: bool = field(default=False, repr=False, compare=False, kw_only=True)
     """Whether its setting has faults that no run reached, so that the metrics of faults have no value."""

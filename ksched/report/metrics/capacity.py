@@ -140,6 +140,7 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         "nodes",
         "none",
         function,
+        parts_default=0.0,
         recorded=of_record,
         meaning=f"Time-averaged number of {which}, by pool.",
         term=f"nodes {nodes.adjective} ({{part}})",

@@ -27,33 +27,30 @@ from ksched.report.data.job_classes import (
     submitter_rows,
 )
 from ksched.report.data.occupancy import REQUEST, integral, mean_capacity
+from ksched.report.data.owners import OTHERS, listed_owners
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, Content, Need, owner_need
 from ksched.report.metrics.registry import REDUCED, Metric, metric
 
-LARGEST = 8
-"""Number of users, tenants or queues shown individually; the rest are merged."""
-OTHERS = "all others"
-
 
 @once_a_run
 def owner_codes(run: RunTables, by: str) -> tuple[list[str], Rows]:
-    """Group the owners (``by`` user, tenant or queue) into the :data:`LARGEST` and "all others".
+    """Group the owners (``by`` user, tenant or queue) into those that the comparison lists, and all others.
 
     Returns:
-        The groups by descending number of jobs, and the group of each row of ``submitters``, -1 if unknown. An extra
-        last entry maps the row -1 to -1.
+        The groups, and the group of each row of ``submitters``, -1 if unknown. An extra last entry maps the row -1
+        to -1.
     """
     submitters = run.optional("submitters")
-    if submitters is None:
+    groups = listed_owners(run.run)[by]
+    if submitters is None or not groups:
         return [], np.array([-1])
-    codes, unique = pd.factorize(submitters[by])
-    names, counts = unique.tolist(), np.bincount(codes[codes >= 0])
-    order = sorted(range(len(names)), key=lambda i: (-counts[i], names[i]))
-    groups = [str(names[i]) for i in order]
-    if len(groups) > LARGEST + 1:
-        groups[LARGEST:] = [OTHERS]
-    return groups, np.append(np.argsort(order).clip(max=LARGEST), -1)[np.append(codes, -1)]
+    codes = positions(submitters[by], pd.Series(groups))
+    is_other = (codes < 0) & submitters[by].notna().to_numpy()
+    if is_other.any():
+        codes[is_other] = len(groups)
+        groups = [*groups, OTHERS]
+    return groups, np.append(codes, -1)
 
 
 def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: float | None = None) -> pd.DataFrame:
@@ -178,7 +175,7 @@ def _share(by: str) -> Metric:
         return {name: 100 * share for name, share in mean_shares(run.with_warm_up, by).items()}
 
     return Metric(
-        f"share_by_{by}", f"Share by {by}", "%", "none", function,
+        f"share_by_{by}", f"Share by {by}", "%", "none", function, parts_default=0.0,
         meaning=f"Dominant share of the cluster that the pods of each {by} held, mean over time.",
         needs=_needs_of_groups(by),
     )  # fmt: skip

@@ -342,6 +342,13 @@ def _missing_code(run: RunTables) -> float:
     raise InputError("a pickled summary has no code of its metrics", hint="take them from ksched.report.all_metrics()")
 
 
+def part_value(metric: Metric, values: Mapping[str, float], part: str) -> float:
+    """Select a part of one run's values. A pool or a reason that only other runs have gets the metric's default."""
+    if metric.needs and not values:  # the run lacks what the metric needs
+        return math.nan
+    return values.get(part, metric.parts_default)
+
+
 def part_of(value: MetricValue, part: str) -> float:
     """Select one part of what a metric's function has returned; NaN if it lacks that."""
     return value.get(part, math.nan) if isinstance(value, Mapping) else value

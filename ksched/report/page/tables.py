@@ -188,6 +188,8 @@ def replicate_counts(difference: Difference) -> str:
     evidence = difference.evidence
     if evidence.replicates < 2 or evidence.is_resampled:
         return ""
+    if difference.metric.better == "none":
+        return f"{evidence.wins} higher, {evidence.losses} lower"
     return f"{evidence.wins}/{evidence.ties}/{evidence.losses}"
 
 

@@ -192,7 +192,7 @@ def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
 
 def _groups(nodes: pd.DataFrame) -> pd.Series[str]:
     """Name the group of each node: its pool and the labels that pods prefer, or one of these if that makes too many."""
-    pools = _pool_names(nodes)
+    pools = _distinguishing(nodes, "pool")
     labels = _distinguishing(nodes, "preferred_labels")
     divides_a_pool = bool((labels.groupby(pools).nunique() > 1).any())
     both = (pools + " " + labels).str.strip() if divides_a_pool else pools
@@ -200,17 +200,6 @@ def _groups(nodes: pd.DataFrame) -> pd.Series[str]:
         if 1 < names.nunique() <= MAX_GROUPS:
             return names.replace("", "other")
     return pd.Series("other", nodes.index)
-
-
-def _pool_names(nodes: pd.DataFrame) -> pd.Series[str]:
-    """Name the pools. Names that were guessed from the nodes' get their digits back: "t4" for t4-0, instead of "t"."""
-    pools = _distinguishing(nodes, "pool")
-    stems = nodes["node"].astype(str).str.replace(r"[-_.]\d+$", "", regex=True)
-    pairs = set(zip(pools, stems, strict=True))
-    is_guessed = all(pool and stem.startswith(pool.partition(" (")[0]) for pool, stem in pairs)
-    if is_guessed and len(pairs) == pools.nunique() == stems.nunique():
-        return stems
-    return pools
 
 
 def _distinguishing(nodes: pd.DataFrame, column: str) -> pd.Series[str]:

@@ -139,15 +139,8 @@ def failures(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Return columns policy, reason, pods, lo, hi: unscheduled pods by reason, mean, lowest and highest over seeds."""
     rows = comparison.per_replay[comparison.per_replay["workload"] == workload]
     reasons = rows[rows["metric"] == "unscheduled_by_reason"]
-    runs = rows[["policy", "run_id"]].drop_duplicates()
-    found = []
-    for reason in reasons["part"].drop_duplicates():
-        counts = runs.merge(reasons.loc[reasons["part"] == reason, ["run_id", "policy", "value"]], how="left")
-        counts["value"] = counts["value"].fillna(0.0)  # a reason that did not occur in a run counts 0 there
-        summary = counts.groupby("policy", sort=False)["value"].agg(pods="mean", lo="min", hi="max").reset_index()
-        found.append(summary.assign(reason=str(reason)))
-    columns = ["policy", "reason", "pods", "lo", "hi"]
-    return pd.concat(found, ignore_index=True)[columns] if found else pd.DataFrame(columns=columns)
+    by_reason = reasons.rename(columns={"part": "reason"}).groupby(["policy", "reason"], sort=False)["value"]
+    return by_reason.agg(pods="mean", lo="min", hi="max").reset_index()
 
 
 def gain_by_load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> pd.DataFrame:

@@ -11,7 +11,8 @@ import pytest
 from ksched.report import all_metrics
 from ksched.report.analysis import collection
 from ksched.report.data.job_classes import CLASSES
-from ksched.report.metrics.fairness import OTHERS, jain, owner_codes, shares_over_time
+from ksched.report.data.owners import OTHERS
+from ksched.report.metrics.fairness import jain, owner_codes, shares_over_time
 
 from .fabricated import small_run
 

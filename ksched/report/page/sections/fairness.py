@@ -11,7 +11,8 @@ from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import chart, mapped, mark, number, tooltip
 from ksched.report.data.job_classes import CLASSES
-from ksched.report.metrics.fairness import OTHERS, shares_over_time
+from ksched.report.data.owners import OTHERS, listed_owners
+from ksched.report.metrics.fairness import shares_over_time
 from ksched.report.page.numbers import listed, scale, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_table
 
@@ -67,7 +68,7 @@ def owners_section(comparison: Comparison, workload: str) -> Section | None:
             break
     else:
         return None
-    shares = _shares(comparison, workload, by)
+    shares = _shares(comparison, workload, by, names)
     return Section(
         f"Fairness by {by}",
         sentences=_longest(comparison, workload, by, names),
@@ -78,11 +79,11 @@ def owners_section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
-    """List the owners, most jobs first, all others last."""
-    rows = comparison.per_run
-    rows = rows[rows["metric"] == f"waiting_by_{by}_mean"]
-    names = rows.loc[(rows["workload"] == workload) & rows["value"].notna(), "part"].drop_duplicates()
-    return sorted(map(str, names), key=lambda name: name == OTHERS)
+    """Select the comparison's owners that have jobs in a workload, most jobs first, all others last."""
+    runs = comparison.runs[workload]
+    names = [*listed_owners(next(iter(runs.values()))[0])[by], OTHERS]
+    metric = f"waiting_by_{by}_mean"
+    return [name for name in names if any(comparison.mean(policy, workload, metric, name) >= 0 for policy in runs)]
 
 
 def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> Matrix:
@@ -94,6 +95,8 @@ def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> 
     shown = shared_scale("s", means.values()).value
     rows = [(n, [Cell(shown(means[n, p]), f"p99 {shown(tails[n, p])}") for p in policies]) for n in names]
     note = "Mean over jobs; one that never started counts until the end of the run."
+    if len(comparison.seeds) > 1 and workload not in comparison.of_whole_replays:
+        note += f" Each {comparison.replicate_name} with jobs of the {by} counts equally."
     return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note)
 
 
@@ -117,7 +120,7 @@ def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -
     return [f"Longest mean wait among the largest {by}s: {listed(texts)}."]
 
 
-def _shares(comparison: Comparison, workload: str, by: str) -> pd.DataFrame:
+def _shares(comparison: Comparison, workload: str, by: str, names: list[str]) -> pd.DataFrame:
     """Return columns policy, seed, time_s, owner and share (%) of the first run of each policy."""
     frames = []
     first = {policy: runs[0] for policy, runs in comparison.runs[workload].items()}
@@ -125,7 +128,7 @@ def _shares(comparison: Comparison, workload: str, by: str) -> pd.DataFrame:
     for policy, run in first.items():
         over_time = shares_over_time(comparison.tables(run), by, points=_POINTS, until_s=last)
         if len(over_time):
-            long = (100 * over_time).reset_index().melt("time_s", var_name="owner", value_name="share")
+            long = (100 * over_time.filter(names)).reset_index().melt("time_s", var_name="owner", value_name="share")
             long.insert(0, "policy", policy)
             long.insert(1, "seed", str(run.axes.get("seed", "")))
             frames.append(long)
