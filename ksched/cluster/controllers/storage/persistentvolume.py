@@ -1,7 +1,7 @@
 """Bind, provision and reclaim persistent volumes.
 
 Upstream: pkg/controller/volume/persistentvolume/pv_controller.go (v1.36) and kubernetes-csi/external-provisioner. Not
-modelled: recycling, validation of pre-bound claims, and reduction of CSIStorageCapacity.
+modelled: recycling, and validation of pre-bound claims.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from ksched.cluster.apiserver.admission.defaults import with_default_class
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
+from ksched.cluster.controllers.storage.pools import Pools
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.core.node import Node
 from ksched.objects.core.storage import (
@@ -106,7 +107,7 @@ _ASKED = (
 
 
 class PersistentVolumeController(Controller):
-    """Keys are ("claim", namespace, name) and ("volume", "", name)."""
+    """Keys are ("claim", namespace, name), ("volume", "", name), and ("space", "", name) for a deleted volume."""
 
     COMPONENT = "persistentvolume-controller"
 
@@ -120,6 +121,9 @@ class PersistentVolumeController(Controller):
         self._csi_nodes = context.informer(CSINode)
         self._provisioning: dict[str, int] = {}
         """Provisioning completion time (ns) by claim uid."""
+        self._pools = Pools(context.client)
+        self._deleted: dict[str, PersistentVolume] = {}
+        """The volumes whose space is still to be released, by name."""
         self._is_requeued = False
         self._claims.follow(self._claim_changed, self._claim_deleted)
         self._volumes.follow(self._volume_changed, self._volume_gone)
@@ -141,6 +145,9 @@ class PersistentVolumeController(Controller):
             self._enqueue_pending()
 
     def _volume_gone(self, volume: PersistentVolume) -> None:
+        if volume.spec.csi is not None and volume.spec.persistent_volume_reclaim_policy == DELETE:
+            self._deleted[volume.name] = volume
+            self.queue.add(("space", "", volume.name))
         ref = volume.spec.claim_ref
         if ref is not None:
             self.queue.add(("claim", ref.namespace or "", ref.name or ""))
@@ -164,6 +171,9 @@ class PersistentVolumeController(Controller):
     def sync(self, key: tuple[str, str, str]) -> Steps:
         """Bring one claim or volume closer to being bound."""
         kind, namespace, name = key
+        if kind == "space":
+            yield from self._release_space(name)
+            return
         if kind == "volume":
             volume = self._volumes.get(None, name)
             if volume is not None and volume.metadata.deletion_timestamp is None:
@@ -257,9 +267,39 @@ class PersistentVolumeController(Controller):
         node_name = claim.metadata.annotations.get(SELECTED_NODE)
         node = self._nodes.get(None, node_name) if node_name else None
         csi_node = self._csi_nodes.get(None, node_name) if node_name else None
-        _, error = yield call(self._client.create, provisioned_volume(claim, found, node, csi_node))
-        if error is not None and error.reason != "AlreadyExists":
+        wanted = provisioned_volume(claim, found, node, csi_node)
+        # The informer may not show the volume of an earlier sync yet.
+        if (yield from if_found(self._client.get, PersistentVolume, None, wanted.name)) is not None:
+            return
+        volume = yield from self._pools.allocate(wanted, found, node)
+        if volume is None:
+            yield from self._reschedule(claim)
+            return
+        _, error = yield call(self._client.create, volume)
+        if error is not None:
+            yield from self._pools.release(volume, found)
             raise error
+
+    def _reschedule(self, claim: PersistentVolumeClaim) -> Any:
+        """Report that the driver has no space, and let the scheduler select another node."""
+        message = f'failed to provision volume with StorageClass "{class_of(claim)}": not enough free storage'
+        self._record(claim, "ProvisioningFailed", message, WARNING)
+        self._provisioning.pop(claim.metadata.uid or "", None)
+        annotations = dict(claim.metadata.annotations)
+        if annotations.pop(SELECTED_NODE, None) is not None:
+            metadata = claim.metadata.replaced(annotations=annotations)
+            yield from checked(self._client.update, claim.replaced(metadata=metadata))
+
+    def _release_space(self, name: str) -> Any:
+        """Return the space of a deleted volume, for which other claims may be waiting."""
+        volume = self._deleted.get(name)
+        if volume is None:
+            return
+        storage_class = self._classes.get(None, volume.spec.storage_class_name or "")
+        if storage_class is not None:
+            yield from self._pools.release(volume, storage_class)
+        del self._deleted[name]
+        self._enqueue_pending()
 
     def _request_provisioning(self, provisioner: str, claim: PersistentVolumeClaim) -> Any:
         """Annotate the claim with its provisioner and return the updated claim."""
