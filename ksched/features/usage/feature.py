@@ -16,6 +16,7 @@ from ksched.cluster.kubelet.execution.usage import Replica, Usage
 from ksched.cluster.kubelet.node.pressure import usable_memory
 from ksched.common.warning_record import WarningRecord
 from ksched.features.usage.accounts import Accounts, Wanted
+from ksched.features.usage.declared_loads import DeclaredLoads
 from ksched.features.usage.demand import Demands, is_service
 from ksched.features.usage.history import UsageHistory
 from ksched.features.usage.options import UsageOptions
@@ -46,8 +47,11 @@ class UsageFeature(Feature[UsageOptions]):
         self._cluster = cluster
         self._demands = Demands(self.setup, options, cluster.api.admission.submitted_specs)
         self._usage = cluster.processes.usage = Usage(cluster.kernel, self._demands)
-        self._metrics = MetricsServer(self._usage, options.scrape, options.window, is_warm=options.warm_start)
-        self._history = self._usage.history = UsageHistory(self._usage, self._demands)
+        shown = self._usage
+        if self.setup.replay is None:  # only manifests have workloads that declare a load
+            shown = DeclaredLoads(cluster, self._usage).shown
+        self._metrics = MetricsServer(shown, options.scrape, options.window, is_warm=options.warm_start)
+        self._history = self._usage.history = UsageHistory(shown, self._demands)
         self._starts_late = self.setup.replay is not None and starts_late(self.setup.trace())
         if self._starts_late:
             self._history.add_recorded_pods(0)

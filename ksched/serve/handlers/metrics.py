@@ -12,11 +12,10 @@ from typing import Any, Final
 
 from ksched.cluster.apiserver.errors import not_found
 from ksched.cluster.apiserver.selection import Selection
-from ksched.cluster.controllers.apps.scaling import LOAD, UsageSource, usage_of
+from ksched.cluster.controllers.apps.scaling import LOADED_KINDS, UsageSource, has_load, selected_pods, usage_of
 from ksched.cluster.controllers.common.pods import is_active, ready_since
-from ksched.objects import Deployment, KubeObject, Node, Pod, ReplicaSet, StatefulSet
+from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.machinery.quantity import Quantity
-from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.serve.backend import Backend
 from ksched.serve.discovery import api_group
 from ksched.serve.handlers.reading import selection_of
@@ -26,8 +25,6 @@ _GROUP, _VERSION = "metrics.k8s.io", "v1beta1"
 _API: Final = f"{_GROUP}/{_VERSION}"
 PREFIX: Final = f"/apis/{_API}/"
 _RESOURCES = ("cpu", "memory")
-_LOADED = (Deployment, ReplicaSet, StatefulSet)
-"""Kinds whose annotations may state a load."""
 
 
 def _resource(plural: str, kind: str, scope: str) -> dict[str, Any]:
@@ -112,9 +109,9 @@ class Metrics:
         found = {pod.metadata.uid or "": (pod, _requested(pod) | measure(pod)) for pod in running}
         loaded = [
             workload
-            for model in _LOADED
+            for model in LOADED_KINDS
             for workload in await self._all(Selection(model), model)
-            if any(name.startswith(LOAD) for name in workload.metadata.annotations)
+            if has_load(workload)
         ]
         if found and loaded:
             everyone = await self._all(Selection(Pod), Pod)
@@ -133,8 +130,7 @@ def _requested(pod: Pod) -> Usage:
 
 def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod, Usage]], measure: UsageSource) -> None:
     """Spread a workload's load over the containers of its pods in ``found``."""
-    selects = LabelSelectorMatcher(workload.spec.selector).matches
-    mine = [pod for pod in pods if pod.namespace == workload.namespace and selects(pod.metadata.labels)]
+    mine = selected_pods(workload, pods)
     for resource in _RESOURCES:
         for uid, used in (usage_of(workload, mine, resource, measure) or {}).items():
             containers = found[uid][1] if uid in found else {}

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import ceil
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ksched.cluster.controllers.common.pods import is_active, ready_since
+from ksched.objects import Deployment, ReplicaSet, StatefulSet
 from ksched.objects.apis.autoscaling import ScalingBehavior, ScalingPolicy, ScalingRules
 from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.resources import CPU
+from ksched.objects.wellknown import RUNNING
 from ksched.sim.kernel import MINUTE, SECOND
 
 TOLERANCE = 0.1
@@ -186,6 +189,51 @@ The second argument replaces the CPU demands of some pods, by UID and container.
 """
 
 
+LOADED_KINDS = (Deployment, ReplicaSet, StatefulSet)
+"""Kinds whose annotations may state a load."""
+
+
+def has_load(workload: KubeObject) -> bool:
+    """Return whether a workload states a load. A ReplicaSet's copy of its Deployment's annotations does not count."""
+    owner = workload.metadata.controller
+    if owner is not None and owner.kind == Deployment.KIND:
+        return False
+    return any(name.startswith(LOAD) for name in workload.metadata.annotations)
+
+
+def selected_pods(workload: Any, pods: Iterable[Pod]) -> list[Pod]:
+    """Return the pods that the selector of a workload matches."""
+    selects = LabelSelectorMatcher(workload.spec.selector).matches
+    return [pod for pod in pods if pod.namespace == workload.namespace and selects(pod.metadata.labels)]
+
+
+def pod_loads(workloads: Iterable[KubeObject], pods: Sequence[Pod], resource: str) -> dict[str, dict[str, int]]:
+    """Return the loads that some workloads put on their pods, in milli-units by pod UID and container."""
+    loads: dict[str, dict[str, int]] = {}
+    for workload in workloads:
+        own = [pod for pod in selected_pods(workload, pods) if is_active(pod)]
+        unready = [pod for pod in own if pod.status.phase == RUNNING and ready_since(pod) is None]
+        loads |= _shared_load(workload, own, unready, resource) or {}
+    return loads
+
+
+def _ready(pods: Iterable[Pod]) -> dict[str, Pod]:
+    return {pod.metadata.uid or "": pod for pod in pods if is_active(pod) and ready_since(pod) is not None}
+
+
+def _shared_load(
+    workload: KubeObject, pods: Iterable[Pod], unready: Iterable[Pod], resource: str
+) -> dict[str, dict[str, int]] | None:
+    """Divide a workload's load among its ready pods, and give the ``unready`` ones none; None without a valid load."""
+    try:
+        load = Quantity.parse(workload.metadata.annotations[LOAD + resource]).milli_value()
+    except (KeyError, ValueError):
+        return None
+    ready = _ready(pods)
+    idle = {pod.metadata.uid or "": _split(0, pod, resource) for pod in unready}
+    return idle | {uid: _split(load // len(ready), pod, resource) for uid, pod in ready.items()}
+
+
 def usage_of(
     workload: KubeObject,
     pods: Iterable[Pod],
@@ -198,24 +246,21 @@ def usage_of(
     A valid load annotation on the workload overrides the kubelet's measurements. The ``unready`` pods, which bear
     none of the load, are included.
     """
-    ready = {pod.metadata.uid or "": pod for pod in pods if is_active(pod) and ready_since(pod) is not None}
-    try:
-        load = Quantity.parse(workload.metadata.annotations[LOAD + resource]).milli_value()
-    except (KeyError, ValueError):
+    ready = _ready(pods)
+    loads = _shared_load(workload, ready.values(), unready, resource)
+    if loads is None:
         return {
             pod.metadata.uid or "": measured
             for pod in (*ready.values(), *unready)
             if (measured := {name: used[resource] for name, used in source(pod, {}).items() if resource in used})
         } or None
-    idle = {pod.metadata.uid or "": _split(0, pod, resource) for pod in unready}
-    loads = {uid: _split(load // len(ready), pod, resource) for uid, pod in ready.items()}
     if resource == CPU:  # limits and the node's capacity throttle it
         loads |= {
             uid: {name: used[CPU] for name, used in throttled.items()}
             for uid, pod in ready.items()
             if (throttled := source(pod, loads))
         }
-    return idle | loads
+    return loads
 
 
 def load_limit(spec: PodSpec, resource: str) -> int | None:

@@ -111,6 +111,10 @@ class Stays:
         self.count += 1
         return row
 
+    def pace_of(self, row: int) -> float:
+        """Return the pace of a stay."""
+        return float(self._pace[row])
+
     # Only the deviation from pace 1 is a float, which keeps the usual case exact. Both directions round up, so a
     # window has begun at the time that is computed for it.
 

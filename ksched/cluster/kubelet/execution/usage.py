@@ -91,6 +91,16 @@ class _NodeLoad:
     measured: int = -1
 
 
+class Follower(Protocol):
+    """Is notified of the stays of a :class:`Load`, by their numbers."""
+
+    def opened(self, row: int, demand: Demand) -> None:
+        """Note that a stay begins now."""
+
+    def closed(self, row: int) -> None:
+        """Note that a stay ends now."""
+
+
 class Load:
     """The demand for one resource on all nodes.
 
@@ -105,6 +115,7 @@ class Load:
         self.replicas: list[Replica] = []
         self.containers: list[str] = []
         self.numbers = numbers
+        self.follower: Follower | None = None
         self._nodes: defaultdict[str, _NodeLoad] = defaultdict(_NodeLoad)
         self._due: set[str] = set()
 
@@ -119,12 +130,19 @@ class Load:
             load.threshold = min(load.watchers.values())
             self._look_soon(node)
 
-    def open(self, node: str, replica: Replica, demand: Demand, pace: float) -> int:
-        """Begin a stay now, and return its number."""
+    def log(self, node: str, replica: Replica, demand: Demand, pace: float = 1.0) -> int:
+        """Add a stay that begins now to the log alone, and return its number."""
         number = self.numbers.setdefault(node, len(self.numbers))
         row = self.stays.add(demand.series, demand.position, number, self.kernel.now, pace=pace)
         self.replicas.append(replica)
         self.containers.append(demand.container if demand.is_sampled else "")
+        return row
+
+    def open(self, node: str, replica: Replica, demand: Demand, pace: float) -> int:
+        """Begin a stay now, and return its number."""
+        row = self.log(node, replica, demand, pace)
+        if self.follower is not None:
+            self.follower.opened(row, demand)
         load = self._nodes[node]
         load.rows[row] = None
         load.peak += demand.series.peak
@@ -136,6 +154,8 @@ class Load:
     def close(self, node: str, row: int, series: Series) -> None:
         """End a stay now. The sum only falls, so the node's next look is still early enough."""
         self.stays.end[row] = self.kernel.now
+        if self.follower is not None:
+            self.follower.closed(row)
         load = self._nodes[node]
         del load.rows[row]
         load.peak -= series.peak
