@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any, get_args
 
 from pydantic import BaseModel, ConfigDict, model_validator
@@ -31,3 +32,8 @@ class CamelOptions(Options):
             for name in (attribute, field.alias)
         }
         return {key: value for key, value in data.items() if value is not None or key not in needed}
+
+
+def located_class(reference: str, folder: Path) -> str:
+    """Resolve the file of ``path/to/file.py:Class`` against a folder. ``module:Class`` stays as it is."""
+    return str(folder / reference) if ".py:" in reference else reference

@@ -16,7 +16,7 @@ from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunT
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import WarningRecord
-from ksched.errors import InputError, KschedError
+from ksched.errors import InputError
 from ksched.features.run_time.models import (
     GPU_MODEL,
     NODE,
@@ -31,8 +31,8 @@ from ksched.features.run_time.models import (
 from ksched.features.run_time.node_speeds import ExpectedRunTimes, TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.features.run_time.repeated_speeds import RepeatedSpeeds, repeats_node_table
+from ksched.framework.configure.own_models import OwnModel, model_hash
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.configure.registry import load_class, source_hash
 from ksched.framework.diagnostics.requirements import check_node_label
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import SPEED_ANNOTATION, SPEED_COLUMN_LABEL
@@ -42,11 +42,11 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables.run_times import showing_run_times
-from ksched.tables.unknown_names import UnknownNames, reading_for_the_model
+from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.replaying.dependencies import has_transfers
 from ksched.traces.speeds import has_derived_speeds, has_speeds
 
-_METHODS = ("speed", "job_speed", "added_seconds")
+_METHODS = {"speed": "pod, node, neighbours", "job_speed": "pods, nodes", "added_seconds": "pod, node"}
 
 
 class RunTimeFeature(Feature[RunTimeOptions]):
@@ -103,7 +103,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             if isinstance(file, str):
                 hashes[f"run_time {role}"] = file_sha256(Path(file))
         if options.model is not None:
-            hashes["run_time model"] = source_hash(load_class(options.model, where=origin), options.model, where=origin)
+            hashes["run_time model"] = model_hash(options.model, origin)
         return hashes
 
     def needs_full_model(self) -> str | None:
@@ -222,16 +222,6 @@ def _predictor(options: RunTimeOptions, where: str) -> OwnModel:
         return _own(options.model_copy(deep=True), where)
 
 
-class OwnModel:
-    """A user's model. What it reads describes the cluster, and is not something that the policy knows."""
-
-    def __init__(self, instance: object) -> None:
-        self.class_name = type(instance).__name__
-        for name in _METHODS:
-            if callable(method := getattr(instance, name, None)):
-                setattr(self, name, reading_for_the_model()(method))
-
-
 class Product:
     """The product of several models' speeds."""
 
@@ -277,23 +267,7 @@ def _models(options: RunTimeOptions, where: str) -> list[Any]:
 
 def _own(options: RunTimeOptions, where: str) -> OwnModel:
     assert options.model is not None
-    if ":" not in options.model:
-        raise InputError(f"{options.model!r} names no class", where=where, hint="write path/to/file.py:Class")
-    cls = load_class(options.model, where=where)
-    if not any(callable(getattr(cls, method, None)) for method in _METHODS):
-        raise InputError(
-            f"{options.model} has no method speed",
-            where=where,
-            hint="write def speed(self, pod, node, neighbours) or def job_speed(self, pods, nodes) or "
-            "def added_seconds(self, pod, node)",
-        )
-    try:
-        instance = cls(**options.args)
-    except KschedError:
-        raise
-    except Exception as error:
-        raise InputError(f"{options.model}: making it raised {type(error).__name__}: {error}", where=where) from error
-    return OwnModel(instance)
+    return OwnModel(options.model, options.args, _METHODS, where)
 
 
 _KINDS = {

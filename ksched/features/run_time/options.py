@@ -15,7 +15,7 @@ from pydantic import (
     model_validator,
 )
 
-from ksched.common.options import Options
+from ksched.common.options import Options, located_class
 
 
 class Neighbours(Options):
@@ -122,6 +122,6 @@ class RunTimeOptions(Options):
             changes["factors"] = str(folder / self.factors)
         if self.pairs is not None:
             changes["pairs"] = self.pairs.model_copy(update={"file": str(folder / self.pairs.file)})
-        if self.model is not None and ".py:" in self.model:
-            changes["model"] = str(folder / self.model)
+        if self.model is not None:
+            changes["model"] = located_class(self.model, folder)
         return self.model_copy(update=changes)
