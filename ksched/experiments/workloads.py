@@ -33,6 +33,7 @@ from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.policies import ClusterTraits
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
+from ksched.runs.source import pass_to_runs
 from ksched.traces import Trace, replicates
 from ksched.traces.analysis.load import requests
 from ksched.traces.analysis.traits import question_traits
@@ -375,6 +376,7 @@ class Workloads:
 
     def _summarize(self, source: str, edits: str) -> TraceSummary:
         trace = self._build(source, edits)
+        pass_to_runs(source, edits, trace)
         traits = ClusterTraits.of_trace(trace)
         if edits and is_cluster(trace):  # a draw or a cut may lack the few pods that name a profile
             traits = replace(traits, scheduler_names=scheduler_names(trace) | self._scheduler_names(source))

@@ -33,6 +33,25 @@ class SchedulerSource:
         """Load the configuration; raise InputError if it is invalid."""
         return load_configuration(self.data, base=self.base, where=self.where, kubernetes=self.kubernetes)
 
+    def load_for_run(self) -> SchedulerConfiguration:
+        """Load the configuration, or reuse that of an earlier run if it has only built-in plugins."""
+        key = repr(self)
+        if key in _built_in:
+            return _built_in[key]
+        loaded = self.load()
+        # The user's code and files may change, and each run has its own copy of them.
+        is_built_in = all(record.is_shipped for record in loaded.declarations)
+        if is_built_in and not loaded.file_hashes() and not loaded.profiles[0].extenders:
+            if len(_built_in) == _MAX_CONFIGURATIONS:
+                _built_in.clear()
+            _built_in[key] = loaded
+        return loaded
+
+
+_MAX_CONFIGURATIONS = 256
+_built_in: dict[str, SchedulerConfiguration] = {}
+"""The configurations that have only built-in plugins, by their source."""
+
 
 class ExternalScheduler(NamedTuple):
     """A scheduler that runs as a program of its own. ``sha256`` has the hashes of the files that its command names."""

@@ -167,7 +167,7 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
     trace = trace_of(spec) if like is None else like.trace()
     options = spec.config["replay"]
     with PrivateCopy(None if like is None else like.copy).active() as copy:
-        scheduler = spec.scheduler.load()
+        scheduler = spec.scheduler.load_for_run()
     if spec.uncached:
         profiles = tuple(replace(profile, uncached=frozenset(spec.uncached)) for profile in scheduler.profiles)
         scheduler = replace(scheduler, profiles=profiles)

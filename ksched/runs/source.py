@@ -71,6 +71,21 @@ class Source(NamedTuple):
 _MAX_KEPT_PODS = 4096
 """The arrivals of a kept trace stay in memory up to this size."""
 _kept: dict[tuple[str, str, TraceWindow | None], Trace] = {}
+_MAX_PLANNED_ROWS = 400_000
+_ROWS_OF_OVERHEAD = 2000
+_planned: dict[tuple[str, str, str], tuple[Trace, int]] = {}
+"""The traces that were loaded for a plan and not yet for a run, with their sizes in rows."""
+
+
+def pass_to_runs(source: str, edits: str, trace: Trace) -> None:
+    """Keep a trace that a plan has loaded, so that runs in this process need not load it again. Space is limited."""
+    rows = sum(trace.manifest.rows.values()) + _ROWS_OF_OVERHEAD
+    if rows > _MAX_PLANNED_ROWS:
+        return
+    trace.tables()  # the hash must cover all that a run will read
+    _planned[source, edits, trace.content_hash] = (trace, rows)
+    while sum(size for _, size in _planned.values()) > _MAX_PLANNED_ROWS:
+        del _planned[next(iter(_planned))]
 
 
 def keep_trace(spec: RunSpec) -> None:
@@ -95,7 +110,8 @@ def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trac
     # Drop results cached for the previous trace: a sweep has many traces.
     forget_results()
     _cut.cache_clear()
-    return build_trace(source, edits, data)
+    planned = _planned.pop((source, edits, content_hash), None)
+    return build_trace(source, edits, data) if planned is None else planned[0]
 
 
 _cut = lru_cache(maxsize=1)(cut_window)

@@ -182,7 +182,7 @@ def _plan_on_piece(
 ) -> tuple[Plan | None, int]:
     """Plan the window of a long trace in which the baseline does worst, or else a cell. Also return its seed."""
     replay = whole_tables(baseline)
-    arrivals_us = np.sort(job_arrivals_us(replay.run, replay.job_records, lambda: replay.replicas))
+    arrivals_us = np.sort(job_arrivals_us(replay))
     try:
         windows = equal_job_windows(arrivals_us[~np.isnan(arrivals_us)], pieces, None)
     except InputError:  # too many jobs arrive at once

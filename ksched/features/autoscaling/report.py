@@ -11,6 +11,7 @@ from ksched.common import limits
 from ksched.common.accounting import states
 from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import common_periods, longest_run, time_within
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.power import stays_on
@@ -69,7 +70,7 @@ def cost(run: RunTables) -> float:
 )
 def cost_per_finished_pod(run: RunTables) -> float:
     """Cost divided by the number of completed replicas."""
-    finished = int((run.replicas["state"] == states.COMPLETED).sum())
+    finished = int(columns_of(run, "replicas").is_in("state", [states.COMPLETED]).sum())
     return _total(run, priced=True) / finished if finished else math.nan
 
 

@@ -158,7 +158,7 @@ def rejected_pods(run: RunTables) -> float:
     """Pods that were bound to a node whose kubelet did not admit them, as when two schedulers chose the same node."""
     if not run.run.pending_time_meaningful:
         return math.nan
-    return float((run.pods["t_scheduled_us"].notna() & ~run.held_node).sum())
+    return float((columns_of(run, "pods").is_known("t_scheduled_us") & ~run.held_node).sum())
 
 
 @metric("conflict_rate", title="Conflict rate", unit="%", better="lower", needs=(TIMED,))

@@ -46,6 +46,8 @@ def _completed_workflows(run: RunTables) -> pd.DataFrame:
 
 
 def _mean_seconds(run: RunTables, end: str) -> float:
+    if "workflow_jobs" not in run.run.counts:
+        return math.nan
     workflows = _completed_workflows(run)
     return float((workflows[end] - workflows["arrival"]).mean()) / US_PER_S if len(workflows) else math.nan
 

@@ -149,14 +149,14 @@ def source_hash(found: Any, what: str, *, where: str | None = None, read: Read =
     copy = active_copy()
     module = sys.modules.get(name) or (copy.find(name) if copy else None)
     file = getattr(module, "__file__", None)
+    if file is not None and name.startswith("ksched_plugins."):
+        return shipped_digest(name, file)
     if module is None or file is None or read(Path(file)) is None:
         raise InputError(
             f"{what} has no source file to identify it by",
             where=where,
             hint="define it in a module or a .py file, or pass the class itself to ksched.evaluate",
         )
-    if module.__name__.startswith("ksched_plugins."):
-        return shipped_digest(module.__name__, file)
     with originals():
         return source_digest(module.__name__, Path(file), read)
 

@@ -76,7 +76,7 @@ def _job_parts(own: RunTables, baseline: RunTables, headers: Sequence[str]) -> d
     """Describe, for each metric, the jobs that have a time under both policies, with their parts of its difference."""
     jobs = columns_of(own.measured, "job_records")
     others = columns_of(baseline.measured, "job_records")
-    rows = positions(jobs["job"], others["job"])
+    rows = positions(jobs.arrow("job"), others.arrow("job"))
     changes = {}
     for metric, column in SPLIT.items():
         changes[metric] = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
@@ -85,10 +85,10 @@ def _job_parts(own: RunTables, baseline: RunTables, headers: Sequence[str]) -> d
 
     # A job has the same owners under every policy, and the baseline's tables are the ones that stay in memory.
     traits = {name: np.append(owners, np.array([None]))[rows] for name, owners in _owners(baseline.measured).items()}
-    traits |= _own_labels(own, jobs.frame, headers)
+    traits |= _own_labels(own, jobs, headers)
     traits["gpus"] = jobs.floats("gpu_milli") / 1000
     traits["cores"] = jobs.floats("cpu_milli") / 1000
-    traits["submitted"] = job_arrivals_us(own.run, jobs.frame, lambda: own.replicas) / US_PER_S
+    traits["submitted"] = job_arrivals_us(own.measured) / US_PER_S
     traits["nominal_s"] = fastest_seconds(own.measured, "job_records")
 
     parts = {}
@@ -118,12 +118,12 @@ def _splitting_headers(own: RunTables, baseline: RunTables) -> list[str]:
     return few_valued(own.run, "jobs", read, _MAX_VALUES)[:_MAX_OWN_COLUMNS]
 
 
-def _own_labels(run: RunTables, jobs: pd.DataFrame, headers: Sequence[str]) -> dict[str, Any]:
+def _own_labels(run: RunTables, jobs: ColumnArrays, headers: Sequence[str]) -> dict[str, Any]:
     """Name each job's value in the own columns. The table of another replicate may lack some."""
     labels = {PREFIX + header: np.full(len(jobs), None) for header in headers}
     present = [header for header in headers if header in own_headers(run.run, "jobs")]
     if present:
-        cells = own_cells(run.run, "jobs", jobs, present)
+        cells = own_cells(run.run, "jobs", jobs.frame, present)
         labels |= {PREFIX + header: cell_labels(cells[header].to_pandas()).to_numpy() for header in present}
     return labels
 

@@ -284,14 +284,14 @@ def _collect_common(
 ) -> None:
     workload, pair, policy = key
     # The measured jobs are read only if a value is not kept from an earlier report.
-    aligned = cache(lambda: _aligned(tables.measured.replicas, reference.measured.replicas))
+    aligned = cache(lambda: _aligned(tables.measured, reference.measured))
     on_common = cache(lambda *rule: _on_common(tables.measured, reference.measured, *aligned(), *rule))
 
     def measure(metric: Metric) -> tuple[tuple[int, int], dict[str, tuple[float, float]]]:
         whole = {tables.measured: collected.values[key], reference.measured: collected.values[workload, pair, baseline]}
         limited = on_common(metric.common, metric.whole_jobs)
         sides = (limited[0], *whole)
-        common, *each = (len(side.job_records if metric.whole_jobs else side.replicas) for side in sides)
+        common, *each = (len(columns_of(side, "job_records" if metric.whole_jobs else "replicas")) for side in sides)
         value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited)
         return (common, max(each)), {part: (value[part], base[part]) for part in value if part in base}
 
@@ -314,7 +314,7 @@ def _collect_common(
 def _overlap(key: Cell, tables: RunTables, reference: RunTables) -> dict[str, Any]:
     """Count how the outcomes of the same replicas differ between two runs."""
     workload, pair, policy = key
-    mine, theirs = _aligned(tables.replicas, reference.replicas)
+    mine, theirs = _aligned(tables, reference)
     here = _replica_outcomes(tables)
     there = _replica_outcomes(reference)
     own, base = last_nodes(tables)[mine], last_nodes(reference)[theirs]
@@ -326,7 +326,7 @@ def _overlap(key: Cell, tables: RunTables, reference: RunTables) -> dict[str, An
         row[f"{word}_here_only"] = int(here[word].sum() - both)
         row[f"{word}_there_only"] = int(there[word].sum() - both)
     unchanged = int((here["times"][mine] == there["times"][theirs]).all(axis=1).sum())
-    row["retimed"] = len(tables.replicas) + len(reference.replicas) - len(mine) - unchanged
+    row["retimed"] = len(here["times"]) + len(there["times"]) - len(mine) - unchanged
     return row
 
 
@@ -339,9 +339,9 @@ def _replica_outcomes(tables: RunTables) -> Arrays:
     }
 
 
-def _aligned(replicas: pd.DataFrame, reference: pd.DataFrame) -> tuple[Rows, Rows]:
+def _aligned(tables: RunTables, reference: RunTables) -> tuple[Rows, Rows]:
     """Return the row numbers of the replicas that exist in both runs, in matching order."""
-    base = find_replicas(replicas, reference)
+    base = find_replicas(columns_of(tables, "replicas"), columns_of(reference, "replicas"))
     return np.flatnonzero(base >= 0), base[base >= 0]
 
 
@@ -351,9 +351,9 @@ def _on_common(
     """Limit both runs to the replicas (or jobs) that have a time in ``column`` under both."""
     if whole_jobs:
         jobs = _jobs_with(tables, column)
-        shared = jobs[is_among(jobs, _jobs_with(reference, column))]
+        shared = jobs.filter(is_among(jobs, _jobs_with(reference, column)))
         here, there = (
-            side.limited_to(is_among(columns_of(side, "pods")["job"], shared)) for side in (tables, reference)
+            side.limited_to(is_among(columns_of(side, "pods").arrow("job"), shared)) for side in (tables, reference)
         )
         return here, there
     happened = _replicas_with(tables, column)[mine] & _replicas_with(reference, column)[theirs]
@@ -376,7 +376,8 @@ def _replicas_with(tables: RunTables, column: str) -> Bools:
 def _jobs_with(tables: RunTables, column: str) -> Any:
     """Return the names of the jobs that have a time in ``column``, or whose every replica has."""
     jobs = columns_of(tables, "job_records")
-    names = jobs["job"]
+    names = jobs.arrow("job")
     if column not in tables.pods:
-        return names[jobs.is_known(column)]
-    return names[~is_among(names, columns_of(tables, "replicas")["job"][~_replicas_with(tables, column)])]
+        return names.filter(jobs.is_known(column))
+    incomplete = columns_of(tables, "replicas").arrow("job").filter(~_replicas_with(tables, column))
+    return names.filter(~is_among(names, incomplete))

@@ -5,22 +5,21 @@ from __future__ import annotations
 import hashlib
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import features
 from ksched.common.accounting.states import WAITING_FOR_DEPENDENCY
 from ksched.common.files import read_json
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import arrivals_us, planned_end_us
 from ksched.report.data.given_cluster import is_bought, largest_cluster, node_sizes
-from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import REPLICA_KEY, Results, Run, RunTables, last_attempts
 
@@ -48,29 +47,38 @@ _ASPECTS = {
 def fingerprint(tables: RunTables) -> Fingerprint:
     """Compute digests of pods, arrival order and times, nodes and placements of one run."""
     # Replicas, not pods: how often a pod is restarted is an outcome, not a property of the workload.
-    replicas = tables.replicas.assign(node=last_nodes(tables), t_submit_us=arrivals_us(tables.run, tables.replicas))
-    by_name = replicas.sort_values(REPLICA_KEY, kind="stable")
+    replicas = columns_of(tables, "replicas")
+    submit_us = arrivals_us(tables.run, replicas)
+    by_name = np.lexsort((replicas["replica"], replicas["workload"]))
     # The table is in the order of the releases, which is an outcome too.
-    arrival = (by_name if features.holder(tables.run.facts) else replicas).sort_values("t_submit_us", kind="stable")
+    ties = by_name if features.holder(tables.run.facts) else np.arange(len(replicas))
+    by_arrival = ties[np.argsort(submit_us[ties], kind="stable")]
+    key = [replicas[name] for name in REPLICA_KEY]
+
+    nodes = columns_of(tables, "nodes")
+    given = np.flatnonzero(~is_bought(tables))
     known = ("node", "cpu_milli", "memory_b", "gpu_count", "gpu_model", "zone")
-    shape = [c for c in known if c in tables.nodes.columns]
+    shape = [nodes[name] for name in known if name in nodes]
     return Fingerprint(
-        pods=_digest(by_name[[*REPLICA_KEY, "cpu_milli", "memory_b", "gpu_milli"]]),
-        order=_digest(arrival[REPLICA_KEY]),
-        times=_digest(by_name[[*REPLICA_KEY, "t_submit_us"]]),
-        nodes=_digest(tables.nodes[~is_bought(tables)].sort_values("node", kind="stable")[shape]),
-        placement=_digest(by_name[[*REPLICA_KEY, "node"]]),
+        pods=_digest([*key, replicas["cpu_milli"], replicas["memory_b"], replicas["gpu_milli"]], by_name),
+        order=_digest(key, by_arrival),
+        times=_digest([*key, submit_us], by_name),
+        nodes=_digest(shape, given[np.argsort(nodes["node"][given], kind="stable")]),
+        placement=_digest([*key, last_nodes(tables)], by_name),
     )
 
 
 def last_nodes(tables: RunTables) -> npt.NDArray[np.object_]:
     """Return the node of each replica's last attempt; a missing value where it has none."""
-    return last_attempts(tables, tables.pods["node"].to_numpy(dtype="object"), None)
+    return last_attempts(tables, columns_of(tables, "pods")["node"], None)
 
 
-def _digest(frame: pd.DataFrame) -> str:
-    hashes = pd.util.hash_pandas_object(frame, index=False, categorize=False).to_numpy()
-    return hashlib.sha256(hashes.tobytes()).hexdigest()
+def _digest(columns: Iterable[npt.NDArray[Any]], rows: npt.NDArray[np.intp]) -> str:
+    digest = hashlib.sha256()
+    for column in columns:
+        values = column[rows]
+        digest.update(ascii(values.tolist()).encode() if values.dtype == object else values.tobytes())
+    return digest.hexdigest()
 
 
 def seed_variation(prints: Sequence[Fingerprint]) -> list[str]:
@@ -147,7 +155,7 @@ class Refusals:
 
 def placed_nothing(run: RunTables) -> bool:
     """Test whether pods were submitted and none ever got a node."""
-    return bool(len(run.replicas)) and not run.pods["t_scheduled_us"].notna().any()
+    return bool(len(columns_of(run, "replicas"))) and not columns_of(run, "pods").is_known("t_scheduled_us").any()
 
 
 class WorkloadProfile(NamedTuple):
@@ -175,7 +183,7 @@ class WorkloadProfile(NamedTuple):
 
 def workload_profile(run: RunTables) -> WorkloadProfile:
     """Measure the jobs of a run. A service counts for its lifetime within the arrival period."""
-    replicas = run.replicas
+    replicas = columns_of(run, "replicas")
     span, immediate, weights = 0.0, math.nan, np.ones(len(replicas))
     is_batch = False
     if run.run.pending_time_meaningful and len(replicas):
@@ -187,18 +195,19 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
         elif run.run.replicate.get("measure_to_us") is not None:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
             submitted = np.maximum(submitted, run.interval_us[0] / 1e6)  # a service may be running already
-        nominal = replicas["nominal_s"].to_numpy(dtype="float64")
+        nominal = replicas.floats("nominal_s")
         is_batch = planned_end_us(run) is not None and not np.isnan(nominal).all()
         if span and not is_batch:
-            lifetime = np.fmin(seconds(replicas["t_end_us"]), end) - submitted
+            lifetime = np.fmin(replicas.seconds("t_end_us"), end) - submitted
             weights = np.where(np.isnan(nominal), lifetime, nominal) / span
-        immediate = float(((replicas["wait_s"] == 0) & replicas["t_start_us"].notna()).mean())
+        immediate = float(((replicas["wait_s"] == 0) & replicas.is_known("t_start_us")).mean())
     nodes, capacities = largest_cluster(run)
     load = {
-        resource: float(np.nansum(weights * replicas[REQUEST[resource]].to_numpy())) / capacity
+        resource: float(np.nansum(weights * replicas[REQUEST[resource]])) / capacity
         for resource, capacity in capacities.items()
     }
-    return WorkloadProfile(len(run.job_records), len(replicas), nodes, span, load, immediate, node_sizes(run), is_batch)
+    jobs = len(columns_of(run, "job_records"))
+    return WorkloadProfile(jobs, len(replicas), nodes, span, load, immediate, node_sizes(run), is_batch)
 
 
 def is_synthetic(results: Results, run: Run) -> bool | None:

@@ -44,7 +44,7 @@ def period_waits(replay: RunTables, periods: Sequence[Run]) -> PeriodWaits:
     replicas = replay.replicas
     jobs = replay.job_records
     job_rows = pd.Index(jobs["job"]).get_indexer(pd.Index(replicas["job"]))
-    submit_s = job_arrivals_us(replay.run, jobs, lambda: replicas) / 1e6
+    submit_s = job_arrivals_us(replay) / 1e6
     # Without a horizon, a job that never started fits nowhere, and is not part of any backlog.
     counts = jobs["t_start_us"].notna().to_numpy() | has_horizon(replay)
     wait_s = jobs["wait_s"].to_numpy(dtype=np.float64, na_value=0.0) * counts

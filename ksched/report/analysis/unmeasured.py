@@ -56,7 +56,9 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     if not run.run.pending_time_meaningful:
         return {}
     measured, everything = run.measured, run.replay
-    has_interval = len(measured.job_records) < len(everything.job_records)
+    measured_jobs = len(columns_of(measured, "job_records"))
+    all_jobs = len(columns_of(everything, "job_records"))
+    has_interval = measured_jobs < all_jobs
     whole = everything.of_window(whole_replay(run.run)) if has_interval else everything
     found = {}
     for metric in metrics:
@@ -69,8 +71,8 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
                 share = covered / len(times) if statistic == "mean" else math.nan
                 found[metric.name, ""] = Overall(_STATISTICS[statistic][1](times), share, has_interval)
         elif has_interval:
-            is_mean = is_job_time(metric) and statistic == "mean" and len(measured.job_records) > 0
-            share = len(measured.job_records) / len(whole.job_records) if is_mean else math.nan
+            is_mean = is_job_time(metric) and statistic == "mean" and measured_jobs > 0
+            share = measured_jobs / all_jobs if is_mean else math.nan
             values = metric(whole).items()
             found |= {(metric.name, part): Overall(one, share, True) for part, one in values if not math.isnan(one)}
     return found

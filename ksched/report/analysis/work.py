@@ -213,13 +213,13 @@ def _replica_numbers(run: RunTables) -> Arrays:
     has_uptime = replicas.floats("wait_s") <= (1 - MIN_UPTIME) * lifetime
     deleted_in_service = replicas.is_in("state", [states.DELETED]) & has_uptime
     never_ran = run.optional("never_ran")
-    workload_hashes = pd.util.hash_array(np.asarray(replicas["workload"], dtype=object), categorize=False)
+    workload_hashes = pd.util.hash_array(replicas["workload"], categorize=False)
     return {
         # Views would keep the whole table in memory.
         **{name: replicas.floats(name).copy() for name in ("nominal_s", "useful_s", "wait_s")},
         **{name: replicas.ints(name).copy() for name in REQUEST.values()},
         "key": workload_hashes + replicas.ints("replica").astype(np.uint64),
-        "job": pd.factorize(replicas["job"])[0],
+        "job": replicas.codes("job")[0],
         "lifetime": lifetime,
         "completed": replicas.is_in("state", [states.COMPLETED]),
         "lost": replicas.is_in("state", states.LOST),

@@ -86,7 +86,7 @@ def _weight(comparison: Comparison, metrics: tuple[str, str, str]) -> str:
 def _over_time(
     comparison: Comparison,
     workload: str,
-    periods_of: Callable[[RunTables], pd.DataFrame | None],
+    periods_of: Callable[[RunTables], weighed_nodes.Periods | None],
     weight: str,
     state: Literal["in use", "provisioned"],
     note: str,
@@ -98,7 +98,7 @@ def _over_time(
     end_us = window_end_us(first.replay)
     title = f"{_WEIGHT_NAMES[weight]} {state}"
 
-    def means(periods: pd.DataFrame | None, edges: Floats) -> Floats:
+    def means(periods: weighed_nodes.Periods | None, edges: Floats) -> Floats:
         steps = None if periods is None else weighed_nodes.weighed(periods, weight)
         if steps is None:
             return np.full(len(edges) - 1, np.nan)

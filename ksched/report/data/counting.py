@@ -14,7 +14,7 @@ Only utilisation and goodput, which are shares of it by definition, cover a run'
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -26,9 +26,8 @@ import pyarrow as pa
 from ksched.common import features
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import US_PER_S, Bools, Floats, positions, take
-from ksched.common.result_directory.frames import to_pandas
 from ksched.common.result_directory.layout import SEPARATE_PERIOD
-from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.job_classes import fastest_seconds, is_daemon
 from ksched.report.data.job_classes import positions as rows_in
 from ksched.report.data.owners import SharedOwners
@@ -96,51 +95,54 @@ def longest_run(run: Run) -> Run:
 # --- jobs -----------------------------------------------------------------------------------------------------------
 
 
-def arrivals_us(run: Run, replicas: pd.DataFrame) -> Floats:
+def arrivals_us(run: Run, replicas: ColumnArrays) -> Floats:
     """Return when each of some replicas arrived in the trace. A feature may have released it much later."""
     if holder := features.holder(run.facts):
-        return np.asarray(holder.arrivals_us(run, replicas))
-    return replicas["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
+        return np.asarray(holder.arrivals_us(run, replicas.frame))
+    return replicas.floats("t_submit_us")
 
 
-def job_arrivals_us(run: Run, jobs: pd.DataFrame, read_replicas: Callable[[], pd.DataFrame]) -> Floats:
-    """Return when each of some jobs arrived in the trace. Their replicas are read only if any were held back."""
-    if not features.holder(run.facts):
-        return jobs["t_submit_us"].to_numpy(dtype=np.float64, na_value=np.nan)
-    replicas = read_replicas()
-    first = pd.Series(arrivals_us(run, replicas)).groupby(replicas["job"].astype(str).to_numpy()).min()
-    return np.asarray(first.reindex(pd.Index(jobs["job"].astype(str))), dtype=np.float64)
+def job_arrivals_us(tables: RunTables) -> Floats:
+    """Return when each job arrived in the trace. Their replicas are read only if any were held back."""
+    jobs = columns_of(tables, "job_records")
+    if not features.holder(tables.run.facts):
+        return jobs.floats("t_submit_us")
+    replicas = columns_of(tables.with_warm_up, "replicas")
+    first = pd.Series(arrivals_us(tables.run, replicas)).groupby(replicas["job"]).min()
+    return np.asarray(first.reindex(pd.Index(jobs["job"])), dtype=np.float64)
 
 
 def counted_rows(tables: RunTables) -> tuple[Bools, Bools] | None:
     """Mark the rows of ``pods`` and of ``replicas`` that count; None for all."""
     run = tables.run
+    pods = columns_of(tables, "pods")
+    replicas = columns_of(tables, "replicas")
     if run.keeps_running:
-        ends = (rows["t_end_us"].to_numpy(dtype="float64", na_value=np.inf) for rows in (tables.pods, tables.replicas))
-        pods, replicas = (end >= run.replicate["measure_from_us"] for end in ends)
-        return pods, replicas
+        begin_us = run.replicate["measure_from_us"]
+        return pods.floats("t_end_us", np.inf) >= begin_us, replicas.floats("t_end_us", np.inf) >= begin_us
     # Services with rollouts arrive during the warm-up, so each of their replicas counts by its own arrival.
     if run.trace.get("has_rollouts"):
-        is_kept = is_measured(run, arrivals_us(run, tables.replicas))
+        is_kept = is_measured(run, arrivals_us(run, replicas))
         return None if is_kept.all() else (np.append(is_kept, False)[tables.replica_rows], is_kept)
-    is_kept = is_measured(run, job_arrivals_us(run, tables.job_records, lambda: tables.replicas))
+    is_kept = is_measured(run, job_arrivals_us(tables))
     if is_kept.all():
         return None
-    jobs = tables.job_records["job"][is_kept]
-    return rows_in(tables.pods["job"], jobs) >= 0, rows_in(tables.replicas["job"], jobs) >= 0
+    jobs = columns_of(tables, "job_records").arrow("job").filter(is_kept)
+    return rows_in(pods.arrow("job"), jobs) >= 0, rows_in(replicas.arrow("job"), jobs) >= 0
 
 
-def row_times(run: Run, table: pa.Table) -> Floats:
+def row_times(tables: RunTables, table: pa.Table) -> Floats:
     """Return the time that assigns each row to a window: its ``t_us``, or when its job or workload arrived."""
     if "t_us" in table.column_names:
         times = table["t_us"]
     else:
-        jobs = run.arrow("jobs", ["job", "t_submit_us"])
-        replicas = run.arrow("replicas", ["workload", "job", "t_submit_us"])
-        has_job = "job" in table.column_names
-        names = table["job"] if has_job else take(replicas["job"], positions(table["workload"], replicas["workload"]))
-        arrivals = job_arrivals_us(run, to_pandas(jobs), lambda: to_pandas(replicas))
-        times = take(pa.array(arrivals, from_pandas=True), positions(names, jobs["job"]))
+        if "job" in table.column_names:
+            names = table["job"]
+        else:
+            replicas = columns_of(tables, "replicas")
+            names = take(replicas.arrow("job"), positions(table["workload"], replicas.arrow("workload")))
+        arrivals = pa.array(job_arrivals_us(tables), from_pandas=True)
+        times = take(arrivals, positions(names, columns_of(tables, "job_records").arrow("job")))
     # What belongs to no submitted job, such as a pod of a DaemonSet, is there from the start.
     return np.asarray(times.fill_null(0).to_numpy(), dtype=np.float64)
 
@@ -275,9 +277,11 @@ def timeline_of(tables: RunTables) -> Timeline:
 
 def _read_timeline(replay: RunTables) -> Timeline:
     run = replay.run
-    begins_us = arrivals_us(run, replay.replicas)
+    begins_us = arrivals_us(run, columns_of(replay, "replicas"))
     # The pods of DaemonSets follow the nodes, and not the trace.
-    is_submitted = ~np.isnan(begins_us) & ~np.isin(np.arange(len(begins_us)), replay.replica_rows[is_daemon(replay)])
+    is_submitted = ~np.isnan(begins_us)
+    if (daemons := is_daemon(replay)).any():
+        is_submitted &= ~np.isin(np.arange(len(begins_us)), replay.replica_rows[daemons])
     if not run.pending_time_meaningful or not is_submitted.any():
         return Timeline()
     if "observed_us" in run.facts:

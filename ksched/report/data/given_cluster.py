@@ -19,7 +19,7 @@ def is_bought(run: RunTables) -> Bools:
     """Find the rows of ``nodes`` that belong to a node group."""
     costs = run.optional("node_costs")
     if costs is None:
-        return np.zeros(len(run.nodes), dtype=np.bool_)
+        return np.zeros(len(columns_of(run, "nodes")), dtype=np.bool_)
     return is_among(run.nodes["node"], costs["node"])
 
 
@@ -30,7 +30,7 @@ def largest_cluster(run: RunTables) -> tuple[int, dict[str, float]]:
     """
     is_fixed = ~is_bought(run)
     limits = _group_limits(run)
-    count = run.nodes["node"][is_fixed].nunique() + sum(limits.values())
+    count = len(set(columns_of(run, "nodes")["node"][is_fixed])) + sum(limits.values())
     costs = run.optional("node_costs")
     if costs is None:
         return count, mean_capacity(run)
@@ -99,7 +99,7 @@ def untolerated_counts(run: RunTables) -> Floats:
 @once_a_run
 def has_only_autoscaler_taints(replay: RunTables) -> bool:
     """Return whether a run has node groups, and shows no PreferNoSchedule taint but their autoscaler's mark."""
-    if "node_costs" not in replay.run.counts or "untolerated_taints" not in replay.pods:
+    if "node_costs" not in replay.run.counts or "untolerated_taints" not in columns_of(replay, "pods"):
         return False
     return not _soft_taints(replay.nodes).any() and not (untolerated_counts(replay) > 0).any()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
 import numpy as np
 import numpy.typing as npt
@@ -13,13 +13,14 @@ import pyarrow.compute as pc
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, ints
-from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
+from ksched.report.data.column_arrays import Arrays, columns_of, optional_columns, select_rows
 
 if TYPE_CHECKING:
     from ksched.report.data.results import RunTables
 
 Floats = npt.NDArray[np.float64]
 Rows = npt.NDArray[np.intp]
+Names: TypeAlias = "pd.Series[Any] | pa.Array | npt.NDArray[Any]"
 
 SMALL_GPUS = 8
 SMALL_CORES = 8
@@ -48,8 +49,9 @@ ADDED_COLUMNS = ("submitted", "waited", "ran", "ended", "cores", "gpus", "slowdo
 
 def is_daemon(run: RunTables) -> Bools:
     """Find the pods of DaemonSets and the static ones. Releases up to 0.7 show them only in the name of their job."""
-    if "is_daemon" in run.pods:
-        return run.pods["is_daemon"].to_numpy(dtype=np.bool_)
+    pods = columns_of(run, "pods")
+    if "is_daemon" in pods:
+        return pods["is_daemon"].astype(np.bool_)
     return run.pods["job"].astype(str).str.startswith(("daemonset/", "node/")).to_numpy(dtype=np.bool_)
 
 
@@ -67,7 +69,7 @@ def fastest_seconds(run: RunTables, table: Literal["replicas", "job_records"]) -
     jobs = columns_of(run, table)
     ends = pd.Series(replicas.seconds("t_submit_us") + needed)
     job_ends = ends.groupby(positions(run.replicas["job"], run.job_records["job"])).max()
-    needed = job_ends.reindex(range(len(run.job_records))).to_numpy() - jobs.seconds("t_submit_us")
+    needed = job_ends.reindex(range(len(columns_of(run, "job_records")))).to_numpy() - jobs.seconds("t_submit_us")
     return np.where(jobs.is_known("nominal_s"), needed, np.nan)
 
 
@@ -118,27 +120,32 @@ def classify_jobs(run: RunTables) -> pd.DataFrame:
 
 def job_owners(run: RunTables) -> Arrays:
     """Return each job's user, tenant and queue; None where it has none."""
-    submitters = run.optional("submitters")
+    submitters = optional_columns(run, "submitters")
     if submitters is None:
-        return {name: np.full(len(run.job_records), None) for name in OWNERS}
+        return {name: np.full(len(columns_of(run, "job_records")), None) for name in OWNERS}
     rows = submitter_rows(run)
-    names = {name: pa.array(submitters[name]).to_numpy(zero_copy_only=False) for name in OWNERS}
-    return {name: np.array([*values, None], dtype="object")[rows] for name, values in names.items()}
+    return {name: np.array([*submitters[name], None], dtype="object")[rows] for name in OWNERS}
 
 
-def positions(names: pd.Series[Any], others: pd.Series[Any]) -> Rows:
+def positions(names: Names, others: Names) -> Rows:
     """Find the first position of each name in ``others``, or -1; much faster than pandas on Arrow strings."""
-    values, value_set = (pa.array(one, from_pandas=True).cast(pa.large_string()) for one in (names, others))
-    return np.array(ints(pc.index_in(values, value_set), -1), dtype=np.intp)
+    return np.array(ints(pc.index_in(_strings(names), _strings(others)), -1), dtype=np.intp)
+
+
+def _strings(names: Names) -> pa.Array:
+    column = names if isinstance(names, pa.Array) else pa.array(names, from_pandas=True)
+    return column.cast(pa.large_string())
 
 
 def submitter_rows(run: RunTables) -> Rows:
     """Find each job's row in the table ``submitters``, which is that of its first workload, or -1."""
-    submitters = run.optional("submitters")
+    submitters = optional_columns(run, "submitters")
+    jobs = columns_of(run, "job_records")
     if submitters is None:
-        return np.full(len(run.job_records), -1)
-    of_replicas = np.append(positions(run.replicas["workload"], submitters["workload"]), -1)
-    return of_replicas[positions(run.job_records["job"], run.replicas["job"])]
+        return np.full(len(jobs), -1)
+    replicas = columns_of(run, "replicas")
+    of_replicas = np.append(positions(replicas.arrow("workload"), submitters.arrow("workload")), -1)
+    return of_replicas[positions(jobs.arrow("job"), replicas.arrow("job"))]
 
 
 def _run_times(run: RunTables, job_rows: Rows, jobs: int) -> Floats:
@@ -148,7 +155,7 @@ def _run_times(run: RunTables, job_rows: Rows, jobs: int) -> Floats:
     pods = run.pods
     elapsed = np.nan_to_num(end_seconds(run) - seconds(pods["t_running_us"])).clip(min=0.0)
     kept = (pods["useful_s"] / (pods["useful_s"] + pods["wasted_s"])).fillna(0.0).to_numpy()
-    by_replica = np.bincount(run.replica_rows + 1, elapsed * kept, minlength=len(run.replicas) + 1)[1:]
+    by_replica = np.bincount(run.replica_rows + 1, elapsed * kept, minlength=len(columns_of(run, "replicas")) + 1)[1:]
     longest = np.zeros(jobs + 1)
     np.maximum.at(longest, job_rows, by_replica)
     return longest[:-1]

@@ -43,7 +43,7 @@ def mean_capacity(run: RunTables) -> dict[str, float]:
 def presence(run: RunTables) -> Floats:
     """Return the share of the measurement interval for which each row of ``nodes`` existed."""
     if not run.duration_us:
-        return np.ones(len(run.nodes))
+        return np.ones(len(columns_of(run, "nodes")))
     added, removed = _lifetimes(run)
     removed = np.where(removed > run.run.t_end_us, run.interval_us[1], removed)
     return measured_us(run, added, removed) / run.duration_us
@@ -56,7 +56,7 @@ def _lifetimes(run: RunTables) -> tuple[Ints, Ints]:
 
 def knows_daemons(run: RunTables) -> bool:
     """Return False for a cluster's snapshot that a release up to 0.7 stored, where their jobs have ordinary names."""
-    return "is_daemon" in run.pods or "node_replicas" not in run.run.counts
+    return "is_daemon" in columns_of(run, "pods") or "node_replicas" not in run.run.counts
 
 
 @once_a_run
@@ -72,7 +72,7 @@ def node_intervals(run: RunTables) -> Arrays:
     added, removed = _lifetimes(run)
     pods = _occupants(run, added)
     # A resized node has several rows without a gap between them. They form one stay, which pods can span.
-    names = pd.factorize(columns_of(run, "nodes")["node"])[0]
+    names = columns_of(run, "nodes").codes("node")[0]
     rows = np.lexsort((added, names))
     position, names, added, removed = np.argsort(rows), names[rows], added[rows], removed[rows]
     joins = np.ones(len(rows), dtype=np.bool_)
@@ -108,9 +108,9 @@ def _occupants(run: RunTables, added: Ints) -> Arrays:
 
     pods = columns_of(run, "pods")
     occupants = locate(pods) | {resource: pods.ints(column) for resource, column in REQUEST.items()}
-    occupants["pods"] = np.ones(len(run.pods), dtype=np.int64)
+    occupants["pods"] = np.ones(len(pods), dtype=np.int64)
     occupants["workload_pods"] = (~is_daemon(run)).astype(np.int64)
-    occupants["down"] = np.zeros(len(run.pods), dtype=np.int64)
+    occupants["down"] = np.zeros(len(pods), dtype=np.int64)
     occupants = select_rows(occupants, run.held_node)
 
     crashes = _crashes(run)
@@ -168,9 +168,9 @@ def _crashes(run: RunTables) -> pd.DataFrame | None:
 
 def _node_rows(nodes: ColumnArrays, added: Ints, pods: ColumnArrays, bound: Ints) -> Ints:
     """Find the row of ``nodes`` that each pod was bound to, or -1. A node that rejoins has several rows."""
-    codes, names = pd.factorize(nodes["node"])
+    codes, names = nodes.codes("node")
     if len(names) == len(added) and not added.any():
-        return positions(pods["node"], nodes["node"]).astype(np.int64)
+        return positions(pods.arrow("node"), nodes.arrow("node")).astype(np.int64)
     lifetimes = pd.DataFrame({"node": codes, "t": added, "row": np.arange(len(added))}).sort_values("t", kind="stable")
     pod_codes = pd.Index(names).get_indexer(pd.Index(pods["node"]))
     bindings = pd.DataFrame({"node": pod_codes, "t": bound}).sort_values("t")

@@ -6,7 +6,7 @@ import numpy as np
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools
-from ksched.report.data.column_arrays import columns_of
+from ksched.report.data.column_arrays import columns_of, optional_columns
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, is_among
 from ksched.report.data.windows import has_horizon
@@ -46,34 +46,35 @@ def _exceeds_latency(run: RunTables) -> Bools:
 
 def waiting_share(run: RunTables) -> float:
     """Return the share of a run's jobs that queued."""
-    return float(has_queued(run).mean()) if len(run.job_records) else 0.0
+    return float(has_queued(run).mean()) if len(columns_of(run, "job_records")) else 0.0
 
 
 def late_start_share(run: RunTables) -> float:
     """Return the share of a run's jobs that queued before their first start. A job that moves also waits later."""
-    jobs = run.job_records
-    is_late = (jobs["t_start_us"] != jobs["t_submit_us"]).to_numpy(dtype=np.bool_, na_value=True)
+    jobs = columns_of(run, "job_records")
+    is_late = ~jobs.is_known("t_start_us") | (jobs.ints("t_start_us") != jobs.ints("t_submit_us", -1))
     return float((has_queued(run) & is_late).mean()) if len(jobs) else 0.0
 
 
 def backlog_share(run: RunTables) -> float:
     """Return the share of a run's jobs that queued for the control plane, and not for resources."""
-    if "startup" not in run.run.counts or not len(run.job_records):
+    if "startup" not in run.run.counts or not len(columns_of(run, "job_records")):
         return 0.0
     return float((has_queued(run) & ~_was_rejected(run)).mean())
 
 
 def has_changed_jobs(replay: RunTables) -> bool:
     """Return whether a job policy suspended, moved or resized a job. Kueue's quotas hold under every policy."""
-    events = replay.optional("job_events")
+    events = optional_columns(replay, "job_events")
     if events is None:
         return False
-    return bool((events["action"].isin(["suspend", "migrate", "resize"]) & (events["plugin"] != "Kueue")).any())
+    is_change = events.is_in("action", ["suspend", "migrate", "resize"])
+    return bool(is_change.any() and (is_change & ~events.is_in("plugin", ["Kueue"])).any())
 
 
 def has_lasting_pods(run: RunTables) -> bool:
     """Return whether some pods keep their node until they are deleted, so that others may never get one."""
-    return not run.run.pending_time_meaningful or bool(run.replicas["nominal_s"].isna().any())
+    return not run.run.pending_time_meaningful or not columns_of(run, "replicas").is_known("nominal_s").all()
 
 
 def crowded_out_share(run: RunTables) -> float:

@@ -27,9 +27,11 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from ksched.common.accounting import derive_accounts, held_node
+from ksched.common.accounting.arrays import ints
 from ksched.common.files import read_json
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
@@ -38,8 +40,15 @@ from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES
 from ksched.common.result_directory.migrations import MIGRATED_TABLES, added_columns
 from ksched.errors import InputError
 from ksched.report.data import counting
-from ksched.report.data.column_arrays import ColumnArrays, columns_of
-from ksched.report.data.job_classes import classify_jobs, positions
+from ksched.report.data.column_arrays import (
+    ColumnArrays,
+    SelectedRows,
+    StoredColumns,
+    TableName,
+    columns_of,
+    optional_columns,
+)
+from ksched.report.data.job_classes import Names, classify_jobs, positions
 from ksched.report.data.own_columns import KEYS, own_cells, own_names
 from ksched.report.data.windows import whole_replay
 
@@ -313,7 +322,7 @@ class RunTables:
 
     def __init__(self, run: Run) -> None:
         self.run = run
-        self._optional: dict[str, pd.DataFrame | None] = {}
+        self._optional: dict[str, ColumnArrays | None] = {}
         self._columns: dict[str, ColumnArrays] = {}
         self._unmeasured: RunTables | None = None
         self._replay: RunTables | None = None
@@ -408,30 +417,29 @@ class RunTables:
     def _derived(self) -> dict[str, pa.Table]:
         return {} if "jobs" in self.run.counts else self.run._derive_accounts()
 
-    def _shared(self, name: str) -> pd.DataFrame | None:
-        """Return a table of the whole replay, if this is a window of one."""
-        return getattr(self.replay, name) if self._replay or self.run.is_window_of_replay else None
-
-    def _table(self, table: str) -> pd.DataFrame:
-        if (shared := self._shared("job_records" if table == "jobs" else table)) is not None:
-            return shared
-        is_derived = table in ("pods", *_ACCOUNTS) and table in self._derived
-        return to_pandas(self._derived.pop(table)) if is_derived else self.run.table(table)
+    def _load(self, table: str) -> ColumnArrays:
+        """Open the table of an attribute. The windows of a replay share its tables."""
+        if self._replay or self.run.is_window_of_replay:
+            return columns_of(self.replay, cast(TableName, table))
+        name = _stored_name(table)
+        if name in ("pods", *_ACCOUNTS) and name in self._derived:
+            return ColumnArrays(to_pandas(self._derived.pop(name)))
+        return StoredColumns(self.run, name)
 
     @cached_property
     def pods(self) -> pd.DataFrame:
         """One row per attempt of a replica. Tables stored by earlier versions are converted to the current schema."""
-        return self._table("pods")
+        return columns_of(self, "pods").frame
 
     @cached_property
     def replicas(self) -> pd.DataFrame:
         """One row per pod that a job asked for, over all its attempts."""
-        return self._table("replicas")
+        return columns_of(self, "replicas").frame
 
     @cached_property
     def job_records(self) -> pd.DataFrame:
         """The result table ``jobs``, in every replay mode."""
-        return self._table("jobs")
+        return columns_of(self, "job_records").frame
 
     @cached_property
     def held_node(self) -> npt.NDArray[np.bool_]:
@@ -439,19 +447,19 @@ class RunTables:
         if self._replay:
             return self._replay.held_node
         pods = columns_of(self, "pods")
-        return held_node(
-            pa.table({name: pa.array(pods[name], from_pandas=True) for name in ("t_scheduled_us", "reason")})
-        )
+        return held_node(pa.table({name: pods.arrow(name) for name in ("t_scheduled_us", "reason")}))
 
     @cached_property
     def replica_rows(self) -> npt.NDArray[np.intp]:
         """For each row of ``pods``, the position of its replica in ``replicas``; -1 for a surplus pod."""
-        return self._replay.replica_rows if self._replay else find_replicas(self.pods, self.replicas)
+        if self._replay:
+            return self._replay.replica_rows
+        return find_replicas(columns_of(self, "pods"), columns_of(self, "replicas"))
 
     @cached_property
     def nodes(self) -> pd.DataFrame:
         """One row per node."""
-        return self._table("nodes")
+        return columns_of(self, "nodes").frame
 
     def node_label(self, key: str) -> pd.Series[str]:
         """Return each node's value of a label, indexed by its name; "" if it lacks the label.
@@ -477,17 +485,17 @@ class RunTables:
     @cached_property
     def samples(self) -> pd.DataFrame:
         """The state of the cluster over time."""
-        return self._table("samples")
+        return columns_of(self, "samples").frame
 
     @cached_property
     def decisions(self) -> pd.DataFrame:
         """One row per scheduling decision."""
-        return self._table("decisions")
+        return self._load("decisions").frame
 
     @cached_property
     def events(self) -> pd.DataFrame:
         """Events of the run."""
-        return self._table("events")
+        return self._load("events").frame
 
     @cached_property
     def fragmentation(self) -> pd.DataFrame | None:
@@ -496,9 +504,8 @@ class RunTables:
 
     def optional(self, table: str) -> pd.DataFrame | None:
         """Read a table, or return None if this run lacks it."""
-        if table not in self._optional:
-            self._optional[table] = self.run.table(table) if table in self.run.counts else None
-        return self._optional[table]
+        columns = optional_columns(self, table)
+        return None if columns is None else columns.frame
 
     @cached_property
     def jobs(self) -> pd.DataFrame:
@@ -514,12 +521,13 @@ class RunTables:
     def resources(self) -> tuple[str, ...]:
         """The sampled resources that the cluster has: cpu, memory and possibly gpu."""
         found = []
-        for column in self.samples.columns.tolist():
-            if not str(column).startswith(_RESOURCE_COLUMN):
+        nodes = columns_of(self, "nodes")
+        for column in columns_of(self, "samples").names:
+            if not column.startswith(_RESOURCE_COLUMN):
                 continue
-            resource = str(column).removeprefix(_RESOURCE_COLUMN)
+            resource = column.removeprefix(_RESOURCE_COLUMN)
             capacity = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_count"}.get(resource)
-            if capacity and capacity in self.nodes.columns and not columns_of(self, "nodes").ints(capacity).any():
+            if capacity and capacity in nodes and not nodes.ints(capacity).any():
                 continue
             found.append(resource)
         return tuple(found)
@@ -535,11 +543,15 @@ class RunTables:
         limited = RunTables(self.run)
         limited._unmeasured, limited._replay = self._unmeasured, self._replay
         limited._optional = self._optional
-        for name in self.__dict__.keys() & {"nodes", "samples", "resources"}:
-            limited.__dict__[name] = self.__dict__[name]
-        limited.__dict__["pods"] = self.pods[kept]
-        limited.__dict__["replicas"] = self.replicas[replicas]
-        limited.__dict__["job_records"] = self.job_records[is_among(self.job_records["job"], limited.replicas["job"])]
+        jobs = columns_of(self, "job_records")
+        own_replicas = SelectedRows(columns_of(self, "replicas"), replicas)
+        limited._columns = {
+            "nodes": columns_of(self, "nodes"),
+            "samples": columns_of(self, "samples"),
+            "pods": SelectedRows(columns_of(self, "pods"), kept),
+            "replicas": own_replicas,
+            "job_records": SelectedRows(jobs, is_among(jobs.arrow("job"), own_replicas.arrow("job"))),
+        }
         limited.__dict__["held_node"] = self.held_node[kept]
         limited.__dict__["replica_rows"] = np.append(np.cumsum(replicas) - 1, -1)[self.replica_rows[kept]]
         return limited
@@ -577,8 +589,8 @@ class TablesWithOwnColumns(RunTables):
     def jobs(self) -> pd.DataFrame:
         return self._extended("jobs", self.plain.jobs)
 
-    def _table(self, table: str) -> pd.DataFrame:
-        return self._extended(table, getattr(self.plain, "job_records" if table == "jobs" else table))
+    def _load(self, table: str) -> ColumnArrays:
+        return ColumnArrays(self._extended(_stored_name(table), getattr(self.plain, table)))
 
     def _extended(self, table: str, rows: pd.DataFrame) -> pd.DataFrame:
         names = own_names(self.run, table, self.run.axes)
@@ -588,29 +600,37 @@ class TablesWithOwnColumns(RunTables):
         return pd.concat([rows, to_pandas(cells).set_axis(rows.index)], axis=1)
 
 
-def is_among(names: pd.Series[Any], others: pd.Series[Any]) -> npt.NDArray[np.bool_]:
+def _stored_name(attribute: str) -> str:
+    return "jobs" if attribute == "job_records" else attribute
+
+
+def is_among(names: Names, others: Names) -> npt.NDArray[np.bool_]:
     """Test each name for being in ``others``."""
     return positions(names, others) >= 0
 
 
-def find_replicas(rows: pd.DataFrame, replicas: pd.DataFrame) -> npt.NDArray[np.intp]:
+def find_replicas(rows: ColumnArrays, replicas: ColumnArrays) -> npt.NDArray[np.intp]:
     """Return the position in ``replicas`` of each row's workload and replica number; -1 where it is absent."""
-    if all(rows[name].equals(replicas[name]) for name in REPLICA_KEY):
+    if all(rows.arrow(name).equals(replicas.arrow(name)) for name in REPLICA_KEY):
         return np.arange(len(rows))
-    numbered = replicas[REPLICA_KEY].assign(position=np.arange(len(replicas)))
-    return rows[REPLICA_KEY].merge(numbered, how="left")["position"].fillna(-1).to_numpy(dtype=np.intp)
+
+    def keys(table: ColumnArrays) -> pa.Array:
+        workloads = positions(table.arrow("workload"), replicas.arrow("workload"))
+        return pa.array(table.ints("replica", -1) * (len(replicas) + 1) + workloads + 1)
+
+    return np.array(ints(pc.index_in(keys(rows), keys(replicas)), -1), dtype=np.intp)
 
 
 def replicas_of(run: RunTables, pods: npt.NDArray[np.bool_]) -> npt.NDArray[np.bool_]:
     """Turn a mask over ``pods`` into the mask of their replicas."""
-    is_marked = np.zeros(len(run.replicas) + 1, dtype=np.bool_)  # the extra slot takes surplus pods
+    is_marked = np.zeros(len(columns_of(run, "replicas")) + 1, dtype=np.bool_)  # the extra slot takes surplus pods
     is_marked[run.replica_rows[pods]] = True
     return is_marked[:-1]
 
 
 def last_attempts(run: RunTables, values: npt.NDArray[Any], default: object) -> npt.NDArray[Any]:
     """Pick, from one value per pod, that of each replica's last pod; ``default`` where it had none."""
-    last = np.full(len(run.replicas) + 1, -1)  # the extra slot takes surplus pods
+    last = np.full(len(columns_of(run, "replicas")) + 1, -1)  # the extra slot takes surplus pods
     np.maximum.at(last, run.replica_rows, np.arange(len(values)))
     return np.asarray(np.append(values, np.array([default], dtype=values.dtype))[last[:-1]])
 
@@ -791,7 +811,7 @@ def _rows_by_cell(
         if cells[0].is_window_of_replay:
             with cells[0]._open(name) as file:
                 keys = [key for key in ("t_us", "job", "workload") if key in file.schema_arrow.names]
-            times = counting.row_times(cells[0], cells[0].arrow(name, keys)) if keys else None
+            times = counting.row_times(RunTables(cells[0]), cells[0].arrow(name, keys)) if keys else None
         for run in cells:
             yield run, to_pandas(table if times is None else table.filter(pa.array(RunTables(run).is_measured(times))))
 

@@ -6,7 +6,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.question import autoscaling_of
-from ksched.report.data.column_arrays import ColumnArrays
+from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of
 from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.nodes_in_use import Steps, busy_intervals, sum_steps
 from ksched.report.data.occupancy import knows_daemons
@@ -17,24 +17,34 @@ WEIGHTS = {"nodes": 1, "gpu": 1, "price": 10**9} | {name: RESOURCE_UNITS[name].s
 """What a node can count for, and the integer steps in one unit of that: sums must not accumulate rounding errors."""
 _COLUMNS = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_count"}
 _PROPERTIES = ["pool", *_COLUMNS.values(), "price"]
+Periods = Arrays | pd.DataFrame
+"""Periods of nodes: the columns ``begin`` and ``end``, and the properties of the node."""
+
+
+def described_nodes(replay: RunTables) -> pd.DataFrame:
+    """Return the table ``nodes`` with the columns ``pool`` and ``price``, which releases up to 0.8 did not store."""
+    return described_columns(replay).frame
 
 
 @once_a_run
-def described_nodes(replay: RunTables) -> pd.DataFrame:
-    """Return the table ``nodes`` with the columns ``pool`` and ``price``, which releases up to 0.8 did not store."""
-    nodes = replay.nodes
+def described_columns(replay: RunTables) -> ColumnArrays:
+    """Return the columns of :func:`described_nodes`."""
+    stored = columns_of(replay, "nodes")
+    costs = replay.optional("node_costs")
+    if costs is None and all(name in stored for name in _PROPERTIES):
+        return stored
+    nodes = stored.frame
     for name in _PROPERTIES:
         if name not in nodes:
             nodes = nodes.assign(**{name: np.nan})
-    costs = replay.optional("node_costs")
     if costs is None:
-        return nodes
+        return ColumnArrays(nodes)
     machines = costs.set_index(costs["node"].astype(str))
     names = nodes["node"].astype(str)
     pools = names.map(machines["group"]).astype(object).fillna(nodes["pool"].astype(object))
     prices = names.map(machines["price_per_hour"]).astype("float64").fillna(nodes["price"].astype("float64"))
     # Beside node groups, a node without a price is not billed.
-    return nodes.assign(pool=pools, price=prices.fillna(0.0))
+    return ColumnArrays(nodes.assign(pool=pools, price=prices.fillna(0.0)))
 
 
 @once_a_run
@@ -43,18 +53,18 @@ def has_prices(replay: RunTables) -> bool:
     groups = autoscaling_of(replay.run.config).get("groups", {})
     if any(group.get("price") for group in groups.values()):
         return True
-    return bool((ColumnArrays(described_nodes(replay)).floats("price") > 0).any())
+    return bool((described_columns(replay).floats("price") > 0).any())
 
 
 @once_a_run
-def in_use(replay: RunTables) -> pd.DataFrame | None:
+def in_use(replay: RunTables) -> Arrays | None:
     """List the periods, from ``begin`` to ``end``, in which a node had a pod other than a DaemonSet's."""
     if not knows_daemons(replay):
         return None
     busy = busy_intervals(replay)
-    nodes = ColumnArrays(described_nodes(replay))
+    nodes = described_columns(replay)
     properties = {name: nodes[name].take(busy["row"]) for name in _PROPERTIES}
-    return pd.DataFrame(properties | {"begin": busy["begin"], "end": busy["end"]}, copy=False)
+    return properties | {"begin": busy["begin"], "end": busy["end"]}
 
 
 def fixed_nodes(replay: RunTables) -> pd.DataFrame:
@@ -98,14 +108,14 @@ def recorded(replay: RunTables, is_in_use: bool) -> pd.DataFrame | None:
     return periods.assign(begin=(periods["begin"] - leads_us.fillna(0).astype("int64")).clip(lower=0))
 
 
-def weighed(periods: pd.DataFrame, weight: str) -> Steps | None:
+def weighed(periods: Periods, weight: str) -> Steps | None:
     """Sum one of :data:`WEIGHTS` over time, in its integer steps; None if a node lacks it."""
-    amounts = np.ones(len(periods))
+    amounts = np.ones(len(periods["begin"]))
     if weight == "price":
-        amounts = periods["price"].to_numpy(dtype=np.float64, na_value=np.nan) * WEIGHTS[weight]
+        amounts = np.asarray(periods["price"], dtype=np.float64) * WEIGHTS[weight]
         if np.isnan(amounts).any():
             return None
     elif weight in _COLUMNS:
-        amounts = periods[_COLUMNS[weight]].to_numpy(dtype=np.float64, na_value=0.0)
-    begins, ends = (periods[name].to_numpy(dtype=np.int64) for name in ("begin", "end"))
+        amounts = np.nan_to_num(np.asarray(periods[_COLUMNS[weight]], dtype=np.float64))
+    begins, ends = (np.asarray(periods[name], dtype=np.int64) for name in ("begin", "end"))
     return sum_steps(begins, ends, np.rint(amounts).astype(np.int64))

@@ -10,6 +10,7 @@ import pandas as pd
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Ints
 from ksched.report.data.billing import billed_mean, billed_periods
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import arrivals_us
 from ksched.report.data.job_classes import Floats, fastest_seconds, seconds
 from ksched.report.data.nodes_in_use import sum_steps, workload_stays
@@ -35,34 +36,38 @@ NODES_USED = Bound("the largest nodes that hold the work", _of_jobs("nodes_used"
 @once_a_run
 def _bounds_of_jobs(run: RunTables) -> dict[str, float]:
     """Compute the bounds that follow from the jobs' run times. There are none if a model can shorten those."""
-    replicas, capacities = run.replicas, _capacities(run)
+    replicas = columns_of(run, "replicas")
+    capacities = _capacities(run)
     if not run.run.pending_time_meaningful:
-        placed = last_attempts(run, run.held_node & run.pods["t_end_us"].isna().to_numpy(), False)
+        placed = last_attempts(run, run.held_node & ~columns_of(run, "pods").is_known("t_end_us"), False)
         return {"nodes_used": _fewest_nodes(capacities, {name: replicas[name][placed].sum() for name in capacities})}
     if has_variable_run_times(run):
         return {}
     # When a dependency releases a job is up to the policy, so a bound has to begin with its arrival.
-    replicas = replicas.assign(needed_s=fastest_seconds(run, "replicas"), t_submit_us=arrivals_us(run.run, replicas))
-    completed = replicas[(replicas["state"] == states.COMPLETED) & replicas["needed_s"].notna()]
+    arrivals_s = arrivals_us(run.run, replicas) / 1e6
+    needed = fastest_seconds(run, "replicas")
+    completed = np.flatnonzero(replicas.is_in("state", [states.COMPLETED]) & ~np.isnan(needed))
     if not len(completed):
         return {}
-    completed = completed.sort_values("t_submit_us", kind="stable")
-    submitted, needed = seconds(completed["t_submit_us"]), completed["needed_s"].to_numpy(dtype="float64")
-    work = {name: completed[name].to_numpy(dtype="float64") * needed for name in capacities}
-    first = float(seconds(replicas["t_submit_us"]).min())
+    completed = completed[np.argsort(arrivals_s[completed], kind="stable")]
+    submitted = arrivals_s[completed]
+    needed = needed[completed]
+    work = {name: replicas.floats(name)[completed] * needed for name in capacities}
+    first = float(arrivals_s.min())
     # The work that arrives from some moment on cannot end before all nodes together could have done it.
     ends = [submitted + needed]
     ends += [submitted + np.cumsum(work[name][::-1])[::-1] / sizes.sum() for name, sizes in capacities.items()]
     if (jobs := run.optional("workflow_jobs")) is not None:
-        ends.append(seconds(completed[["workload"]].merge(jobs, how="left")["t_earliest_end_us"].fillna(0)))
-    span = float(seconds(completed["t_end_us"]).max() - submitted[0])
+        workloads = run.replicas[["workload"]].take(completed)
+        ends.append(seconds(workloads.merge(jobs, how="left")["t_earliest_end_us"].fillna(0)))
+    span = float(replicas.seconds("t_end_us")[completed].max() - submitted[0])
     found = {
         "makespan": float(np.max(ends)) - first,
         "nodes_used": _fewest_nodes(capacities, {name: work[name].sum() / (span or math.inf) for name in work}),
     }
-    if len(completed) == len(run.replay.replicas):  # the programme is that of the whole batch
+    if len(completed) == len(columns_of(run.replay, "replicas")):  # the programme is that of the whole batch
         found["makespan"] = max(found["makespan"], run.run.facts.get("least_makespan_s", 0.0))
-    run_times = np.nan_to_num(fastest_seconds(run, "job_records"))[run.job_records["jct_s"].notna()]
+    run_times = np.nan_to_num(fastest_seconds(run, "job_records"))[columns_of(run, "job_records").is_known("jct_s")]
     if len(run_times):
         found["job_completion_mean"] = float(run_times.mean())
     return found
@@ -72,16 +77,15 @@ def has_variable_run_times(run: RunTables) -> bool:
     events = run.optional("job_events")
     running = None if events is None else events[events["size"] > 0]
     is_resized = running is not None and bool((running["size"].groupby(running["job"]).nunique() > 1).any())
-    on_node = run.job_records["jct_s"] - fastest_seconds(run, "job_records")
+    on_node = columns_of(run, "job_records").floats("jct_s") - fastest_seconds(run, "job_records")
     has_model = run.optional("run_times") is not None and not run.run.facts.get("has_only_trace_speeds")
     return has_model or is_resized or bool((on_node < -1e-3).any())
 
 
 def _capacities(run: RunTables) -> dict[str, Floats]:
     """Return the capacities of all nodes that ever exist, the largest first, by the column of the requests."""
-    nodes = run.nodes
-    sizes = {"cpu": nodes["cpu_milli"], "memory": nodes["memory_b"], "gpu": nodes["gpu_count"] * 1000}
-    arrays = {REQUEST[name]: np.sort(one.to_numpy(dtype="float64", na_value=0))[::-1] for name, one in sizes.items()}
+    nodes = columns_of(run, "nodes")
+    arrays = {column: np.sort(node_capacity(nodes, name).astype(float))[::-1] for name, column in REQUEST.items()}
     return {name: one for name, one in arrays.items() if one.any()}
 
 

@@ -6,16 +6,18 @@ import math
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+import numpy as np
 import pandas as pd
 
 from ksched.question import TopicName
 from ksched.report.data.billing import billed_mean
-from ksched.report.data.column_arrays import ColumnArrays
+from ksched.report.data.column_arrays import columns_of, select_rows
 from ksched.report.data.nodes_in_use import mean_and_peak
 from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import (
     WEIGHTS,
-    described_nodes,
+    Periods,
+    described_columns,
     has_prices,
     in_use,
     provisioned,
@@ -42,10 +44,10 @@ class _Nodes(NamedTuple):
     adjective: str
     topic: TopicName
     needs: tuple[Need, ...]
-    replayed: Callable[[RunTables], pd.DataFrame | None]
+    replayed: Callable[[RunTables], Periods | None]
     is_in_use: bool
 
-    def average(self, run: RunTables, periods: pd.DataFrame | None, weight: str) -> float:
+    def average(self, run: RunTables, periods: Periods | None, weight: str) -> float:
         return time_average(run, periods, weight, is_billed=not self.is_in_use)
 
 
@@ -53,7 +55,7 @@ _IN_USE = _Nodes("in_use", "in use", "placement", (), in_use, True)
 _PROVISIONED = _Nodes("provisioned", "provisioned", "cost", (NODE_GROUPS,), provisioned, False)
 
 
-def time_average(run: RunTables, periods: pd.DataFrame | None, weight: str, *, is_billed: bool = False) -> float:
+def time_average(run: RunTables, periods: Periods | None, weight: str, *, is_billed: bool = False) -> float:
     """Average the sum of a weight over some periods of nodes; NaN without periods, or if a node lacks the weight."""
     steps = None if periods is None else weighed(periods, weight)
     if steps is None:
@@ -63,7 +65,7 @@ def time_average(run: RunTables, periods: pd.DataFrame | None, weight: str, *, i
 
 
 def _functions(
-    nodes: _Nodes, measure: Callable[[_Nodes, RunTables, pd.DataFrame | None], float | Mapping[str, float]]
+    nodes: _Nodes, measure: Callable[[_Nodes, RunTables, Periods | None], float | Mapping[str, float]]
 ) -> tuple[Function, Function]:
     """Return the functions that apply a measure to a replay and to the record."""
 
@@ -76,26 +78,28 @@ def _functions(
     return of_replay, of_record
 
 
-def _number(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> float:
+def _number(nodes: _Nodes, run: RunTables, periods: Periods | None) -> float:
     return nodes.average(run, periods, "nodes")
 
 
-def _price(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> float:
+def _price(nodes: _Nodes, run: RunTables, periods: Periods | None) -> float:
     return nodes.average(run, periods, "price") if has_prices(run.replay) else math.nan
 
 
-def _by_resource(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
+def _by_resource(nodes: _Nodes, run: RunTables, periods: Periods | None) -> Mapping[str, float]:
     return {} if periods is None else {name: nodes.average(run, periods, name) for name in run.resources}
 
 
-def _by_pool(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
-    if periods is None or "pool" not in run.nodes:
+def _by_pool(nodes: _Nodes, run: RunTables, periods: Periods | None) -> Mapping[str, float]:
+    if periods is None or "pool" not in columns_of(run, "nodes"):
         return {}
-    pools = dict.fromkeys([*described_nodes(run.replay)["pool"].unique(), *periods["pool"].unique()])
+    pools = np.array(periods["pool"], dtype=object)
+    pools[pd.isna(pools)] = None  # pandas' NA cannot be compared
+    times = {name: np.asarray(periods[name], dtype=np.int64) for name in ("begin", "end")}
     averages = {}
-    for pool in filter(pd.notna, pools):
-        is_member = ColumnArrays(periods).is_in("pool", [pool])
-        averages[str(pool)] = nodes.average(run, periods[is_member], "nodes")
+    for pool in dict.fromkeys([*described_columns(run.replay)["pool"], *pd.unique(pools)]):
+        if pd.notna(pool):
+            averages[str(pool)] = nodes.average(run, select_rows(times, pools == pool), "nodes")
     return averages
 
 

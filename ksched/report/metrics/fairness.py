@@ -12,7 +12,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.common.accounting import states
-from ksched.report.data.column_arrays import columns_of, select_rows
+from ksched.report.data.column_arrays import columns_of, optional_columns, select_rows
 from ksched.report.data.job_classes import (
     CLASSES,
     LEAST_RUN_S,
@@ -23,7 +23,6 @@ from ksched.report.data.job_classes import (
     fastest_seconds,
     job_numbers,
     positions,
-    seconds,
     submitter_rows,
 )
 from ksched.report.data.occupancy import REQUEST, integral, mean_capacity
@@ -41,12 +40,12 @@ def owner_codes(run: RunTables, by: str) -> tuple[list[str], Rows]:
         The groups, and the group of each row of ``submitters``, -1 if unknown. An extra last entry maps the row -1
         to -1.
     """
-    submitters = run.optional("submitters")
+    submitters = optional_columns(run, "submitters")
     groups = listed_owners(run.run)[by]
     if submitters is None or not groups:
         return [], np.array([-1])
-    codes = positions(submitters[by], pd.Series(groups))
-    is_other = (codes < 0) & submitters[by].notna().to_numpy()
+    codes = positions(submitters.arrow(by), np.array(groups, dtype=object))
+    is_other = (codes < 0) & submitters.is_known(by)
     if is_other.any():
         codes[is_other] = len(groups)
         groups = [*groups, OTHERS]
@@ -76,15 +75,15 @@ def mean_shares(run: RunTables, by: str) -> dict[str, float]:
 def _held_seconds(run: RunTables, by: str, edges: Floats) -> dict[str, Floats]:
     """Integrate each owner's share of the cluster: a row per resource, a column per span between ``edges``."""
     names, codes = owner_codes(run, by)
-    submitters = run.optional("submitters")
+    submitters = optional_columns(run, "submitters")
     if submitters is None or not (names and capacity(run) and run.run.pending_time_meaningful):
         return {}
-    pods = run.pods
-    owner = codes[positions(pods["workload"], submitters["workload"])]
+    pods = columns_of(run, "pods")
+    owner = codes[positions(pods.arrow("workload"), submitters.arrow("workload"))]
     begins, ends = held(run)
     total = capacity(run)
     shares = {}
-    requests = {asked: pods[asked].to_numpy(dtype="float64") for asked in total}
+    requests = {asked: pods.floats(asked) for asked in total}
     for code, name in enumerate(names):
         mask = owner == code
         amounts = {asked: values[mask] for asked, values in requests.items()}
@@ -96,7 +95,7 @@ def _held_seconds(run: RunTables, by: str, edges: Floats) -> dict[str, Floats]:
 @once_a_run
 def held(run: RunTables) -> tuple[Floats, Floats]:
     """Return when each pod got and released its node, in seconds; NaN if it had none."""
-    begins = np.where(run.held_node, seconds(run.pods["t_scheduled_us"]), np.nan)
+    begins = np.where(run.held_node, columns_of(run, "pods").seconds("t_scheduled_us"), np.nan)
     return begins, np.where(np.isnan(begins), np.nan, end_seconds(run))
 
 
@@ -129,7 +128,7 @@ _job_numbers = once_a_run(job_numbers)
 def _job_groups(run: RunTables, by: str) -> dict[str, npt.NDArray[np.bool_]]:
     """Map each class or owner to the mask of its jobs; without ``by``, "" to all jobs."""
     if not by:
-        return {"": np.ones(len(run.job_records), dtype=np.bool_)}
+        return {"": np.ones(len(columns_of(run, "job_records")), dtype=np.bool_)}
     if by == "class":
         return {name: _job_numbers(run)[name] for name in CLASSES}
     names, codes = owner_codes(run, by)
@@ -195,19 +194,20 @@ def jain_index(run: RunTables) -> Mapping[str, float]:
     is the share of their pods' lifetime spent on a node, weighted by dominant share."""
     if not run.run.pending_time_meaningful or not capacity(run):
         return {}
-    submitters = run.optional("submitters")
+    submitters = optional_columns(run, "submitters")
     if submitters is None:
         return {}
-    total, pods = capacity(run), run.pods
+    total = capacity(run)
+    pods = columns_of(run, "pods")
     begins, ends = held(run)
-    stayed = end_seconds(run) - seconds(pods["t_create_us"])
-    weights = np.max([pods[asked].to_numpy(dtype="float64") / total[asked] for asked in total], axis=0)
+    stayed = end_seconds(run) - pods.seconds("t_create_us")
+    weights = np.max([pods.floats(asked) / total[asked] for asked in total], axis=0)
     had, asked_for = np.nan_to_num(ends - begins) * weights, stayed * weights
     found: dict[str, float] = {}
-    rows = np.append(submitter_rows(run), -1)[positions(pods["job"], run.job_records["job"])]
+    rows = np.append(submitter_rows(run), -1)[positions(pods.arrow("job"), columns_of(run, "job_records").arrow("job"))]
     for by in OWNERS:
         # Shift the codes, so that 0 collects the pods without an owner.
-        owners = np.append(pd.factorize(submitters[by])[0], -1)[rows] + 1
+        owners = np.append(submitters.codes(by)[0], -1)[rows] + 1
         served = np.bincount(owners, had)[1:]
         asked = np.bincount(owners, np.nan_to_num(asked_for))[1:]
         if np.count_nonzero(asked > 0) > 1:
@@ -275,8 +275,8 @@ _OF_DEADLINES = (TIMED, owner_need("deadlines", "deadline"))
 
 @once_a_run
 def _has_deadlines(run: RunTables) -> bool:
-    submitters = run.optional("submitters")
-    if submitters is None or submitters["t_deadline_us"].isna().all():  # this saves building the table of jobs
+    submitters = optional_columns(run, "submitters")
+    if submitters is None or not submitters.is_known("t_deadline_us").any():  # this saves building run.jobs
         return False
     return bool(run.jobs["deadline"].notna().any())
 

@@ -20,7 +20,7 @@ _WORK_RESOURCES = ("cpu", "gpu")
 
 @once_a_run
 def _jobs_by_state(run: RunTables) -> Counter[str]:
-    return Counter(np.asarray(columns_of(run, "job_records")["state"]).tolist())
+    return Counter(columns_of(run, "job_records")["state"].tolist())
 
 
 def _count(name: str, title: str, counted: Sequence[str], better: Better, meaning: str) -> Metric:

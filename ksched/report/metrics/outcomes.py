@@ -9,7 +9,6 @@ from typing import Any
 
 import numpy as np
 import numpy.typing as npt
-import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Floats, Ints
@@ -223,7 +222,7 @@ def waiting_jobs(run: RunTables) -> float:
     own scheduling decision. One that never started counts only if the run has a horizon."""
     if not run.run.pending_time_meaningful:
         return math.nan
-    return 100 * float(has_queued(run).mean()) if len(run.job_records) else 0.0
+    return 100 * float(has_queued(run).mean()) if len(columns_of(run, "job_records")) else 0.0
 
 
 @metric(
@@ -248,7 +247,7 @@ def makespan(run: RunTables) -> float:
     done = replicas.is_in("state", [states.COMPLETED]) | (served & last_attempts(run, run.held_node, False))
     if not run.run.pending_time_meaningful or not len(done) or not done.all():
         return math.nan
-    return float(replicas["t_end_us"].max() - arrivals_us(run.run, run.replicas).min()) / SECOND_US
+    return float(replicas.ints("t_end_us").max() - arrivals_us(run.run, replicas).min()) / SECOND_US
 
 
 # --- the cluster --------------------------------------------------------------------------------------------------
@@ -312,9 +311,10 @@ def _of_states(name: str, statistic: str) -> Metric:
     word, when, reduce = _OF_STATES[statistic]
 
     def function(run: RunTables) -> Mapping[str, float]:
-        if not len(run.samples):
+        samples = columns_of(run, "samples")
+        if not len(samples):
             return {}
-        has_disk = f"{column}_disk" in run.samples and columns_of(run, "samples").is_known(f"{column}_disk").any()
+        has_disk = f"{column}_disk" in samples and samples.is_known(f"{column}_disk").any()
         resources = (*run.resources, "disk") if has_disk else run.resources
         return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in resources}
 
@@ -343,7 +343,7 @@ def _of_states(name: str, statistic: str) -> Metric:
 )
 def idle_final(run: RunTables) -> Mapping[str, float]:
     """Share of the cluster's capacity that no pod has requested at the end; defined only for `inflate` replays."""
-    if run.run.trace.get("mode") != "inflate" or not len(run.samples):
+    if run.run.trace.get("mode") != "inflate" or not len(columns_of(run, "samples")):
         return {}
     return {resource: 100 - 100 * float(run.samples[f"allocated_{resource}"].iloc[-1]) for resource in run.resources}
 
@@ -351,8 +351,8 @@ def idle_final(run: RunTables) -> Mapping[str, float]:
 @metric("nodes_used", title="Nodes used", unit="nodes", bound=bounds.NODES_USED)
 def nodes_used(run: RunTables) -> float:
     """Nodes that held at least one of the pods at some time."""
-    _, names = pd.factorize(columns_of(run, "pods")["node"][run.held_node])
-    return float(len(names))
+    nodes = columns_of(run, "pods").codes("node")[0][run.held_node]
+    return float(len(np.unique(nodes[nodes >= 0])))
 
 
 BUILT_IN: tuple[Metric, ...] = (

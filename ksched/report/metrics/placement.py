@@ -122,9 +122,9 @@ def _mean_amount(run: RunTables, intervals: Arrays, amounts: Ints) -> float:
 def preferences_met(run: RunTables) -> float:
     """Share of the pods with a preferred node affinity whose node had the highest weight that any node offered them
     when they were bound. A replica that never got a node counts once, as unmet."""
-    if "best_weight" not in run.pods:
-        return math.nan
     pods = columns_of(run, "pods")
+    if "best_weight" not in pods:
+        return math.nan
     prefers = pods.is_known("best_weight") & ~is_daemon(run)
     placed = prefers & run.held_node
     unplaced = np.setdiff1d(run.replica_rows[prefers], [-1, *run.replica_rows[placed]])
@@ -146,7 +146,7 @@ def preferences_met(run: RunTables) -> float:
 def untolerated_taints(run: RunTables) -> float:
     """Share of the placed pods whose node had a PreferNoSchedule taint that they do not tolerate when they were bound.
     Pods of DaemonSets and static pods do not count, nor does cluster-autoscaler's taint on unneeded nodes."""
-    if "untolerated_taints" not in run.pods or has_only_autoscaler_taints(run.replay):
+    if "untolerated_taints" not in columns_of(run, "pods") or has_only_autoscaler_taints(run.replay):
         return math.nan
     counts = untolerated_counts(run)
     counts = counts[run.held_node & ~is_daemon(run) & ~np.isnan(counts)]

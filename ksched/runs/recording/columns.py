@@ -186,12 +186,16 @@ def write_table(path: Path, table: pa.Table) -> None:
 
 def _options(table: pa.Table) -> dict[str, Any]:
     """Return Parquet options. Only dictionary columns are dictionary-encoded: other strings rarely repeat."""
-    is_small = table.num_rows < _FEW_ROWS
-    return {
+    options = {
         "version": "2.6",
-        "compression": "snappy" if is_small else "zstd",
-        "compression_level": None if is_small else 3,
+        "compression": "snappy",
         "use_dictionary": [field.name for field in table.schema if pa.types.is_dictionary(field.type)],
         "data_page_version": "1.0",
-        "write_statistics": True,
+        "write_statistics": ["seq"],  # by which a decision's row group is found; others would cost a third of the time
     }
+    if table.num_rows >= _FEW_ROWS:
+        numbers = [field.name for field in table.schema if pa.types.is_integer(field.type)]
+        options["column_encoding"] = dict.fromkeys(numbers, "DELTA_BINARY_PACKED")
+        options["compression"] = "zstd"
+        options["compression_level"] = 1
+    return options

@@ -1,12 +1,16 @@
 """Result columns as arrays, whichever type pandas gives them."""
 
+from pathlib import Path
+
 import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
 
 from ksched.common.result_directory.frames import to_pandas
-from ksched.report.data.column_arrays import ColumnArrays
+from ksched.report.data import column_arrays
+from ksched.report.data.column_arrays import ColumnArrays, SelectedRows, StoredColumns
+from ksched.report.data.results import InMemoryRun
 
 
 @pytest.mark.parametrize("dtype", ["Int64", "Int32", "float64", "object"])
@@ -29,3 +33,21 @@ def test_nullable_columns_stay_exact():
     frame = to_pandas(pa.table({"t_us": pa.chunked_array([[None], [2**53 + 1]], pa.int64()), "flag": [True, None]}))
     assert ColumnArrays(frame).ints("t_us").tolist() == [0, 2**53 + 1]
     assert frame["flag"].tolist() == [True, pd.NA]
+
+
+@pytest.mark.parametrize("few_rows", [0, 5000])
+def test_stored_columns_and_their_selections_equal_the_frames(monkeypatch, few_rows):
+    monkeypatch.setattr(column_arrays, "_FEW_ROWS", few_rows)
+    states = pa.array(["b", None, "a", "b"]).dictionary_encode()
+    table = pa.table({"t_us": [2**53 + 1, None, 3, 4], "state": states})
+    run = InMemoryRun(Path("r"), "r", {}, 1, {}, 0, True, counts={"pods": 4}, tables={"pods": table})
+    stored = StoredColumns(run, "pods")
+    selected = SelectedRows(stored, np.array([True, True, False, True]))
+
+    assert (len(stored), len(selected), selected.names) == (4, 3, ["t_us", "state"])
+    assert selected.ints("t_us", -1).tolist() == [2**53 + 1, -1, 4]
+    assert selected["state"].tolist() == ["b", None, "b"]
+    codes, names = stored.codes("state")
+    assert (codes.tolist(), names) == ([0, -1, 1, 0], ["b", "a"])
+    assert "frame" not in vars(stored)
+    assert selected.frame["t_us"].to_dict() == {0: 2**53 + 1, 1: None, 3: 4}

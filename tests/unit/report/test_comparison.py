@@ -14,9 +14,10 @@ import pytest
 from ksched.errors import InputError
 from ksched.report import Comparison, RunTables, compare, metric, open_results
 from ksched.report import statistics as s
-from ksched.report.analysis.collection import _aligned
 from ksched.report.analysis.comparison import _correct, _shape
 from ksched.report.answer.columns import headline_columns
+from ksched.report.data.column_arrays import ColumnArrays
+from ksched.report.data.results import find_replicas
 from ksched.report.page import validity
 from tests.unit.messages import Mentions, pattern
 
@@ -98,8 +99,7 @@ def test_waits_are_compared_on_the_pods_both_policies_scheduled(found: Compariso
 def test_common_pods_are_found_when_the_runs_list_them_in_another_order() -> None:
     left = pd.DataFrame({"workload": ["a", "b", "c"], "replica": [0, 0, 1]})
     right = pd.DataFrame({"workload": ["c", "a", "c"], "replica": [0, 0, 1]})
-    mine, theirs = _aligned(left, right)
-    assert sorted(zip(mine.tolist(), theirs.tolist(), strict=True)) == [(0, 1), (2, 2)]
+    assert find_replicas(ColumnArrays(left), ColumnArrays(right)).tolist() == [1, -1, 2]
 
 
 @pytest.mark.slow

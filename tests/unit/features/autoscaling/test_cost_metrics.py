@@ -10,6 +10,7 @@ import pytest
 
 from ksched.features.autoscaling.report import METRICS
 from ksched.report import Run, RunTables, all_metrics
+from ksched.report.data.column_arrays import ColumnArrays
 from tests.unit.report.fabricated import small_run
 
 HOUR = 3_600_000_000
@@ -18,7 +19,7 @@ HOUR = 3_600_000_000
 def values(costs, finished):
     tables = RunTables(Run(Path("nowhere"), "r1", {}, 1, {}, 4 * HOUR, True))
     columns = ["node", "group", "price_per_hour", "t_from_us", "t_to_us"]
-    tables._optional = {"node_costs": None if costs is None else pd.DataFrame(costs, columns=columns)}
+    tables._optional = {"node_costs": None if costs is None else ColumnArrays(pd.DataFrame(costs, columns=columns))}
     tables.__dict__["replicas"] = small_run([{"t_finished_us": t} for t in finished], end_us=10).replicas
     return {metric.name: all_metrics()[metric.name](tables).get("") for metric in METRICS}
 

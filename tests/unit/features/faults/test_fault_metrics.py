@@ -9,6 +9,7 @@ import pandas as pd
 import pytest
 
 from ksched.report import Run, RunTables, all_metrics
+from ksched.report.data.column_arrays import ColumnArrays
 
 S = 1_000_000
 
@@ -18,7 +19,7 @@ def run_of(faults, members=3):
     tables = RunTables(facts)
     columns = ["t_begin_us", "t_end_us", "kind", "target"]
     of_faults = pd.DataFrame(faults, columns=columns).astype({"t_begin_us": "Int64", "t_end_us": "Int64"})
-    tables._optional = {"faults": of_faults}
+    tables._optional = {"faults": None if of_faults is None else ColumnArrays(of_faults)}
     tables.__dict__["resources"] = ("cpu", "memory")
     return tables
 

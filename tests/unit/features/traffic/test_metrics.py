@@ -5,6 +5,7 @@ import pandas as pd
 import pytest
 
 from ksched.report import Run, RunTables, all_metrics
+from ksched.report.data.column_arrays import ColumnArrays
 
 GIB = 1 << 30
 ROWS = [
@@ -19,7 +20,7 @@ ROWS = [
 
 def run_with(traffic):
     tables = RunTables(Run(Path("nowhere"), "r1", {}, 1, {}, 0, True))
-    tables._optional["traffic"] = traffic
+    tables._optional["traffic"] = None if traffic is None else ColumnArrays(traffic)
     return tables
 
 
