@@ -35,7 +35,7 @@ def print_diff(found: RunDiff, *, limit: int) -> None:
     for note in dict.fromkeys([*found.notes, *(note for decision in found.decisions for note in decision.notes)]):
         console.print(Text(note, style="dim"))
     if found.repeats_omitted:
-        console.print(Text("Repeated failures are left out of the count (decisions: counted or none).", style="dim"))
+        console.print(Text("Repeated failures are not counted, unless both runs have `decisions: all`.", style="dim"))
     if found.differing == 0:
         console.print(Text("\nno decision differs", style=_TITLE))
     for number, decision in enumerate(found.decisions, start=1):

@@ -161,7 +161,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         "path_reason": output.path_reason,
         **({"uncached_plugins": list(output.uncached)} if output.uncached else {}),
         **({"keeps_starts": True} if output.keeps_starts else {}),
-        **({"attempts": output.attempts} if spec.config.get("replay", {}).get("decisions") == "none" else {}),
+        **({"attempts": output.attempts} if output.attempts else {}),
         **output.disclosures,
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),

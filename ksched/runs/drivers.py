@@ -177,8 +177,8 @@ class TimedDriver(Driver):
                 self._ledger.reject(arrival, reason)
                 self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
         scheduler = self.cluster.scheduler
-        # Stored decisions have each attempt's reason, and a job policy gives its own.
-        if not self.recorder.keeps_decisions and scheduler.jobs is None:
+        # If every attempt is stored, so is its reason, and a job policy gives its own.
+        if not self.recorder.decisions.stores_repeats and scheduler.jobs is None:
             renew_reasons(self.recorder.pods, self._ledger.waiting_pods(), scheduler.frameworks, self.kernel.now)
 
     def _begin_samples(self) -> None:

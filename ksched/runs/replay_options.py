@@ -73,10 +73,10 @@ class ReplayOptions(Options):
         None, description="timestamp: run time estimates available to policies; default: none"
     )
     decisions: Literal["all", "counted", "none"] = Field(
-        "all",
-        description="rows of the table `decisions`: one per scheduling attempt (all); one with a `count` for a pod's "
-        "consecutive identical failures (counted); or no rows there and in `events` (none), which is fastest. "
-        "`explain`, `life` and `diff` then simulate the run again",
+        "counted",
+        description="rows of the table `decisions`: placements, and the failures that say something new, with a "
+        "`count` of their repeats (counted); one per scheduling attempt (all), which is slow if many pods wait; or no "
+        "rows there and in `events` (none), which is fastest. `explain`, `life` and `diff` then simulate the run again",
     )
     max_pods: PositiveInt = Field(
         DEFAULT_MAX_PODS, description="pod slots of nodes for which the trace gives none (110, as a kubelet has)"
@@ -105,7 +105,7 @@ class ReplayOptions(Options):
         options: dict[str, Any] = {"mode": mode, "max_pods": self.max_pods}
         if self.gpus == "claims":
             options["gpus"] = self.gpus
-        if self.decisions != "all":
+        if self.decisions != "counted":
             options["decisions"] = self.decisions
         for name in type(self).model_fields:
             value = getattr(self, name)

@@ -292,7 +292,7 @@ class Simulation:
             shapes(self.trace),
             probes,
             spec.folder,
-            decisions=options.get("decisions", "all"),
+            decisions="all" if spec.external else options.get("decisions", "counted"),
             requests=RequestRate(ignored_limit, model.instances),
             takes_samples=takes_samples,
         )
@@ -374,7 +374,9 @@ class Simulation:
 
     def retry_in_bulk(self) -> list[BulkRetries]:
         """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""
-        schedulers = self.cluster.schedulers if self._mode == "timestamp" else ()
+        if self._mode != "timestamp" or self.recorder.decisions.stores_repeats:
+            return []
+        schedulers = self.cluster.schedulers
         return [retries for each in schedulers if (retries := each.retry_in_bulk(self.recorder.failures))]
 
     def step(self) -> bool:

@@ -51,9 +51,7 @@ def backlogged(seed, features=None):
     scenario = draw_scenario(seed, features)
     scenario.rival = None
     FEATURES["backlog"].apply(scenario, rng)
-    scenario.replay["decisions"] = rng.choice(["all", "counted"])
-    if stores_none:
-        scenario.replay["decisions"] = "none"
+    scenario.replay["decisions"] = "none" if stores_none else "counted"
     if not scenario.has("gang_scheduling") and rng.random() < 0.3:
         scenario.configure(kubernetes=rng.choice(["1.30", "1.32"]))
     if seed % 5 == 1:
@@ -76,12 +74,12 @@ def compare(scenario, folder):
             _, expected = run("single")
         with (
             patch.object(bulk_retries, "_BATCH", 7),
-            patch.object(FailureLog, "record_many", autospec=True, side_effect=FailureLog.record_many) as batches,
+            patch.object(FailureLog, "record_repeats", autospec=True, side_effect=FailureLog.record_repeats) as batches,
         ):
             result, actual = run("bulk")
     differing = [name for name in expected if actual[name] != expected[name]]
     assert not differing, differing
-    return sum(len(call.args[2]) for call in batches.call_args_list), result
+    return sum(len(call.args[1]) for call in batches.call_args_list), result
 
 
 @pytest.mark.parametrize(
@@ -101,7 +99,7 @@ def test_waiting_gangs_are_retried_in_bulk(tmp_path):
     make_trace(tmp_path, gangs + singles, [{}], gangs=True)
     with patch.object(Framework, "schedule", autospec=True, side_effect=Framework.schedule) as schedule:
         output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait"})
-    assert output.tables["decisions"].num_rows > 6000
+    assert output.attempts > 6000
     assert schedule.call_count < 1500
 
 

@@ -239,7 +239,10 @@ def draw_run(seed, folder):
     if kind:
         names.append(rng.choice(FILTERS if kind == 1 else ORDERS))
     policy = "+".join(filter(None, names)) or {}
-    replay = {"expand": rng.choice(["workloads", "pods"]), "decisions": rng.choice(["none", "none", "all", "counted"])}
+    replay = {
+        "expand": rng.choice(["workloads", "pods"]),
+        "decisions": rng.choice(["none", "counted", "all", "counted"]),
+    }
     keys = {"on_preemption": "resume", "job_overheads": {"suspend": "60s"}} if rng.random() < 0.5 else {}
     return plan_run(folder, tables, policy, seed=seed, replay=replay, **keys)
 
@@ -310,7 +313,7 @@ def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, key
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "replay", [{"decisions": "none"}, {"decisions": "all"}, {"decisions": "none", "unfit_jobs": "wait"}]
+    "replay", [{"decisions": "none"}, {"decisions": "counted"}, {"decisions": "none", "unfit_jobs": "wait"}]
 )
 @pytest.mark.parametrize(
     ("policy", "first_job", "unstarted"),
@@ -334,14 +337,14 @@ def test_one_change_to_a_plain_table_keeps_it_in_the_loop(policy, first_job, uns
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("policy", "decisions"), [("own.py:TwoPerNode", "none"), ({}, "all")])
-def test_a_backlog_that_bulk_retries_serve_better_leaves_the_loop(policy, decisions, tmp_path, monkeypatch):
+@pytest.mark.parametrize("decisions", ["none", "counted"])
+def test_a_backlog_that_bulk_retries_serve_better_leaves_the_loop(decisions, tmp_path, monkeypatch):
     monkeypatch.setattr(failures, "_FREE_CYCLES", 0)
     monkeypatch.setattr(failures, "_CYCLES_PER_POD", 0)
     tables = plain_tables()
     for job in tables["jobs"]:
-        job["cpu_milli"] = 500 if decisions == "none" else 2000
-    spec = plan_run(tmp_path, tables, policy, replay={"decisions": decisions})
+        job["cpu_milli"] = 500
+    spec = plan_run(tmp_path, tables, "own.py:TwoPerNode", replay={"decisions": decisions})
     output = run(spec)
     assert "retried in bulk" in output.path_reason
     assert list(differences(spec, output)) == []

@@ -38,9 +38,6 @@ _NO_ROWS: Int64Array = np.zeros(0, dtype=np.int64)
 class FailureSink(Protocol):
     """The recorder of attempts that fail in bulk. They are not passed to ``Scheduler.on_decision``."""
 
-    needs_rejections: bool
-    """Whether it records how many nodes each attempt rejected, and why."""
-
     @property
     def attempts(self) -> int:
         """The number of attempts recorded so far, in bulk or not."""
@@ -51,11 +48,14 @@ class FailureSink(Protocol):
     def failure_number(self, decision: Decision) -> int:
         """Return the number by which :meth:`record_many` knows a failure."""
 
+    def need_rows(self, pods: Int64Array, failures: Int64Array) -> BoolArray:
+        """Mark the attempts that it would store in full. Only a scheduling cycle gives their details."""
+
     def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
         """Record consecutive failed attempts of distinct pods."""
 
     def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
-        """Record such attempts that the same plugins rejected as the last ones, unless it ``needs_rejections``."""
+        """Record such attempts that the same plugins rejected as the last ones."""
 
 
 class _Failure(NamedTuple):
@@ -118,10 +118,9 @@ class BulkRetries(Retries):
         self._gangs: dict[Hashable, list[str]] = {}
         """The uids of signed pods by gang."""
         self._messages = state.messages
-        self._needs_counts = sink.needs_rejections or self._messages.are_needed or not state.decides_at_once
-        """Whether anything reads how many nodes an attempt rejected."""
+        needs_counts = self._messages.are_needed or not state.decides_at_once  # of the nodes that an attempt rejected
         framework = next(iter(state.frameworks.values()))
-        self._shortages = Shortages(framework, self._queue.has_pods, has_fingerprints=self._needs_counts)
+        self._shortages = Shortages(framework, self._queue.has_pods, has_fingerprints=needs_counts)
         self._by_fingerprint: Memo[int, _Failure] = Memo()
 
     # -- signing pods after an individual attempt -----------------------------------------------------------
@@ -256,17 +255,17 @@ class BulkRetries(Retries):
         plugins = frozenset[str]().union(*[bundle.plugins for bundle in bundles])  # none for pod groups
         persists = self._shortages.persisting(kinds, members.kinds.rows)
         # Read them first: a probe that adds a kind may reset the shortages.
-        fingerprints = self._shortages.fingerprints(kinds) if self._needs_counts else None
+        fingerprints = self._shortages.fingerprints(kinds) if self._messages.are_needed else None
         others = (~persists).nonzero()[0]
         rows = self._leading_failures(slots, kinds, others, probes=bool(plugins))
+        if len(rows):
+            rows = rows[: self._leading_repeats(slots[others[: len(rows)]], known.record[rows])]
         count = others.item(len(rows)) if len(rows) < len(others) else len(slots)
         probed = others[: len(rows)]
 
-        records = None
         if count and fingerprints is not None:
-            records, messages = self._shortage_failures(slots[:count], persists[:count], fingerprints)
+            messages = self._shortage_messages(slots[:count], persists[:count], fingerprints)
             if len(rows):
-                records[probed] = known.record[rows]
                 messages[probed] = known.message[rows]
             count = self._report(slots[:count], messages)
             probed = probed[probed < count]
@@ -282,9 +281,6 @@ class BulkRetries(Retries):
         self._queue.fail_next(bundles, failed, self._kernel.now, plugins)
         contended = self._state.is_contended(members.pods[slots.item(0)].pod)
         self._state.progress.record_failures(members, failed, contended=contended)
-        if records is not None:
-            self._record(failed, records[:count], of_groups=not plugins)
-            return count
         if len(rows):
             self._record(slots[probed], known.record[rows], of_groups=not plugins)
             failed = failed[persists[:count]]
@@ -292,10 +288,14 @@ class BulkRetries(Retries):
             self._sink.record_repeats(members.record[failed], members.attempts[failed])
         return count
 
-    def _shortage_failures(
-        self, slots: Int64Array, persists: BoolArray, fingerprints: Int64Array
-    ) -> tuple[Int64Array, Int64Array]:
-        """Return the record and the message of each pod whose shortage ``persists``, looking up one of each kind."""
+    def _leading_repeats(self, slots: Int64Array, records: Int64Array) -> int:
+        """Return how many of the leading pods can have these failures without a row of their own."""
+        needs_row = self._sink.need_rows(self._members.record[slots], records) & (records != _UNRECORDED)
+        first = int(needs_row.argmax())
+        return first if needs_row[first] else len(slots)
+
+    def _shortage_messages(self, slots: Int64Array, persists: BoolArray, fingerprints: Int64Array) -> Int64Array:
+        """Return the message of each pod whose shortage ``persists``, looking up one of each kind."""
         members = self._members
         kinds = members.kind[slots]
         positions = np.arange(len(slots))
@@ -307,16 +307,12 @@ class BulkRetries(Retries):
             known(fingerprint) or self._shortage_failure(fingerprint, members.pods[slot].pod)
             for fingerprint, slot in zip(fingerprints[distinct].tolist(), slots[distinct].tolist(), strict=True)
         ]
-        records, messages = np.zeros((2, len(slots)), dtype=np.int64)
-        records[distinct] = [failure.record for failure in failures]
-        if self._messages.are_needed:
-            messages[distinct] = [failure.message for failure in failures]
-        return records[examples], messages[examples]
+        messages = np.zeros(len(slots), dtype=np.int64)
+        messages[distinct] = [failure.message for failure in failures]
+        return messages[examples]
 
     def _report(self, slots: Int64Array, messages: Int64Array) -> int:
         """Return how many of the leading pods can fail with these messages without a write to their status."""
-        if not self._messages.are_needed:
-            return len(slots)
         members = self._members
         changed = (members.reported[slots] != messages).nonzero()[0]
         if len(changed):

@@ -69,6 +69,25 @@ class RunExplainer:
             self._answers = {(number, fit_on): answer}
         return self._answers[number, fit_on]
 
+    def explain_repeat(self, number: int, attempt: int, fit_on: tuple[str, ...]) -> tuple[int, int, Explanation] | None:
+        """Explain an attempt that the row ``number`` only counts.
+
+        Returns:
+            Its own number, its time (us) and its explanation; None if the run is not reproduced up to there.
+        """
+        row = self._run.rows("decisions", equals("seq", number))[0]
+        try:
+            session = self._session_before(number).run_to(pod=row["pod"], attempt=attempt)
+            position = session.position
+            explanation = session.explain(fit_on=fit_on)
+            failure = session.step()
+        except InputError:
+            self.close()
+            return None
+        if explanation.decision.node is not None:
+            explanation = replace(explanation, in_run=f"is pending: {failure.message()}".rstrip("."))
+        return position, failure.time_ns // 1000 + self._choices.offset_us, explanation
+
     def close(self) -> None:
         """Release the simulated cluster."""
         if self._session is not None:
@@ -191,17 +210,21 @@ def explain_run(
         found = _recall_pod(found, pods[-1], experiment, data)
     choices = RecordedChoices.of(found)
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
-    explanation = RunExplainer(found, choices, experiment, data).explain(number, tuple(fit_on)).explanation
     streak, *following = (each for each in choices.about(key) if each.number >= number)
     choice, attempts = streak.choice, streak.attempts[-1]
     for later in following:
         if later.choice.attempt <= attempts:  # a new pod of the same name
             break
         attempts = later.attempts[-1]
-    note = (
-        f"{found.label}: decision {number} at {choice.t_us / 1e6:g} s, attempt {choice.attempt} of {attempts} "
-        f"(run {found.run_id})"
-    )
-    if streak.length > 1:
-        note += f"; the attempts up to {streak.attempts[-1]} failed for the same reasons"
+    if attempt is None:
+        attempt = streak.attempts[-1]
+    explainer = RunExplainer(found, choices, experiment, data)
+    repeat = explainer.explain_repeat(number, attempt, tuple(fit_on)) if attempt > choice.attempt else None
+    if repeat is None:
+        attempt = choice.attempt
+        t_us = choice.t_us
+        explanation = explainer.explain(number, tuple(fit_on)).explanation
+    else:
+        number, t_us, explanation = repeat
+    note = f"{found.label}: decision {number} at {t_us / 1e6:g} s, attempt {attempt} of {attempts} (run {found.run_id})"
     return replace(explanation, notes=(note, *others, *history, *explanation.notes))

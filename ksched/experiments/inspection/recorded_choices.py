@@ -57,7 +57,7 @@ class RecordedChoice(NamedTuple):
 
 
 class Streak(NamedTuple):
-    """A stored decision, its ``seq``, and the number of identical attempts that it stands for."""
+    """A stored decision, its ``seq``, and the number of attempts that it stands for."""
 
     number: int
     choice: RecordedChoice
@@ -304,5 +304,4 @@ def _decisions(run: RecordedRun, spec: RunSpec, until_us: float, *, direct: bool
                 check(is_over=is_over)
                 if recorder.now_us <= until_us:
                     rows = recorder.decisions.rows
-            recorder.failures.finish()  # adds the last repeats to the counts
             return recorder.decisions.finished()

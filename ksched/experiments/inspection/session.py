@@ -7,6 +7,7 @@ decisions.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -186,15 +187,23 @@ class RunSession:
             return self._run_to_number(decision)
         if pod is not None:
             key = pod if "/" in pod else f"default/{pod}"
-            if self._recorded is not None and not (self._recorded.is_counted and attempt is None):
+            if self._recorded is not None and self._recorded.is_counted and attempt is None:
+                self._recorded.about(key)  # it names the nearest pod if there is no such one
+            elif self._recorded is not None:
                 self._run_to_number(self._recorded.find(key, attempt, self.position))
                 if not self._recorded.is_counted:
                     return self
             if self._schedule_of is not None and attempt is not None and self._attempts.get(key, 0) >= attempt:
                 self._begin()
-            return self._run_until(
-                lambda: self.pod == key and attempt in (None, self.attempt), f"there is no later decision about {key}"
-            )
+            if self._recorded is not None and attempt is not None:  # a repeat of the stored failure that is next
+                self._skip_failures_before(math.inf, exempt=key)
+            try:
+                return self._run_until(
+                    lambda: self.pod == key and attempt in (None, self.attempt),
+                    f"there is no later decision about {key}",
+                )
+            finally:
+                self._skip_failures_before(0)
         try:
             wanted = parse_duration(time) if isinstance(time, str) else round(float(time or 0) * SECOND)
         except ValueError as error:
@@ -232,10 +241,11 @@ class RunSession:
         self._skip_failures_before(number)
         return self._run_until(lambda: self.position >= number, f"there is no decision {number}")
 
-    def _skip_failures_before(self, number: int) -> None:
-        """Let the scheduler make repeated failures in bulk, without pausing, up to a decision."""
+    def _skip_failures_before(self, number: float, exempt: str = "") -> None:
+        """Let the scheduler make repeated failures in bulk, without pausing, up to a decision, except for one pod."""
         for retries in self._retries:
             retries.until = number
+            retries.exempt = exempt
 
     def _run_until(self, there: Callable[[], bool], missing: str) -> RunSession:
         with rare_collections(), self._simulation.resumed():

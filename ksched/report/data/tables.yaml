@@ -68,11 +68,12 @@ recorded:
       price: [number, "Its price; null: none was given, or it is in `node_costs`.", "currency per hour"]
 
   decisions:
-    row: "One row per attempt to place a pod, in order. With `replay: {decisions: counted}`, a pod's consecutive
-      identical failures share the row of the first, and a further column `count` gives their number. With `decisions:
-      none` it has no rows; `pods` still has `attempts` and `reason`."
+    row: "One row per placement, and per failed attempt that is the first of a wait, that a further plugin rejects, or that
+      preempts; in order. A further column `count` gives the number of attempts that a row stands for: its own, and the
+      failures of its pod until the next row. With `replay: {decisions: all}`, every attempt has a row instead. With
+      `decisions: none` there are no rows; `pods` still has `attempts` and `reason`."
     columns:
-      seq: [integer, "Number of the decision, from 0."]
+      seq: [integer, "Number of the attempt among all of the run, from 0."]
       t_us: [time, "When it was made."]
       pod: [string, "Namespace and name."]
       workload: [string, "The workload's name."]
@@ -125,7 +126,7 @@ recorded:
       object: [string, "Namespace and name of the object."]
       reason: [string, "For example FailedScheduling."]
       message: [string, "kube-scheduler's message."]
-      count: [integer, "Number of occurrences."]
+      count: [integer, "Number of occurrences, including the repeats that `decisions` only counts."]
 
   jobs:
     row: "One row per submitted job (a pod, a gang or a workload with replicas), in order of submission."
@@ -268,7 +269,7 @@ listings:
       status: [string, "done, failed, missing, or stale (not in the current plan)."]
       kubernetes: [string, "The version whose scheduler and api-server were modelled."]
       n_pods: [integer, "Rows of `pods`.", pods]
-      n_decisions: [integer, "Rows of `decisions`; with `decisions: none`, attempts."]
+      n_decisions: [integer, "Scheduling attempts."]
       t_end_s: [number, "When the run ended.", s of virtual time]
       wall_s: [number, "Elapsed time.", s of wall clock]
       cpu_s: [number, "CPU time of its process.", s]

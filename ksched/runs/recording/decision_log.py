@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from typing import NamedTuple
 
-import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
@@ -32,149 +30,85 @@ def main_reason(rejections: tuple[Rejection, ...]) -> str | None:
     return min(counts, key=lambda key: (not key[0], -counts[key], key[1]))[1]
 
 
-class FailedAttempts(NamedTuple):
-    """Attempts at one time. ``pods`` and ``failures`` index the lists of a :class:`DecisionLog`."""
-
-    t_us: int
-    pods: Int64Array
-    attempts: Int64Array
-    failures: Int64Array
-
-
 class DecisionLog:
-    """Builds the table, and streams it to ``file`` once it has more than ROWS rows.
+    """Builds the table, and streams it to ``file`` once it has more than ROWS rows. ``seq`` numbers all attempts.
 
-    ``seq`` numbers all attempts. If the table is ``counted``, an attempt that repeats its pod's previous failure gets
-    no row; it adds to the column ``count`` of the first.
+    ``kept`` is the option ``decisions``. If that is "counted", a repeat (:mod:`.failure_log`) gets no row, and adds to
+    the column ``count`` instead.
     """
 
-    def __init__(self, file: TableFile | None = None, *, counted: bool = False) -> None:
+    def __init__(self, file: TableFile | None = None, kept: str = "all") -> None:
         self.attempts = 0
         self.rows = 0
-        self.failed_pods: list[tuple[str, str]] = []
-        """The key and workload of the pods in :meth:`extend`."""
-        self.failures: list[Decision] = []
-        """An example of each failure in :meth:`extend`."""
+        self.has_rows = kept != "none"
+        self.stores_repeats = kept == "all"
+        """Whether every attempt gets a row, and must be evaluated for that."""
+        self._is_counted = kept == "counted"
         self._file = file
-        self._counted = counted
-        self._has_repeats = False
         self._counts = array("q")
-        self._single = _DecisionColumns()
-        self._batches: list[tuple[Int64Array, FailedAttempts]] = []
-        """With the ``seq`` of their attempts."""
+        self._written_attempts = 0
+        """The sum of the counts in the file."""
+        self._columns = _DecisionColumns()
         self._unstored: list[pa.Table] = []
-        self._flush_after = ROWS
 
-    def append(self, decision: Decision, *, is_repeat: bool = False) -> None:
+    def append(self, decision: Decision) -> None:
         """Record one attempt; the decision must not change afterwards."""
+        if self.rows and self.rows % ROWS == 0:
+            self._flush()
+        self._columns.append(self.attempts, decision)
+        self._counts.append(1)
         self.attempts += 1
-        self._has_repeats |= is_repeat
-        if not (is_repeat and self._counted):
-            self._single.append(self.attempts - 1, decision)
-            self.rows += 1
-            if self.rows > self._flush_after:
-                self._flush()
+        self.rows += 1
 
-    def extend(self, batch: FailedAttempts, new: Int64Array) -> None:
-        """Record failed attempts, of which all but those at the positions ``new`` are repeats."""
-        first, self.attempts = self.attempts, self.attempts + len(batch.pods)
-        self._has_repeats |= len(new) < len(batch.pods)
-        if not self._counted:
-            new = np.arange(len(batch.pods))
-        if len(new):
-            stored = FailedAttempts(batch.t_us, batch.pods[new], batch.attempts[new], batch.failures[new])
-            self._batches.append((first + new, stored))
-            self.rows += len(new)
-            if self.rows > self._flush_after:
-                self._flush()
-
-    def add_repeats(self, rows: Int64Array, repeats: Int64Array) -> None:
-        """Add to the counts of distinct rows."""
-        if self._counted:
-            self._all_counts()[rows] += repeats
-
-    def warnings(self) -> tuple[str, ...]:
-        """Suggest counting if it would shrink a long table."""
-        if self._counted or self.attempts <= _MANY_ATTEMPTS or not self._has_repeats:
-            return ()
-        return (
-            f"more than {_MANY_ATTEMPTS:,} scheduling attempts were stored, one row each; to save time and disk space, "
-            "set `replay: {decisions: counted}` in the trace section",
-        )
-
-    def _all_counts(self) -> Int64Array:
-        self._counts.extend(array("q", [1]) * (self.rows - len(self._counts)))
+    def counts(self) -> Int64Array:
+        """Return the number of attempts of each row. It is a writable view, and no row can be added while it exists."""
         return numbers(self._counts)
 
+    def warnings(self) -> tuple[str, ...]:
+        """Suggest counting if a long table has a row for each attempt."""
+        if not self.stores_repeats or self.attempts <= _MANY_ATTEMPTS:
+            return ()
+        return (
+            f"more than {_MANY_ATTEMPTS:,} scheduling attempts were stored, one row each; if pods wait, remove "
+            "`replay: {decisions: all}` from the trace section to save time and disk space",
+        )
+
     def _flush(self) -> None:
-        """Write the full row groups. Their bytes do not depend on how the attempts were batched."""
-        self._convert()
-        self._flush_after = (self.rows // ROWS + 1) * ROWS
-        if self._file is not None:
-            table = pa.concat_tables(self._unstored)
-            while len(table) > ROWS:
-                self._file.append(_encoded(table[:ROWS]))
-                table = table[ROWS:]
-            self._unstored = [table]
-
-    def _convert(self) -> None:
-        """Turn the buffered attempts into an Arrow table."""
-        table, self._single = self._single.to_arrow(), _DecisionColumns()
-        if self._batches:
-            table = self._merged_with_batches(table)
-            self._batches = []
-        self._unstored.append(table)
-
-    def _merged_with_batches(self, single: pa.Table) -> pa.Table:
-        sequences, batches = zip(*self._batches, strict=True)
-        times, pods, attempts, failures = zip(*batches, strict=True)
-        distinct_failures, failure_of = _factorized(np.concatenate(failures))
-        distinct_pods, pod_of = _factorized(np.concatenate(pods))
-        examples = _DecisionColumns()
-        for number in distinct_failures:
-            examples.append(0, self.failures[number])
-        keys, workloads = zip(*map(self.failed_pods.__getitem__, distinct_pods), strict=True)
-        own = {
-            "seq": pa.array(np.concatenate(sequences)),
-            "t_us": pa.array(np.repeat(times, [len(each) for each in pods])),
-            "pod": pa.array(keys).take(pod_of),
-            "workload": pa.array(workloads).take(pod_of),
-            "attempt": pa.array(np.concatenate(attempts), pa.int32()),
-        }
-        order = np.argsort(np.concatenate([single["seq"].to_numpy(), *sequences]), kind="stable")
-        source = np.concatenate([np.arange(len(single)), len(single) + failure_of])[order]
-        shared = pa.concat_tables([single, examples.to_arrow()]).drop_columns(list(own)).combine_chunks().take(source)
-        columns = {name: pa.concat_arrays([*single[name].chunks, own[name]]).take(order) for name in own}
-        return pa.table(columns | dict(zip(shared.column_names, shared.columns, strict=True)))
+        table = self._columns.to_arrow()
+        self._columns = _DecisionColumns()
+        if self._file is None:
+            self._unstored.append(table)
+            return
+        first = self._file.num_rows
+        self._file.append(self._with_counts(_encoded(table), first))
+        self._written_attempts += int(self.counts()[first:].sum())
 
     def finished(self) -> pa.Table | TableFile:
         """Return the complete table: in memory, or as a file if it is long."""
-        self._flush()
-        rest = _encoded(pa.concat_tables(self._unstored))
         if self._file is None or not self._file.num_rows:
-            return self._with_counts(rest, 0) if self._counted else rest
-        self._file.append(rest)
+            return self._with_counts(_encoded(pa.concat_tables([*self._unstored, self._columns.to_arrow()])), 0)
+        self._flush()
         self._file.close()
-        return self._rewritten_with_counts(self._file) if self._counted else self._file
+        if self._is_counted and self._written_attempts < self.attempts:
+            return self._with_final_counts(self._file)
+        return self._file
 
     def _with_counts(self, table: pa.Table, first_row: int) -> pa.Table:
-        return table.append_column("count", pa.array(self._all_counts()[first_row : first_row + len(table)]))
+        if not self._is_counted:
+            return table
+        return table.append_column("count", pa.array(self.counts()[first_row : first_row + len(table)].copy()))
 
-    def _rewritten_with_counts(self, file: TableFile) -> TableFile:
-        """Add the counts to a streamed table: they are final only at the end of the run."""
-        uncounted, counted = file.path.rename(file.path.with_suffix(".uncounted")), TableFile(file.path)
-        with pq.ParquetFile(uncounted) as source:
+    def _with_final_counts(self, file: TableFile) -> TableFile:
+        """Write a streamed table again, since some of its rows were repeated after they had been written."""
+        outdated = file.path.rename(file.path.with_suffix(".outdated"))
+        final = TableFile(file.path)
+        with pq.ParquetFile(outdated) as source:
             for group in range(source.num_row_groups):
-                counted.append(self._with_counts(source.read_row_group(group, use_threads=False), counted.num_rows))
-        counted.close()
-        uncounted.unlink()
-        return counted
-
-
-def _factorized(values: Int64Array) -> tuple[list[int], Int64Array]:
-    """Return the distinct values, and each value's position among them."""
-    encoded = pa.array(values).dictionary_encode()
-    return encoded.dictionary.to_pylist(), encoded.indices.to_numpy()
+                rows = source.read_row_group(group, use_threads=False).drop_columns("count")
+                final.append(self._with_counts(rows, final.num_rows))
+        final.close()
+        outdated.unlink()
+        return final
 
 
 def _encoded(table: pa.Table) -> pa.Table:

@@ -1,11 +1,16 @@
-"""Record failed attempts, singly or in bulk, in the tables ``decisions``, ``events`` and ``pods``.
+"""Record failed attempts in the tables ``decisions``, ``events`` and ``pods``.
 
-Consecutive attempts of a pod that fail in the same way form a streak. Its first attempt finds or creates the rows; the
-others only increment a counter, which is added to those rows when the streak ends.
+A backlog is retried whenever a pod ends, so its attempts grow with the square of its length. Only an attempt that says
+something new gets a row: the first of a wait, one that a further plugin rejects, and one that preempts. Any other is a
+*repeat*, which adds to the count of its pod's last row. So an attempt that is certain to fail need not be evaluated.
+
+A pod's reason changes only with its *cause*: the set of filters that rejected nodes, or else the message of PreFilter.
+:func:`renew_reasons` brings the reasons up to date when the run ends.
 """
 
 from __future__ import annotations
 
+from array import array
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Mapping
 from itertools import count
@@ -15,59 +20,53 @@ import pyarrow as pa
 
 from ksched.common.row_store import RowStore
 from ksched.framework import Decision, Framework
-from ksched.runs.recording.decision_log import DecisionLog, FailedAttempts, main_reason
+from ksched.runs.recording.columns import integers, numbers
+from ksched.runs.recording.decision_log import DecisionLog, main_reason
 from ksched.runs.recording.pod_log import PodLog
 from ksched.runs.recording.request_rate import RequestRate
 from ksched.tables import PodView
-from ksched.tables.arrays import Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array
 
 _NONE = -1
-_MESSAGE_BITS = 32
+_LAST_BIT = 62
 
 
 class _FailedPods(RowStore):
-    """Every pod that has failed, with its current streak."""
+    """Every pod that has failed."""
 
     pod_row: Int64Array
-    name: Int64Array
-    """The number of its key, which a resubmitted pod shares."""
-    failure: Int64Array
-    repeats: Int64Array
-    """The attempts of the streak after its first."""
-    event_row: Int64Array
+    """In the table ``pods``; _NONE if the pod no longer exists."""
+    cause: Int64Array
+    """That of its latest failure, or 0."""
+    rejecters: Int64Array
+    """Those of the stored failures of its current wait."""
     decision_row: Int64Array
+    """The last of these failures."""
 
 
 class _Failures(RowStore):
-    """The distinct failures, by the numbers of their texts."""
+    """The distinct failures, by the numbers of their parts."""
 
-    message: Int64Array
+    cause: Int64Array
     reason: Int64Array
-
-
-class _Events(RowStore):
-    t_us: Int64Array
-    count: Int64Array
+    rejecters: Int64Array
+    """A bit for the outcome, and one for each plugin that rejected a node."""
 
 
 class FailureLog:
     """The failed attempts of one run (:class:`ksched.cluster.scheduler.bulk_retries.FailureSink`)."""
 
-    needs_rejections = True
-
     def __init__(self, decisions: DecisionLog, pods: PodLog, requests: RequestRate) -> None:
-        self._requests = requests
         self._decisions = decisions
         self._pod_log = pods
+        self._requests = requests
         self._pods = _FailedPods()
         self._pod_numbers: dict[str, int] = {}
         self._failures = _Failures()
         self._failure_numbers: dict[Hashable, int] = {}
-        self._names: dict[str, int] = defaultdict(count().__next__)
-        self._messages: dict[str, int] = defaultdict(count().__next__)
-        self._events = _Events()
-        self._event_rows: dict[int, int] = defaultdict(count().__next__)
-        """By name and message, packed into one integer."""
+        self._causes: dict[Hashable, int] = defaultdict(count(1).__next__)
+        self._bits: dict[Hashable, int] = defaultdict(count().__next__)
+        self._events = _EventLog()
 
     @property
     def attempts(self) -> int:
@@ -78,217 +77,127 @@ class FailureLog:
         """Return the number of a pod that has failed."""
         number = self._pod_numbers.get(pod.uid)
         if number is None:
-            pods, row = self._pods, self._pod_log.row(pod.uid)
-            number = self._pod_numbers[pod.uid] = pods.allocate()
-            pods.pod_row[number] = _NONE if row is None else row
-            pods.name[number], pods.failure[number] = self._names[pod.key], _NONE
-            self._decisions.failed_pods.append((pod.key, pod.workload))
+            number = self._pod_numbers[pod.uid] = self._pods.allocate()
+        row = self._pod_log.row(pod.uid)
+        self._pods.pod_row[number] = _NONE if row is None else row
         return number
 
     def failure_number(self, decision: Decision) -> int:
-        """Return the number that all identical failures share."""
-        key = (
-            decision.outcome,
-            decision.nodes,
-            decision.evaluated,
-            decision.rejections,
-            decision.pre_filter_reasons,
-            decision.post_filter,
-        )
+        """Return the number that all failures with this outcome, cause and reason share."""
+        cause = self._causes[decision.plugins, decision.pre_filter_reasons]
+        reason = main_reason(decision.rejections) or "no node"
+        key = decision.outcome, cause, reason
         number = self._failure_numbers.get(key)
         if number is None:
             failures = self._failures
             number = self._failure_numbers[key] = failures.allocate()
-            failures.message[number] = self._messages[decision.message()]
-            failures.reason[number] = self._pod_log.reason_code(main_reason(decision.rejections) or "no node")
-            self._decisions.failures.append(decision.of(decision.pod, decision.attempt))
-            example = self._decisions.failures[-1]
-            example.nominated_node, example.victims, example.tally = None, (), None
+            failures.cause[number] = cause
+            failures.reason[number] = self._pod_log.reason_code(reason)
+            for rejecter in (decision.outcome, *decision.plugins):
+                failures.rejecters[number] |= 1 << min(self._bits[rejecter], _LAST_BIT)
         return number
 
     def record(self, decision: Decision) -> None:
         """Record one attempt that found no node."""
-        pod, failure, pods = self.pod_number(decision.pod), self.failure_number(decision), self._pods
-        self._pod_log.attempted(decision.pod, decision.attempt, self._failures.reason.item(failure))
-        is_plain = decision.nominated_node is None and not decision.feasible
-        if is_plain and pods.failure[pod] == failure:
-            pods.repeats[pod] += 1
-            self._decisions.append(decision, is_repeat=True)
+        pod = self.pod_number(decision.pod)
+        failure = self.failure_number(decision)
+        cause = self._failures.cause.item(failure)
+        has_changed = self._pods.cause.item(pod) != cause or bool(decision.victims)
+        if has_changed and self._pods.pod_row.item(pod) != _NONE:
+            self._pods.cause[pod] = cause
+            # The pod's status changes, and each victim gets a condition and is deleted.
+            self._requests.sent(decision.time_ns, 1 + 2 * len(decision.victims))
+        reason = self._failures.reason.item(failure) if has_changed or self._decisions.stores_repeats else None
+        self._pod_log.attempted(decision.pod, decision.attempt, reason)
+
+        if self._decisions.has_rows:
+            self._store(decision, pod, self._failures.rejecters.item(failure))
+        else:
+            self._decisions.attempts += 1
+
+    def _store(self, decision: Decision, pod: int, rejecters: int) -> None:
+        known = self._pods.rejecters.item(pod)
+        preempts = decision.nominated_node is not None or bool(decision.victims)
+        if not (rejecters & ~known or preempts or self._decisions.stores_repeats):
+            self.count_repeats(np.array([pod]))
             return
-        # The pod's status changes, and each victim gets a condition and is deleted.
-        self._requests.sent(decision.time_ns, 1 + 2 * len(decision.victims))
-        if pods.repeats[pod]:
-            self._end_streaks(np.array([pod]))
-        events = self._events
-        row = self._event_rows[pods.name.item(pod) << _MESSAGE_BITS | self._failures.message.item(failure)]
-        if row == events.rows:
-            events.allocate()
-            events.t_us[row] = decision.time_ns // 1000
-        events.count[row] += 1
-        pods.failure[pod] = failure if is_plain else _NONE
-        pods.event_row[pod], pods.decision_row[pod] = row, self._decisions.rows
+        # The failure after a preemption is no repeat of it.
+        self._pods.rejecters[pod] = 0 if preempts else known | rejecters
+        self._pods.decision_row[pod] = self._decisions.rows
+        self._events.append(decision, self._decisions.rows)
         self._decisions.append(decision)
 
     def placed(self, uid: str) -> None:
-        """End the streak of a pod that found a node: it may still fail again."""
-        if uid in self._pod_numbers:
-            self._pods.failure[self._pod_numbers[uid]] = _NONE
+        """End the wait of a pod that found a node: it may still fail again."""
+        pod = self._pod_numbers.get(uid)
+        if pod is not None:
+            self._pods.cause[pod] = 0
+            self._pods.rejecters[pod] = 0
+
+    def need_rows(self, pods: Int64Array, failures: Int64Array) -> BoolArray:
+        """Mark the attempts that would be no repeats."""
+        if not self._decisions.has_rows:
+            return np.zeros(len(pods), dtype=np.bool_)
+        is_new: BoolArray = (self._failures.rejecters[failures] & ~self._pods.rejecters[pods]) != 0
+        return is_new
 
     def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
-        """Record consecutive failed attempts of distinct pods."""
-        state = self._pods
-        is_repeat = state.failure[pods] == failures
-        state.repeats[pods] += is_repeat
-        self._pod_log.retried(state.pod_row[pods], attempts)
-        new = (~is_repeat).nonzero()[0]
-        if len(new):
-            self._requests.sent(time_ns, len(new))
-            self._begin_streaks(time_ns // 1000, pods[new], failures[new])
-        self._decisions.extend(FailedAttempts(time_ns // 1000, pods, attempts, failures), new)
-
-    def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
-        """Refuse attempts without their rejections."""
-        raise NotImplementedError
-
-    def _begin_streaks(self, t_us: int, pods: Int64Array, failures: Int64Array) -> None:
-        state, events = self._pods, self._events
-        self._end_streaks(pods)
-        keys = state.name[pods] << _MESSAGE_BITS | self._failures.message[failures]
-        rows = np.fromiter(map(self._event_rows.__getitem__, keys.tolist()), np.int64, len(keys))
-        first = events.extend(len(self._event_rows) - events.rows)
-        events.t_us[first : events.rows] = t_us
-        events.count[rows] += 1
-        state.failure[pods], state.event_row[pods] = failures, rows
-        state.decision_row[pods] = np.arange(self._decisions.rows, self._decisions.rows + len(pods))
-        self._pod_log.change_reasons(state.pod_row[pods], self._failures.reason[failures])
-
-    def _end_streaks(self, pods: Int64Array) -> None:
-        state = self._pods
-        pods = pods[state.repeats[pods] > 0]
-        np.add.at(self._events.count, state.event_row[pods], state.repeats[pods])
-        self._decisions.add_repeats(state.decision_row[pods], state.repeats[pods])
-        state.repeats[pods] = 0
-
-    def finish(self) -> pa.Table:
-        """End all streaks and return the table ``events``.
-
-        As in the api-server's event series, an event appears once, with its first time and a count.
-        """
-        self._end_streaks(np.arange(self._pods.rows))
-        rows = self._events.rows
-        names, messages = np.divmod(np.fromiter(self._event_rows, np.int64, rows), 1 << _MESSAGE_BITS)
-        objects = pa.array(list(self._names), pa.string()).take(names)
-        texts = pa.array(list(self._messages), pa.string()).take(messages)
-        return _event_table(self._events.t_us[:rows], objects, texts, self._events.count[:rows])
-
-
-def _event_table(t_us: Int64Array, objects: pa.Array, messages: pa.Array, counts: Int64Array) -> pa.Table:
-    return pa.table(
-        {
-            "t_us": t_us,
-            "kind": pa.repeat("Pod", len(t_us)),
-            "object": objects,
-            "reason": pa.repeat("FailedScheduling", len(t_us)),
-            "message": messages,
-            "count": pa.array(counts, pa.int32()),
-        }
-    )
-
-
-class _Causes(RowStore):
-    """The distinct pairs of a cause and a reason."""
-
-    cause: Int64Array
-    reason: Int64Array
-
-
-class _LatestCauses(RowStore):
-    """By row of the table ``pods``: the cause of the latest failure, or 0."""
-
-    cause: Int64Array
-
-
-class CauseLog:
-    """Replaces :class:`FailureLog` in a run without decisions. It counts attempts and keeps each pod's reason.
-
-    The *cause* of a failure is the set of filters that rejected nodes, or else the message of PreFilter. A pod's reason
-    changes only with its cause, so an attempt that is certain to fail again need not be evaluated.
-    :func:`renew_reasons` brings the reasons up to date when the run ends.
-    """
-
-    needs_rejections = False
-
-    def __init__(self, decisions: DecisionLog, pods: PodLog, requests: RequestRate) -> None:
-        self._decisions = decisions
-        self._pod_log = pods
-        self._requests = requests
-        self._failures = _Causes()
-        self._failure_numbers: dict[Hashable, int] = {}
-        self._causes: dict[Hashable, int] = defaultdict(count(1).__next__)
-        self._latest = _LatestCauses()
-
-    @property
-    def attempts(self) -> int:
-        """The number of attempts so far."""
-        return self._decisions.attempts
-
-    def pod_number(self, pod: PodView) -> int:
-        """Return a pod's row in the table ``pods``; _NONE if it no longer exists."""
-        row = self._pod_log.row(pod.uid)
-        if row is None:
-            return _NONE
-        if row >= self._latest.rows:
-            self._latest.extend(row + 1 - self._latest.rows)
-        return row
-
-    def failure_number(self, decision: Decision) -> int:
-        """Return the number that all failures with this cause and reason share."""
-        key = self._cause(decision), main_reason(decision.rejections) or "no node"
-        number = self._failure_numbers.get(key)
-        if number is None:
-            number = self._failure_numbers[key] = self._failures.allocate()
-            self._failures.cause[number], self._failures.reason[number] = key[0], self._pod_log.reason_code(key[1])
-        return number
-
-    def _cause(self, decision: Decision) -> int:
-        return self._causes[decision.plugins, decision.pre_filter_reasons]
-
-    def record(self, decision: Decision) -> None:
-        """Record one attempt that found no node."""
-        self._decisions.attempts += 1
-        pod, cause, reason = self.pod_number(decision.pod), self._cause(decision), None
-        if pod != _NONE and (self._latest.cause[pod] != cause or decision.victims):
-            self._latest.cause[pod] = cause
-            reason = self._pod_log.reason_code(main_reason(decision.rejections) or "no node")
-            self._requests.sent(decision.time_ns, 1 + 2 * len(decision.victims))
-        self._pod_log.attempted(decision.pod, decision.attempt, reason)
-
-    def placed(self, uid: str) -> None:
-        """Forget the cause of a pod that found a node: it may still fail again."""
-        row = self._pod_log.row(uid)
-        if row is not None and row < self._latest.rows:
-            self._latest.cause[row] = 0
-
-    def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
-        """Record consecutive failed attempts of distinct pods."""
-        self._decisions.attempts += len(pods)
-        self._pod_log.retried(pods, attempts)
+        """Record repeats of distinct pods, whose causes may have changed."""
+        self.record_repeats(pods, attempts)
+        rows = self._pods.pod_row[pods]
         causes = self._failures.cause[failures]
-        new = ((self._latest.cause[pods] != causes) & (pods != _NONE)).nonzero()[0]
-        if len(new):
-            self._latest.cause[pods[new]] = causes[new]
-            self._requests.sent(time_ns, len(new))
-            self._pod_log.change_reasons(pods[new], self._failures.reason[failures[new]])
+        changed = ((self._pods.cause[pods] != causes) & (rows != _NONE)).nonzero()[0]
+        if len(changed):
+            self._pods.cause[pods[changed]] = causes[changed]
+            self._requests.sent(time_ns, len(changed))
+            self._pod_log.change_reasons(rows[changed], self._failures.reason[failures[changed]])
 
     def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
         """Record attempts of distinct pods that failed for the same cause as before."""
+        self.count_repeats(pods)
+        self._pod_log.retried(self._pods.pod_row[pods], attempts)
+
+    def count_repeats(self, pods: Int64Array) -> None:
+        """Count such attempts, for a caller that enters them into the table ``pods`` itself."""
         self._decisions.attempts += len(pods)
-        self._pod_log.retried(pods, attempts, all_exist=True)  # only a scheduler without latencies reports these
+        if self._decisions.has_rows:
+            self._decisions.counts()[self._pods.decision_row[pods]] += 1
 
     def finish(self) -> pa.Table:
-        """Return the table ``events``, which has no rows."""
-        numbers, texts = np.zeros(0, dtype=np.int64), pa.array([], pa.string())
-        return _event_table(numbers, texts, texts, numbers)
+        """Return the table ``events``."""
+        return self._events.to_arrow(self._decisions.counts())
+
+
+class _EventLog:
+    """The stored failures as events. As in the api-server, an event appears once, with its first time and a count."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[tuple[str, str], int] = {}
+        """By pod and message."""
+        self._t_us = array("q")
+        self._decision_rows = array("q")
+        self._event_of_row = array("q")
+
+    def append(self, decision: Decision, row: int) -> None:
+        event = self._numbers.setdefault((decision.pod.key, decision.message()), len(self._numbers))
+        if event == len(self._t_us):
+            self._t_us.append(decision.time_ns // 1000)
+        self._decision_rows.append(row)
+        self._event_of_row.append(event)
+
+    def to_arrow(self, decision_counts: Int64Array) -> pa.Table:
+        counts = np.zeros(len(self._numbers), dtype=np.int32)
+        np.add.at(counts, numbers(self._event_of_row), decision_counts[numbers(self._decision_rows)])
+        return pa.table(
+            {
+                "t_us": integers(self._t_us),
+                "kind": pa.repeat("Pod", len(counts)),
+                "object": pa.array([pod for pod, _ in self._numbers], pa.string()),
+                "reason": pa.repeat("FailedScheduling", len(counts)),
+                "message": pa.array([message for _, message in self._numbers], pa.string()),
+                "count": counts,
+            }
+        )
 
 
 def renew_reasons(log: PodLog, waiting: Iterable[PodView], frameworks: Mapping[str, Framework], now: int) -> None:

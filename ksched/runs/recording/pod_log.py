@@ -479,9 +479,9 @@ class PodLog:
             if row is not None and self._t_end[row] == self._t_scheduled[row] == NEVER and row not in self._interrupted:
                 self._outcome.codes[row], self._reason.codes[row] = outcome, code
 
-    def retried(self, rows: Ints, attempts: Ints, *, all_exist: bool = False) -> None:
+    def retried(self, rows: Ints, attempts: Ints) -> None:
         """Record further attempts of pods that have failed before. A negative row is a pod that no longer exists."""
-        exists = slice(None) if all_exist else self._have_not_ended(rows)
+        exists = self._have_not_ended(rows)
         numbers(self._attempts)[rows[exists]] = attempts[exists]
 
     def change_reasons(self, rows: Ints, reasons: Ints) -> None:

@@ -22,7 +22,7 @@ from ksched.objects import Node
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.columns import ROWS, TableFile, integers
 from ksched.runs.recording.decision_log import DecisionLog
-from ksched.runs.recording.failure_log import CauseLog, FailureLog
+from ksched.runs.recording.failure_log import FailureLog
 from ksched.runs.recording.node_log import NodeLog
 from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.probes import Probe, probe_table
@@ -84,7 +84,7 @@ class Recorder:
         probes: Mapping[str, Probe] = MappingProxyType({}),
         folder: Path | None = None,
         *,
-        decisions: str = "all",
+        decisions: str = "counted",
         requests: RequestRate | None = None,
         takes_samples: bool = True,
     ) -> None:
@@ -93,11 +93,11 @@ class Recorder:
         self._table = table
         self.pods = PodLog()
         self.nodes = NodeLog()
-        self.decisions = DecisionLog(self._file("decisions"), counted=decisions == "counted")
+        self.decisions = DecisionLog(self._file("decisions"), decisions)
         self.requests = requests or RequestRate()
         self.keeps_decisions = decisions != "none"
         """Whether scheduling attempts get rows. Otherwise they are only counted."""
-        self.failures = (FailureLog if self.keeps_decisions else CauseLog)(self.decisions, self.pods, self.requests)
+        self.failures = FailureLog(self.decisions, self.pods, self.requests)
         self.samples = SampleLog(StateSampler(table, shapes))
         self.takes_samples = takes_samples
         """Whether a timed replay is sampled periodically, and not only at its end."""

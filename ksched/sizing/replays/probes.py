@@ -14,7 +14,6 @@ import pyarrow as pa
 
 import ksched
 from ksched.common import limits
-from ksched.common.documents import merge
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, plain_keys, rewritten
@@ -140,8 +139,6 @@ class _Study:
             raise InputError("the number of nodes cannot be planned over cells", hint=hint)
         if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace, _DRAWS)):
             self._trace["replicates"] = suggested
-        if "replay" not in written:  # equal results, and much faster under the overloads that a search meets
-            self._trace = merge({"replay": {"decisions": "counted"}}, self._trace)
         self.scale = Scale.of_load() if vary == "load" else _node_scale(trace, kind)
         self.has_record = spec.trace["mode"] == "timestamp" and recorded_schedule(trace) is not None
         self.policies = experiment.axis_values["policy"]

@@ -102,7 +102,7 @@ class ReadsVersions:
 def test_rejections_are_recorded_without_an_evaluation_for_each(policy):
     with counting(Framework, "schedule") as cycles, counting(Framework, "rejection") as probes:
         result = replay(policy)
-    assert cycles.call_count + probes.call_count < len(result.table("decisions")) / 3
+    assert cycles.call_count + probes.call_count < result.table("decisions")["count"].sum() / 3
     assert_same(result, replay(policy, **PLAIN))
 
 
@@ -118,7 +118,7 @@ def test_hooks_that_every_attempt_reaches_are_called_each_time(policy, successes
     with patch.object(slowness, "MANY_RETRIES", 100):
         result = replay(policy)
     assert " ".join(str(result).split()).count(f"each attempt calls {policy.name}") == 1
-    assert len(result.table("plugin_values")) == len(result.table("decisions")) - JOBS + successes
+    assert len(result.table("plugin_values")) == result.table("decisions")["count"].sum() - JOBS + successes
 
 
 @pytest.mark.slow
@@ -164,7 +164,7 @@ def test_observable_writes_stay_without_a_cycle_and_a_sync_each():
         counting(JobController, "_reconcile") as reconciliations,
     ):
         result = replay(preset="realistic")
-    assert cycles.call_count < len(result.table("decisions")) / 3
+    assert cycles.call_count < result.table("decisions")["count"].sum() / 3
     assert syncs.call_count - reconciliations.call_count > 5 * JOBS
     with patch("ksched.cluster.controllers.jobs.job._wait_as_before", return_value=False):
         assert_same(result, replay(preset="realistic", **PLAIN), "control_plane")

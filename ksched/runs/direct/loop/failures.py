@@ -1,7 +1,7 @@
 """Record the attempts of the table loop that find no node.
 
-Most of them are *shortages*: no node has the resources. Equal shortages share one decision, so only the first calls
-the filters. Without stored decisions, all shortages of a template count as equal.
+Most of them are *shortages*: no node has the resources. Their repeats are only counted. Without stored decisions,
+all shortages of a template share one decision, so only the first calls the filters.
 """
 
 from __future__ import annotations
@@ -25,8 +25,6 @@ from ksched.tables.arrays import IntArray
 _FREE_CYCLES = 2000
 _CYCLES_PER_POD = 8
 """With more failed cycles than this, retrying equal pods in bulk outweighs what the loop saves."""
-_PAIRS_PER_CYCLE = 10_000
-"""Comparing this many pairs of a pod and a node costs about as much as a failed cycle."""
 _NEEDS_TIMERS = "a plugin returns an error or an empty set of nodes, or calls cycle.retry_after"
 
 
@@ -40,13 +38,13 @@ class Failures:
         self._state = state
         self._recorder = recorder
         self._log = recorder.failures
-        self._shortages: Memo[Hashable, tuple[Decision, int]] = Memo()
-        """An example of each, with its number in the log."""
+        self._shortages: Memo[Hashable, Decision] = Memo()
+        """An example for each template."""
         self._number_in_log = np.zeros(jobs.pod_count, dtype=np.int64)
         self._rejecting: list[tuple[str, ...] | None] = [None] * jobs.pod_count
         """That of each pod's last recorded choice. While it stays the same, so does the cause."""
         self._only_fit = (resource_filter(jobs.framework)[0].name,)
-        self._cycles = 0.0
+        self._cycles = 0
         signer = RetrySigner(jobs.framework)
         examples = [template.example for template in jobs.templates]
         self._can_retry_in_bulk = not signer.undeclared and all(map(signer.avoids_blocking_plugins, examples))
@@ -57,8 +55,8 @@ class Failures:
         if cycle.retry_at is not None:
             leave_table_loop(_NEEDS_TIMERS)
         is_repeat = choice.rejecting is not None and choice.rejecting == self._rejecting[pod.number]
-        if is_repeat and not (self._recorder.keeps_decisions or cycle.clock_readers):
-            self._recorder.decisions.attempts += 1
+        if is_repeat and not (self._recorder.decisions.stores_repeats or cycle.clock_readers):
+            self._log.count_repeats(self._number_in_log[pod.number : pod.number + 1])
             self._waiting.waits_for_time[pod.number] = False
         else:
             self._record_decision(pod, choice)
@@ -69,7 +67,7 @@ class Failures:
     def _record_decision(self, pod: TablePod, choice: Rejected) -> None:
         passed_pre_filter = choice.status is None and not choice.evaluation.outcome.narrowing
         is_shortage = choice.rejecting == self._only_fit or (passed_pre_filter and not self._jobs.fits_somewhere(pod))
-        if is_shortage:
+        if is_shortage and not self._recorder.keeps_decisions:
             decision = self._shortage(pod, choice)
         else:
             decision = self._explain(choice)
@@ -85,40 +83,18 @@ class Failures:
 
     def record_shortages(self, pods: IntArray) -> None:
         """Record a further attempt of some pods that still lack resources, given their numbers."""
-        if not self._recorder.keeps_decisions:
-            self._recorder.decisions.attempts += len(pods)
-            return
-        attempts = self._waiting.attempts[pods] + 1
-        failures = []
-        for number, attempt, key in zip(pods.tolist(), attempts.tolist(), self._jobs.shortages(pods), strict=True):
-            known = self._shortages.get(key) or self._learn(key, self._try_again(number, attempt))
-            failures.append(known[1])
-        self._log.record_many(self._state.kernel.now, self._number_in_log[pods], attempts, np.array(failures))
-        self._spend(len(pods) * self._framework.table.n / _PAIRS_PER_CYCLE)
+        if self._recorder.decisions.stores_repeats:
+            leave_table_loop("waiting pods are retried, and every attempt is stored")
+        self._log.count_repeats(self._number_in_log[pods])
 
     def _shortage(self, pod: TablePod, choice: Rejected) -> Decision:
-        key: Hashable = pod.template.example
-        if self._recorder.keeps_decisions:
-            (key,) = self._jobs.shortages(np.array([pod.number]))
-        example, _ = self._shortages.get(key) or self._learn(key, choice)
+        example = self._shortages.get(pod.template.example)
+        if example is None:
+            example = self._shortages[pod.template.example] = self._explain(choice)
         cycle = choice.evaluation.cycle
         decision = example.of(pod, cycle.attempt)
         decision.time_ns = cycle.time_ns
         return decision
-
-    def _try_again(self, number: int, attempt: int) -> Rejected:
-        pod = self._waiting.pods[number]
-        pod.earlier_attempts = attempt - 1
-        cycle = self._framework.new_cycle(pod, now=self._state.kernel.now, attempt=attempt)
-        self._spend(1)
-        choice = self._framework.choose(pod, cycle, self._jobs.nodes_with_room, checks_gang=False)
-        assert isinstance(choice, Rejected)  # it still lacks resources
-        return choice
-
-    def _learn(self, key: Hashable, choice: Rejected) -> tuple[Decision, int]:
-        decision = self._explain(choice)
-        known = self._shortages[key] = decision, self._log.failure_number(decision)
-        return known
 
     def _explain(self, choice: Rejected) -> Decision:
         decision = self._framework.decision(choice)
@@ -129,7 +105,7 @@ class Failures:
         choice.evaluation.cycle.failure = None  # or only the garbage collector could free the cycle
         return decision
 
-    def _spend(self, cycles: float) -> None:
+    def _spend(self, cycles: int) -> None:
         """Count work that bulk retries would save."""
         self._cycles += cycles
         if self._cycles > _FREE_CYCLES + _CYCLES_PER_POD * len(self._recorder.pods):

@@ -6,7 +6,7 @@ annotations and objects are built only if a plugin reads them.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import islice, pairwise
@@ -41,8 +41,6 @@ if TYPE_CHECKING:
 _PODS_AT_ONCE = 512
 _BLOCK = 64
 """Arrivals that are built at once if plugins read those of most jobs."""
-_PAIRS_AT_ONCE = 1 << 18
-"""Pods times nodes in one comparison, which bounds its memory."""
 
 
 class Template(NamedTuple):
@@ -157,25 +155,6 @@ class TableJobs:
         allowed = self._allowed[:, row]
         fits &= allowed if len(allowed) == 1 else allowed[self._template[pods]]
         return fits
-
-    def shortages(self, pods: IntArray) -> Iterator[Hashable]:
-        """Yield all that the rejections depend on, for each of some pods that lack resources on every node.
-
-        That is the template, and how many nodes lack each resource, apart from and among those that are too small.
-        """
-        free = self._free()[:, np.newaxis]
-        step = _PAIRS_AT_ONCE // self._table.n + 1
-        for start in range(0, len(pods), step):
-            part = pods[start : start + step]
-            needs = self._needs.take(part, axis=1)[..., np.newaxis]
-            templates = self._template[part]
-            is_too_small = np.logical_or.reduce(needs[1:] > self._allocatable[1:, np.newaxis])  # slots do not count
-            lacks = (needs > free) & self._allowed.take(templates, axis=0)
-            if np.count_nonzero(is_too_small):
-                is_too_small &= lacks.any(axis=0)
-                lacks = np.concatenate([lacks, lacks & is_too_small, is_too_small[np.newaxis]])
-            counts = np.add.reduce(lacks, axis=2)
-            yield from zip(templates.tolist(), *counts.tolist(), strict=True)
 
     # -- the pods' views ------------------------------------------------------------------------------------
 

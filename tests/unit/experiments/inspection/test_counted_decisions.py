@@ -47,30 +47,58 @@ def test_counted_rows_are_the_full_table_with_repeats_folded(results):
     folded, latest = [], {}
     for row in run_of(results[0]).rows("decisions"):
         previous = latest.get(row["pod"])
-        if previous and row["node"] is None and row["rejections"] == previous["rejections"]:
+        if previous and row["node"] is None:  # only NodeResourcesFit rejects nodes
             previous["count"] += 1
         else:
             folded.append(row | {"count": 1})
             latest[row["pod"]] = folded[-1]
     assert run_of(results[1]).rows("decisions") == folded
     assert max(row["count"] for row in folded) > 2
-    for table in ("pods", "events", "jobs", "samples"):
+    for table in ("pods", "jobs", "samples"):
         assert run_of(results[0]).rows(table) == run_of(results[1]).rows(table)
+    events = [(row["t_us"], row["object"], row["count"]) for row in run_of(results[1]).rows("events")]
+    assert events == [(row["t_us"], row["pod"], row["count"]) for row in folded if row["node"] is None]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cluster", [{}, {"full_model": True}], ids=str)
+def test_a_pod_has_a_row_for_each_plugin_that_rejects_it_and_not_for_each_change(cluster):
+    class NotOnB:
+        name = "NotOnB"
+
+        def filter(self, cycle, pod, nodes):
+            return (nodes.names != "b") | (pod.request("cpu") == 1000)
+
+    # Node b is empty and full in turn, while the large jobs wait for node a.
+    large = [{"job": f"large{i}", "submit": i, "cpu": 2, "run": 1000} for i in range(6)]
+    small = [{"job": f"small{i}", "submit": 10 + 40 * i, "cpu": 1, "run": 25} for i in range(20)]
+    nodes = [{"name": name, "cpu": 2} for name in "ab"]
+
+    def decisions(**replay):
+        keys = {"nodes": nodes, "cluster": cluster, "replay": replay, "jobs": 1, "progress": False}
+        return ksched.evaluate({"p": NotOnB}, large + small, **keys).table("decisions")
+
+    full = decisions(decisions="all")
+    counted = decisions(decisions="counted")
+    assert counted.groupby("pod")["count"].sum().to_dict() == full.groupby("pod").size().to_dict()
+    assert counted[counted["node"].isna()].groupby("pod").size().max() == 1
+    assert len(full) > 3 * len(counted)
 
 
 @pytest.mark.slow
 def test_only_the_long_table_suggests_counting(results):
-    suggested = ["decisions: counted" in str(run_of(folder).facts.get("warnings")) for folder in results]
+    suggested = ["decisions: all" in str(run_of(folder).facts.get("warnings")) for folder in results]
     assert suggested == [True, False]
 
 
 @pytest.mark.slow
 def test_explain_and_life_agree(results):
     repeated = next(row for row in run_of(results[1]).rows("decisions") if row["pod"] == POD and row["count"] > 1)
-    for attempt in (None, repeated["attempt"] + 1):
+    for attempt in (None, repeated["attempt"] + 1, repeated["count"]):
         full, counted = (ksched.explain_run(folder, POD, attempt=attempt, policy="default") for folder in results)
         assert (full.decision.node, full.decision.rejections) == (counted.decision.node, counted.decision.rejections)
         assert len(full.notes) == len(counted.notes) == 1  # both were re-simulated
+        assert full.notes[0].partition("(run")[0] == counted.notes[0].partition("(run")[0]
     full, counted = (ksched.life(folder, POD, policy="default") for folder in results)
     assert full.table.equals(counted.table)
     assert not counted.notes

@@ -67,7 +67,7 @@ def test_the_first_different_choice_is_shown_with_the_scores_of_both(policy: str
 def test_policies_that_choose_alike_never_part(results: Path) -> None:
     found = entry(results, "again")
     assert (found["decision"], found["pod"], found["rows"]) == (None, None, [])
-    assert found["decisions"] == [len(decisions(results, "same"))] * 2
+    assert found["decisions"] == [sum(row["count"] for row in decisions(results, "same"))] * 2
 
 
 def test_the_file_is_kept_until_other_runs_are_there(results: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -71,7 +71,8 @@ def test_a_pod_that_never_fits_is_followed_to_the_end_of_the_run(results: Path) 
     table = ksched.life(results, "default/w2", seed=1).table
     attempts = table[table["component"] == "scheduler"]
     recorded = find_run(results, axes={"seed": 1}).rows("decisions", equals("pod", "default/w2"))
-    assert attempts["t_us"].tolist() == [row["t_us"] for row in recorded] and len(recorded) >= 3
+    assert [(attempts["t_us"].iloc[0], len(attempts))] == [(row["t_us"], row["count"]) for row in recorded]
+    assert len(attempts) >= 3
     assert attempts["event"].str.contains("Insufficient cpu").all()
 
 

@@ -64,6 +64,9 @@ def test_a_run_that_is_stepped_and_asked_at_every_decision_ends_with_the_recorde
     decisions = pq.read_table(recorded(session, results) / "decisions.parquet").to_pylist()
     assert any(row["node"] is None for row in decisions), "the workload has to make pods wait"
     for row in decisions:
+        while session.position < row["seq"]:  # a repeat
+            assert session.explain(fit_on=session.nodes.index).decision.node is None
+            assert session.step().node is None
         assert (session.pod, session.attempt, session.position) == (row["pod"], row["attempt"], row["seq"])
         said = session.explain(fit_on=session.nodes.index)
         assert (said.decision.node, said.decision.score) == (row["node"], row["score"])
@@ -117,7 +120,7 @@ def test_a_finished_session_cannot_be_stepped_but_can_go_back(results: Path) -> 
     session = open_run(results, policy="default")
     tables = session.finish()
     assert set(tables) == {"jobs", "replicas", "pods", "nodes", "decisions", "samples", "events", "plugin_effects"}
-    assert len(tables["decisions"]) == session.position
+    assert tables["decisions"]["count"].sum() == session.position
     with pytest.raises(InputError, match="the run is over"):
         session.step()
     assert session.run_to(decision=0).pod == tables["decisions"]["pod"][0]
