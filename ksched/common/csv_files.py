@@ -15,8 +15,10 @@ import math
 import re
 import unicodedata
 from array import array
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import lru_cache
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -38,6 +40,8 @@ SEPARATORS = (",", ";", "\t", "|")
 HEADER_WITHIN = 50
 """Lines of the file among which the header is looked for."""
 BATCH = 1 << 11
+KNOWN_HEADERS = 1 << 14
+"""The size of the caches of functions of a header. Each header is compared with every meaning."""
 SIGNATURES = {
     b"PK\x03\x04": "an Excel workbook (.xlsx) or another zip archive",
     b"\xd0\xcf\x11\xe0": "an Excel workbook (.xls)",
@@ -276,7 +280,7 @@ def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tupl
     for separator in marked[1] if marked else SEPARATORS:
         is_below_header = False
         for above, row in enumerate(_reader(head, separator)):
-            names = {column_key(cell) for cell in row}
+            names = set(map(column_key.__wrapped__, set(row)))  # cells would only fill its cache
             if len(row) > 1 and not column_key(row[0]) and all(row[1:]) and not is_below_header:
                 names.add(ROW_NAMES)
             is_below_header |= len(row) > 2 and all(row)  # a later row may begin with an empty cell
@@ -302,8 +306,9 @@ def _header(row: Sequence[str], required: Sequence[str], where: str) -> list[str
             near = next((o for o in others if set(column_key(o).split("_")) == words), None) or nearest(name, others)
             hint = (f"is it {near}? " if near else "") + f"expected {','.join(required):.200}"
             raise InputError(f"column {name} is missing; the header is {header:.200}", where=where, hint=hint)
+    counts = Counter(keys)
     for key, name in zip(keys, row, strict=True):
-        if key and keys.count(key) > 1:
+        if key and counts[key] > 1:
             if 4 * sum(bool(re.match(r"\s*-?\d", cell)) for cell in row) > len(row):
                 hint = "add a first line that names the columns"
                 raise InputError("has no header: its first line holds numbers or dates", where=where, hint=hint)
@@ -329,6 +334,7 @@ def _stripped(cells: pa.Array) -> pa.Array:
     return pa.array(composed, cells.type).take(encoded.indices)
 
 
+@lru_cache(maxsize=KNOWN_HEADERS)
 def column_key(name: str) -> str:
     """Normalize a column name's case, spaces, hyphens and underscores between words."""
     return re.sub(r"[\s_-]+", "_", unicodedata.normalize("NFKC", name).strip().strip("\ufeff")).casefold()

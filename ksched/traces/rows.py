@@ -138,6 +138,13 @@ class Rows:
         """Return whether the column holds unparsed text."""
         return column_key(name) in self.columns and pa.types.is_string(self.columns[column_key(name)].type)
 
+    def has_only_digits(self, name: str) -> bool:
+        """Return True only if a column is text of digits, points and signs. It costs far less than a pattern."""
+        if not self.is_text(name):
+            return False
+        characters = self.columns[column_key(name)].buffers()[2]
+        return characters is not None and not characters.to_pybytes().translate(None, b"0123456789.-")
+
     def text(self, name: str) -> pa.Array:
         """Read text; null for a :data:`MISSING` value, or if the table lacks the column."""
         self.check_unique(name)
@@ -146,8 +153,9 @@ class Rows:
             return pa.nulls(len(self), pa.utf8())
         if not pa.types.is_string(column.type):
             return _as_text(column)
-        missing = pc.is_in(pc.utf8_lower(column), value_set=pa.array(MISSING))
-        return pc.if_else(missing, pa.scalar(None, pa.utf8()), column)
+        lowered = column if self.has_only_digits(name) else pc.utf8_lower(column)
+        missing = pc.is_in(lowered, value_set=pa.array(MISSING, pa.utf8()))
+        return pc.if_else(missing, pa.scalar(None, pa.utf8()), column) if missing.true_count else column
 
     def numbers(self, name: str) -> Array:
         """Read float64[n], NaN for a missing value. Raise InputError for a cell that is not a number."""
@@ -201,6 +209,8 @@ class Rows:
         ``86,400`` is refused unless another cell of the column, or ``decimal``, shows which mark is the decimal one.
         """
         text = self.text(name)
+        if self.separator == "," and self.decimal is None and self.has_only_digits(name):
+            return text
         marked = matches(text, r"^[-+]?\d*[.,][\d.,]*" + _SUFFIX)
         if not marked.any() or not self.is_text(name):
             return text

@@ -236,15 +236,22 @@ def _candidates(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
             continue
         if _EARLIER.search(key) or _LATER.search(key):
             candidates.append(rows.names[key])
+        elif rows.has_only_digits(key):
+            continue
         elif rows.is_text(key) or pa.types.is_nested(rows.columns[key].type):
-            cells = rows.text(key).drop_null()[:_SAMPLE]
-            words = cells.filter(matches(cells, r"\pL"))
-            has_names = any(pc.any(pc.is_in(words, value_set=column)).as_py() for column in names)
+            text = rows.text(key)
+            cells = text.drop_null()[:_SAMPLE].unique()
+            has_names = any(_has_word_of(cells, column) for column in names)
             # Any list of small numbers would name rows, but only in a graph does some row always list none.
-            has_root = not matches(rows.text(key), r"\w").all()
-            if has_names or (has_root and matches(cells, r"[|;\[]|, ").any()):
+            if has_names or (matches(cells, r"[|;\[]|, ").any() and not matches(text, r"\w").all()):
                 candidates.append(rows.names[key])
     return candidates
+
+
+def _has_word_of(cells: pa.Array, names: pa.Array) -> bool:
+    """Tell whether some cell is one of the names, and has a letter."""
+    shared = cells.filter(pc.is_in(cells, value_set=names)).to_pylist()
+    return any(character.isalpha() for cell in shared for character in cell)
 
 
 def _may_be_amounts(rows: Rows, column: str) -> bool:

@@ -78,7 +78,7 @@ def _cells(rows: Rows, key: str) -> pa.Array:
     """Read numbers if every cell is one or is missing, and otherwise the text as it was written."""
     text = rows.text(key)
     is_boolean = pa.types.is_boolean(rows.columns[key].type)  # a file would have text in its place
-    if not is_boolean and not (rows.is_text(key) and matches(text, _IDENTIFIER).any()):
+    if not is_boolean and not (rows.is_text(key) and _stays_text(text)):
         try:
             numbers = rows.numbers(key)
         except InputError:
@@ -88,6 +88,12 @@ def _cells(rows: Rows, key: str) -> pa.Array:
                 return pa.array(numbers, from_pandas=True)
     # Among words, "none" or "NA" is a value.
     return pc.fill_null(rows.columns[key] if rows.is_text(key) else text, "")
+
+
+def _stays_text(text: pa.Array) -> bool:
+    """Tell whether the first cell is a word, or any is an identifier."""
+    first = "".join(text.drop_null()[:1].to_pylist())
+    return first[:1].isalpha() or bool(matches(text, _IDENTIFIER).any())
 
 
 def with_kept(table: pa.Table, kept: Kept, rows: Array | None = None) -> pa.Table:

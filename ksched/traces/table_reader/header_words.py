@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import KNOWN_HEADERS, column_key
 
 _SUBJECTS = {
     "cpu": "cpu cpus vcpu vcpus",
@@ -94,13 +94,14 @@ class Match(NamedTuple):
     unit: str | None
 
 
+@lru_cache(maxsize=KNOWN_HEADERS)
 def words_of(name: str) -> str:
     """Return a name's key with the words of camel case separated: ``ramGiB`` becomes ``ram_gib``."""
     words = column_key(_CAMEL_HUMP.sub("_", name))
     return re.sub(r"(?<![a-z])(mem|memory|ram)(?=bytes?|[kmgt]i?b$|size|req)", r"\1_", words)
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=KNOWN_HEADERS)
 def split_header(header: str) -> tuple[str, ...]:
     """List the words of a header in lower case, whether separators, capitals or nothing divides them."""
     text = re.sub("([CGcg])(PU|pu)s(?![a-z])", r"\1pus", header)  # the s of CPUs begins no word
@@ -132,6 +133,8 @@ def has_term(header: str, term: str) -> bool:
 def match_phrases(header: str, phrases: Sequence[str], units: Collection[str] = ()) -> Match | None:
     """Match a header to the first of some phrases that fits it; None if none does."""
     words = [word for word in split_header(header) if word not in _FILLERS]
+    if _first_words(tuple(phrases)).isdisjoint(words):
+        return None
     readings: list[tuple[list[str], str | None]] = [(words, None)]
     for position, word in enumerate(words):
         if unit := _unit_named(word, units, is_last=position == len(words) - 1):
@@ -142,6 +145,12 @@ def match_phrases(header: str, phrases: Sequence[str], units: Collection[str] = 
             if positions is not None:
                 return Match((number, len(rest), *positions), unit)
     return None
+
+
+@cache
+def _first_words(phrases: tuple[str, ...]) -> frozenset[str]:
+    """Return the spellings of the first required term of each phrase."""
+    return frozenset(word for phrase in phrases for word in _parse_phrase(phrase)[0][0])
 
 
 def _unit_named(word: str, units: Collection[str], *, is_last: bool) -> str | None:

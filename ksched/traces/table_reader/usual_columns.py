@@ -9,10 +9,11 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, lru_cache, partial
 from itertools import product
+from operator import itemgetter
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import KNOWN_HEADERS, column_key
 from ksched.common.nouns import did_you_mean
 from ksched.common.shell import quoted
 from ksched.errors import InputError
@@ -33,6 +34,7 @@ from ksched.traces.table_reader.vocabulary import (
 )
 
 _MILLICORES = re.compile(r"milli|(?<![a-z])m_?(cpu|core)")
+_MAX_HEADER_LENGTH = 200
 _VAGUE_DISKS = ("root", "local", "ephemeral")
 """These name a disk only with a unit, as in ``root_gb``."""
 _KINDS_OF_DISK = ("ssd", "nvme", "hdd", "localssd", "localdisk", "localstorage", "rootdisk")
@@ -192,6 +194,8 @@ class UsualHeaders(frozenset[str]):
             return True
         if not isinstance(key, str) or not key[:1].isalpha():  # most cells are numbers
             return False
+        if len(key) > _MAX_HEADER_LENGTH:  # a whole line, read with the wrong separator
+            return False
         return any(match_words(key, meaning) for meaning in self.meanings)
 
 
@@ -325,7 +329,9 @@ def _is_disk(rows: Rows, column: str, cpu: Taken | None) -> bool:
 
 def rival_columns(rows: Rows, meaning: Meaning, ignored: Iterable[str]) -> list[str]:
     """List the ignored columns, given by key, whose headers name this meaning."""
-    named = [key for key in ignored if match_header([rows.names[key]], meaning)]
+    ignored = list(ignored)
+    found = {key for find in _FINDERS for key, _ in find(rows.names, meaning, ignored)}
+    named = [key for key in ignored if key in found]
     return [rows.names[key] for key in named if meaning.name != "disk" or _is_disk(rows, key, None)]
 
 
@@ -333,6 +339,7 @@ def _names(meaning: Meaning) -> tuple[str, ...]:
     return (meaning.name, *meaning.aliases, *_UNIT_NAMES.get(meaning.name, ()))
 
 
+@lru_cache(maxsize=KNOWN_HEADERS)
 def _letters(name: str) -> str:
     """Drop word separators and count signs, so that ``SubmitTime`` and ``# GPUs`` match."""
     return re.sub(r"[_#.]", "", name)
@@ -350,15 +357,24 @@ def _by_name(
     free: Iterable[str],
 ) -> _Candidates:
     """Find the aliases of a meaning. ``words`` divides a header, and ``plain`` prepares it for the comparison."""
-    split = {key: _unit_behind(words(headers[key]), meaning.kind) for key in free}
-    candidates: _Candidates = []
-    for name in _names(meaning):
-        for key, (base, unit) in split.items():
-            if plain(name) == plain(key):
-                candidates.append((key, name if name in _UNIT_NAMES.get(meaning.name, ()) else None))
-            elif plain(name) == plain(base):
-                candidates.append((key, unit))
-    return candidates
+    ranks = _alias_ranks(plain, _names(meaning))
+    found = []
+    for key in free:
+        base, unit = _unit_behind(words(headers[key]), meaning.kind)
+        for rank, name in ranks.get(plain(key), ()):
+            found.append((rank, key, name if name in _UNIT_NAMES.get(meaning.name, ()) else None))
+        if plain(base) != plain(key):
+            found += [(rank, key, unit) for rank, _ in ranks.get(plain(base), ())]
+    return [(key, unit) for _, key, unit in sorted(found, key=itemgetter(0))]
+
+
+@cache
+def _alias_ranks(plain: Callable[[str], str], names: tuple[str, ...]) -> dict[str, list[tuple[int, str]]]:
+    """Index some names by their plain form, each with its position."""
+    ranks: dict[str, list[tuple[int, str]]] = {}
+    for rank, name in enumerate(names):
+        ranks.setdefault(plain(name), []).append((rank, name))
+    return ranks
 
 
 def _by_phrase(headers: Mapping[str, str], meaning: Meaning, free: Iterable[str]) -> _Candidates:
@@ -381,6 +397,7 @@ def _unit_of(name: str, kind: Kind) -> tuple[str, str | None]:
     return (base, unit) if unit else _unit_behind(words_of(name), kind)
 
 
+@lru_cache(maxsize=8 * KNOWN_HEADERS)
 def _unit_behind(key: str, kind: Kind) -> tuple[str, str | None]:
     """Split ``mem_gb`` or ``mem (gb)`` into ("mem", "gb")."""
     if kind == "price":
