@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.common.documents import validated
-from ksched.common.power.options import EnergyOptions, energy_config
+from ksched.common.power.options import POWER_OPTIONS, EnergyOptions, energy_config
 from ksched.common.readings import Reading
 from ksched.common.result_directory.axes import axis_filter
 from ksched.common.result_directory.layout import (
@@ -495,7 +495,7 @@ class _Resolver:
             replay=replay,
             trace=partial(self.workloads.load, trace),
             traits=trace.question_traits if trace.window is None else None,  # they describe the whole trace
-            energy=self._experiment.energy or EnergyOptions(),
+            energy=(self._experiment.energy or EnergyOptions()).located(self._experiment.folder),
         )
         if "external" in policy.canonical:
             check_cluster(setup, cell.policy.where())
@@ -523,11 +523,13 @@ class _Resolver:
 
 
 def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfiguration) -> dict[str, Any]:
-    """Select the options of the power model that a policy can read. Only these are part of its runs' identity."""
+    """Select the options of the power model that a run reads. Only these are part of its identity."""
     plugins = [plugin for profile in policy.profiles for plugin in profile.plugins()]
     names = {name for plugin in plugins for name in getattr(plugin.cls, "_energy_options", ())}
     if not all(plugin.record.is_shipped for plugin in plugins):
-        names |= {CARBON, PRICE}
+        names |= {CARBON, PRICE, *POWER_OPTIONS}
+    if energy is not None and energy.model is not None:  # it may read the rates as signals
+        names |= {"model", "args", CARBON, PRICE}
     return energy_config(energy, names)
 
 

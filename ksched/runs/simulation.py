@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, nullcontext
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -38,7 +38,7 @@ from ksched.runs.direct.loop.table_loop import TableLoop
 from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
 from ksched.runs.disclosures import disclosures_of
 from ksched.runs.drivers import MODES, Driver
-from ksched.runs.feature import Setup, feature_classes
+from ksched.runs.feature import Feature, Setup, feature_classes
 from ksched.runs.input_names import inputs_read, trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.jobs.rejection import without_rejected
@@ -180,7 +180,7 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
         replay=options,
         trace=lambda: trace,
         copy=copy,
-        energy=energy_of_config(spec.config),
+        energy=energy_of_config(spec.config).located(spec.experiment_folder or Path()),
     )
 
 
@@ -324,13 +324,9 @@ class Simulation:
                 self.not_looped = str(reason)
         return MODES[self._mode]
 
-    @contextmanager
-    def showing_features(self) -> Iterator[None]:
+    def showing_features(self) -> AbstractContextManager[None]:
         """Let plugins read what this run's features know, such as past usage."""
-        with ExitStack() as stack:
-            for feature in self.cluster.features:
-                stack.enter_context(feature.shown_to_plugins())
-            yield
+        return _showing(self.cluster.features)
 
     @contextmanager
     def resumed(self) -> Iterator[None]:
@@ -466,8 +462,9 @@ class Simulation:
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
         tables["nodes"] = _with_pools(tables["nodes"], pools)
         pods: pa.Table = tables.pop("pods")
-        for feature in features:
-            optional |= feature.tables_of_pods(pods, self._driver.end_ns)
+        with self.copy.resumed(), _showing(features):  # a user's model may run
+            for feature in features:
+                optional |= feature.tables_of_pods(pods, self._driver.end_ns)
         warnings = slot_warnings(pods, tables["nodes"])  # a long run's pods are about to leave the memory
         if is_long:
             optional["pods"] = self.recorder.store_pods(pods)
@@ -485,6 +482,14 @@ class Simulation:
             attempts=self.recorder.decisions.attempts,
             disclosures={**disclosures, **facts},
         )
+
+
+@contextmanager
+def _showing(features: Iterable[Feature[Any]]) -> Iterator[None]:
+    with ExitStack() as stack:
+        for feature in features:
+            stack.enter_context(feature.shown_to_plugins())
+        yield
 
 
 def _with_pools(nodes: pa.Table, known: Mapping[str, tuple[str, float | None]]) -> pa.Table:

@@ -214,6 +214,11 @@ class NodeTable:
         self._columns.append(column)
         return column
 
+    def add_column(self, column: NodeTableColumn) -> None:
+        """Add a column from outside, before the first node."""
+        self._add_column(column)
+        self._contributions.clear()
+
     def _add_field(self, name: str, read: Callable[[Node], object], dtype: npt.DTypeLike) -> FieldColumn:
         column = FieldColumn(self._capacity, read, dtype)
         for row, node in enumerate(self.nodes):

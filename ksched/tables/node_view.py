@@ -381,6 +381,16 @@ class NodeView:
         "unknown.",
     )
 
+    def added_watts(self, pod: PodView) -> FloatArray:
+        """Return the power that a pod would add to each node, with its PUE, float64[n].
+
+        That is the experiment's power model with the pod, minus the same without it. Pods are expected to use their
+        requests, and a share of a GPU to go where GpuShare's ``deviceSelection`` puts it.
+        """
+        from ksched.tables.power import shown_power  # its views derive from this one
+
+        return shown_power().added_watts(pod, self)
+
     _speed = NodeField(np.float64, annotated_speed, "The column behind :meth:`speed` outside a replay.")
 
     def speed(self, pod: PodView) -> FloatArray:

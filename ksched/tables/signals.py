@@ -10,7 +10,7 @@ import numpy as np
 
 from ksched.common.nouns import did_you_mean
 from ksched.common.power import EnergyOptions
-from ksched.common.signals import local_date
+from ksched.common.signals import Signal, local_date
 from ksched.errors import PluginError
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.shown import Shown
@@ -58,6 +58,10 @@ class Signals:
 
     def forecast(self, name: str, table: NodeTable, rows: IntArray | slice, seconds: float) -> Forecast:
         """Return the values on some rows of a table for the next ``seconds``, or until the signal ends."""
+        self.refuse(name)
+
+    def whole(self, name: str) -> Signal:
+        """Return all values of a signal, on the run's clock. Plugins must not see these."""
         self.refuse(name)
 
     def refuse(self, name: str) -> NoReturn:

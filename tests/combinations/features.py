@@ -340,6 +340,22 @@ def watts(s, rng):
     s.watts_per_core = (rng.choice([0, 10]), 30)
 
 
+@feature(0.5, needs="watts")
+def power_model(s, rng):
+    """The nodes' own watts, and 100 W for each busy GPU."""
+    s.files["power.py"] = """
+class Linear:
+    def watts(self, nodes):
+        load = nodes.usage("cpu") / nodes.allocatable("cpu")
+        gpus = (nodes.devices.count - nodes.devices.wholly_free) * 100
+        return nodes.allocatable("cpu") / 1000 * (self.idle + (self.full - self.idle) * load) + gpus
+
+    def __init__(self, idle, full):
+        self.idle = idle
+        self.full = full
+"""
+
+
 @feature(0.6, needs="watts")
 def signals(s, rng):
     s.carbon = {rack: [rng.randrange(0, 500, 50) for _ in range(12)] for rack in ("r0", "r1")}

@@ -175,6 +175,9 @@ class Scenario:
             experiment["prices"] = "prices.csv"
         if self.has("daily_tariff"):
             experiment["energy"] = {"price": list(range(24, 0, -1))}
+        if self.has("power_model"):
+            args = dict(zip(("idle", "full"), self.watts_per_core, strict=True))
+            experiment["energy"] = experiment.get("energy", {}) | {"model": "power.py:Linear", "args": args}
         if self.has("scaled_requests"):
             experiment["trace"]["edit"] = {"requests": {"cpu": 2}}
         if self.has("studies"):

@@ -102,6 +102,12 @@ class SignalFeed(Signals):
             values[number] = self._expected(name, key, series, starts_us)
         return Forecast((np.append(starts_us, end_us) - self.offset_us) / _US_PER_S, values, reading.numbers[rows])
 
+    def whole(self, name: str) -> Signal:
+        if name not in self._signals:
+            self.refuse(name)
+        signal = self._signals[name]
+        return Signal(signal.column, {key: one.shifted(-self.offset_us) for key, one in signal.series.items()})
+
     def _expected(self, name: str, key: str, series: Series, times_us: Int64Array) -> FloatArray:
         """Return the forecast of a series. Each sample has one error, so that asking again reveals nothing."""
         values = series.at(times_us)

@@ -75,7 +75,7 @@ class NodePower:
         devices: Floats,
         rated: RatedPower | None = None,
     ) -> Floats:
-        """Compute each node's power without its :meth:`overhead`.
+        """Compute each node's power before its PUE.
 
         ``used`` of its ``threads`` are busy, and ``busy`` (a sum of shares) of its GPU ``devices``.
         """
@@ -93,10 +93,6 @@ class NodePower:
         full = self._by_curves(kinds, threads, threads, models, devices, devices)
         load = (watts - idle) / np.maximum(full - idle, 1e-9)
         return np.where(is_rated, rated.idle_watts + load * (rated.max_watts - rated.idle_watts), watts)
-
-    def overhead(self, rated: RatedPower) -> Floats | float:
-        """Return the factor from a machine's power to its facility's: the option, or else each node's PUE."""
-        return rated.pue if self.options.overhead is None else self.options.overhead
 
     def has_pattern(self, node: str) -> bool:
         """Return whether the option ``machines`` gives a node its curve."""

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from functools import cache
 from importlib import resources
+from pathlib import Path
 from typing import Annotated, Any
 
 import yaml
 from pydantic import AfterValidator, Field, model_validator
 
 from ksched.common.nouns import did_you_mean
-from ksched.common.options import Options
+from ksched.common.options import Options, located_class
 
 HOURS = 24
 Watts = Annotated[float, Field(ge=0)]
@@ -55,6 +56,10 @@ Rate = Annotated[Annotated[float, Field(ge=0)] | tuple[float, ...] | None, After
 class EnergyOptions(Options):
     """The power model. Policies read it too, so a change repeats the runs of those that can."""
 
+    model: str | None = Field(
+        None, description="a class of your own with `watts(nodes)`, in place of the curves: `path/to/file.py:Class`"
+    )
+    args: dict[str, Any] = Field({}, description="arguments of the class in `model`")
     machines: dict[str, Machine] = Field(
         {},
         description="pattern of node names -> an architecture (`Ice Lake`), a machine, or watts from idle to full "
@@ -78,6 +83,22 @@ class EnergyOptions(Options):
     def _switched_on(cls, data: Any) -> Any:
         """``energy: true`` takes all defaults."""
         return {} if data is True else data
+
+    @model_validator(mode="after")
+    def _check_one_model(self) -> EnergyOptions:
+        if self.args and self.model is None:
+            raise ValueError("args are for a model of your own, and there is none: add 'model: file.py:Class'")
+        if self.model is not None and (self.machines or self.gpus):
+            raise ValueError("model replaces the curves of machines and gpus: leave out one or the other")
+        return self
+
+    def located(self, folder: Path) -> EnergyOptions:
+        """Return a copy with the file of its model resolved against ``folder``."""
+        return self if self.model is None else self.model_copy(update={"model": located_class(self.model, folder)})
+
+
+POWER_OPTIONS = ("model", "args", "machines", "gpus", "switch_off_empty", "overhead")
+"""The options that change a node's power."""
 
 
 def energy_config(energy: EnergyOptions | None, names: Collection[str]) -> dict[str, Any]:

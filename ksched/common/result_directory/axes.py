@@ -32,7 +32,7 @@ _LATER_TABLES = frozenset(
         *("jobs", "replicas", "plugin_values", "plugin_effects", "availability", "kept_nodes"),
         *("node_usage", "unserved", "service_demand", "memory_kills", "requests", "locality", "zone_traffic"),
         *("node_load", "recorded_traffic", "recorded_locality", "job_columns", "node_columns"),
-        *("node_power", "signals", "workflow_jobs"),
+        *("node_power", "node_watts", "signals", "workflow_jobs"),
     }
 )
 """Programs refer to axes such as ``replicas`` or ``cpu`` by these names, so a later table renames none."""

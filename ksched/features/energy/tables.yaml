@@ -9,6 +9,14 @@ recorded:
       carbon_key: [string, "The `key` of its series of carbon intensity in `signals`."]
       price_key: [string, "The `key` of its series of prices."]
 
+  node_watts:
+    row: "With `energy.model`, one row for each change of what it gives for a node. The metrics apply PUE, crashes, removals and `switch_off_empty`."
+    columns:
+      node: [string, "Name."]
+      t_us: [time, "When the values begin to hold."]
+      watts: [number, "Its power.", W]
+      idle_watts: [number, "Its power without its pods.", W]
+
   signals:
     row: "One row for each series of the trace's signals, with the values that held during the run."
     columns:

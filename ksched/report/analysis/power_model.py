@@ -9,11 +9,10 @@ from fnmatch import fnmatchcase
 import pandas as pd
 
 from ksched.common.power import EnergyOptions, NodePower
+from ksched.common.power.options import POWER_OPTIONS
 from ksched.common.signals import CARBON, PRICE, signals_of
 from ksched.report.data.power import energy_options, hardware
 from ksched.report.data.results import RunTables
-
-_OF_POWER = ("machines", "gpus", "switch_off_empty", "overhead")
 
 
 @dataclass(frozen=True)
@@ -47,7 +46,7 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
     power = NodePower(options)
     nodes = pd.concat([hardware(run) for run in modelled]).drop_duplicates("node")
     has_pattern = nodes["node"].map(power.has_pattern).astype(bool)
-    has_watts = nodes["max_watts"].notna()
+    has_watts = nodes["max_watts"].notna() | (options.model is not None)
 
     unused = [pattern for pattern in options.machines if not any(fnmatchcase(name, pattern) for name in nodes["node"])]
     models = nodes["gpu_model"][has_pattern | ~has_watts].dropna().unique()
@@ -79,6 +78,6 @@ def _unshared_options(runs: Iterable[RunTables], options: EnergyOptions) -> tupl
             for plugin in profile.get("pluginConfig") or ():
                 if plugin["name"] == "PowerAware" and plugin["args"].get("energy") is not None:
                     own = EnergyOptions.model_validate(plugin["args"]["energy"])
-                    given = [name for name in _OF_POWER if getattr(options, name)]
+                    given = [name for name in POWER_OPTIONS if getattr(options, name)]
                     unshared |= {name for name in given if getattr(own, name) != getattr(options, name)}
     return tuple(sorted(unshared))

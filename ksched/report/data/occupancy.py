@@ -129,8 +129,20 @@ def has_served_usage(run: RunTables) -> bool:
 
 def usage_intervals(run: RunTables) -> Arrays:
     """Split :func:`node_intervals` where usage changes, and replace ``cpu`` and ``memory`` by the served usage."""
-    intervals = node_intervals(run)
     changes = run.run.table("node_load")
+    pieces, change = split_intervals(run, node_intervals(run), changes)
+    for resource in ("cpu", "memory"):
+        used = np.append(changes[REQUEST[resource]].to_numpy(dtype=np.int64), 0)[change]
+        pieces[resource] = np.where(pieces["down"], 0, used)
+    return pieces
+
+
+def split_intervals(run: RunTables, intervals: Arrays, changes: pd.DataFrame) -> tuple[Arrays, Ints]:
+    """Split intervals of nodes at some ``changes``, which have a ``node`` and a ``t_us``.
+
+    Returns:
+        The pieces, and the row of the latest change at each; -1 if there is none.
+    """
     codes, names = pd.factorize(run.nodes["node"])
     node = np.append(names.get_indexer(pd.Index(changes["node"])), codes[intervals["row"]])
     begin = np.append(changes["t_us"].to_numpy(dtype=np.int64), intervals["begin"])
@@ -150,11 +162,7 @@ def usage_intervals(run: RunTables) -> Arrays:
     end[has_next] = np.minimum(end[has_next], begin[has_next + 1])
 
     lasts = begin < end
-    pieces = select_rows(intervals, interval[lasts]) | {"begin": begin[lasts], "end": end[lasts]}
-    for resource in ("cpu", "memory"):
-        used = np.append(changes[REQUEST[resource]].to_numpy(dtype=np.int64), 0)[change[lasts]]
-        pieces[resource] = np.where(pieces["down"], 0, used)
-    return pieces
+    return select_rows(intervals, interval[lasts]) | {"begin": begin[lasts], "end": end[lasts]}, change[lasts]
 
 
 def _crashes(run: RunTables) -> pd.DataFrame | None:

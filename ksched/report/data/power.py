@@ -12,9 +12,10 @@ import pandas as pd
 from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
+from ksched.errors import InputError
 from ksched.question import autoscaling_of
 from ksched.report.data.counting import Period, common_periods, longest_run
-from ksched.report.data.occupancy import has_served_usage, node_intervals, usage_intervals
+from ksched.report.data.occupancy import has_served_usage, node_intervals, split_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
 
 Floats = npt.NDArray[np.float64]
@@ -115,12 +116,27 @@ def load_intervals(replay: RunTables) -> pd.DataFrame:
 
     The final state lasts until the end of the common period, unless an autoscaler could remove the node.
     """
-    intervals = pd.DataFrame(usage_intervals(replay) if has_served_usage(replay) else node_intervals(replay))
-    ends_us = np.minimum(intervals["end"].to_numpy(), replay.run.t_end_us)
+    steps = modelled_watts(replay)
+    intervals = usage_intervals(replay) if steps is None and has_served_usage(replay) else node_intervals(replay)
+    ends_us = np.minimum(intervals["end"], replay.run.t_end_us)
     final = np.flatnonzero(intervals["end"] > replay.run.t_end_us)
-    ends_us[final[stays_on(replay)[intervals["row"].to_numpy()[final]]]] = longest_run(replay.run).t_end_us
+    ends_us[final[stays_on(replay)[intervals["row"][final]]]] = longest_run(replay.run).t_end_us
+    intervals = intervals | {"end": ends_us}
+    if steps is not None:
+        intervals, rows = split_intervals(replay, intervals, steps)
+        intervals |= {"watts": steps["watts"].to_numpy()[rows], "watts_if_idle": steps["idle_watts"].to_numpy()[rows]}
     nodes = hardware(replay)[["node", "cpu_milli", "gpu_count", "gpu_model", *_UNKNOWN]]
-    return nodes.take(intervals["row"].to_numpy()).reset_index(drop=True).join(intervals.assign(end=ends_us))
+    return nodes.take(intervals["row"]).reset_index(drop=True).join(pd.DataFrame(intervals))
+
+
+def modelled_watts(run: RunTables) -> pd.DataFrame | None:
+    """Return the table ``node_watts``; None if the power follows from the built-in curves."""
+    if "node_watts" in run.run.counts:
+        return run.run.table("node_watts")
+    options = energy_options(run)
+    if options is not None and options.model is not None:
+        raise InputError("the runs were made without this model", where="energy.model", hint="run the experiment again")
+    return None
 
 
 def stays_on(replay: RunTables) -> npt.NDArray[np.bool_]:
@@ -148,6 +164,20 @@ def stays_on(replay: RunTables) -> npt.NDArray[np.bool_]:
 
 def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool = False) -> Floats:
     """Compute the power of each row's node at its load, with its PUE. ``above_idle`` leaves only that of its pods."""
+    if "watts" in held:
+        watts = held["watts"].to_numpy()
+        if above_idle:
+            watts = watts - held["watts_if_idle"].to_numpy()
+    else:
+        watts = _by_curves(held, options, above_idle=above_idle)
+    if options.switch_off_empty:
+        watts = np.where(held["pods"].to_numpy() > 0, watts, 0.0)
+    if "down" in held:
+        watts = np.where(held["down"], 0.0, watts)
+    return np.asarray(watts * (options.overhead or held["pue"].to_numpy(dtype=np.float64)))
+
+
+def _by_curves(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool) -> Floats:
     power = NodePower(options)
     names = held["node"].to_numpy(dtype="object")
     threads = held["cpu_milli"].to_numpy() / _MILLI
@@ -160,8 +190,4 @@ def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool 
     watts = power.watts(names, used, threads, models, busy, devices, rated)
     if above_idle:
         watts = watts - power.watts(names, 0 * used, threads, models, 0 * busy, devices, rated)
-    if options.switch_off_empty:
-        watts = np.where(held["pods"].to_numpy() > 0, watts, 0.0)
-    if "down" in held:
-        watts = np.where(held["down"], 0.0, watts)
-    return np.asarray(watts * power.overhead(rated))
+    return np.asarray(watts)

@@ -68,7 +68,10 @@ def final_watts(run: RunTables, options: EnergyOptions) -> float:
     nodes = power.hardware(run)
     nodes = nodes[nodes["t_remove_us"].isna()]
     held = nodes.assign(cpu=nodes["final_cpu_milli"], gpu=nodes["final_gpu_milli"], pods=nodes["final_pods"])
-    if has_served_usage(run):
+    if (steps := power.modelled_watts(run)) is not None:
+        last = steps[steps["t_us"] <= run.run.t_end_us].groupby("node", observed=True)["watts"].last()
+        held = held.assign(watts=last.reindex(held["node"].tolist()).to_numpy())
+    elif has_served_usage(run):
         used = run.run.table("node_load").groupby("node")["cpu_milli"].last()
         held = held.assign(cpu=used.reindex(held["node"].tolist(), fill_value=0).to_numpy(dtype=np.int64))
     return float(power.drawn_watts(held, options).sum())
@@ -87,8 +90,8 @@ def _total(run: RunTables, signal: str = "", *, above_idle: bool = False, until_
 
 @metric("energy", title="Energy", unit="kWh", better="lower", covers="total", needs=_OF_ENERGY)
 def energy(run: RunTables) -> float:
-    """Energy of all nodes until the slowest policy has finished, from their watts or from published power curves. CPU
-    load is the served usage where `usage` is replayed, and otherwise the requests."""
+    """Energy of all nodes until the slowest policy has finished, from their watts, published curves or `energy.model`.
+    CPU load is the served usage where `usage` is replayed, and otherwise the requests."""
     return _total(run)
 
 
