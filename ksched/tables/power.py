@@ -42,7 +42,7 @@ class PowerModel:
         if self._own is not None:
             return self._ask(nodes)
         devices = nodes.devices
-        return self._curves.watts(
+        watts = self._curves.watts(
             nodes.names,
             nodes.usage(CPU) / 1000,
             nodes.allocatable(CPU) / 1000,
@@ -51,6 +51,7 @@ class PowerModel:
             devices.count.astype(np.float64),
             RatedPower(nodes.idle_watts, nodes.max_watts, nodes.pue),
         )
+        return np.asarray(watts, np.float64)
 
     def added_watts(self, pod: PodView, nodes: NodeView) -> FloatArray:
         """Implement :meth:`ksched.tables.NodeView.added_watts`."""

@@ -139,6 +139,7 @@ def test_every_recorded_table_is_described(results: Path) -> None:
         "job_columns",
         "node_columns",
         "node_power",
+        "node_watts",
         "signals",
     }
 

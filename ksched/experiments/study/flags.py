@@ -14,7 +14,7 @@ from ksched.common.import_options import IMPORT_OPTIONS
 from ksched.common.result_directory.layout import RUN_COLUMNS
 from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
-from ksched.experiments.study.overrides import Overridden, Override
+from ksched.experiments.study.overrides import Overridden, Override, with_absolute_paths
 from ksched.experiments.table_replicates import shared_name
 from ksched.framework.configure import registry
 from ksched.runs.policies import names_of
@@ -223,7 +223,7 @@ def _set_energy(keys: _Options, study: TraceStudy) -> None:
         key, values = parse_values(text, "--energy", "write, for example, carbon=300")
         options[key] = values[0] if len(values) == 1 else values
     if options:
-        keys.set("--energy", ("energy",), options)
+        keys.set("--energy", ("energy",), with_absolute_paths(options))
     elif study.metrics:
         from ksched.report.metrics.energy import ENERGY
 

@@ -26,7 +26,7 @@ class Override(NamedTuple):
     @property
     def value(self) -> Any:
         """The value, with absolute paths."""
-        return _with_absolute_paths(self.document.data[_VALUE])
+        return with_absolute_paths(self.document.data[_VALUE])
 
 
 def parse_overrides(texts: Iterable[str]) -> tuple[Override, ...]:
@@ -124,15 +124,15 @@ def _as_mapping(value: Any, path: KeyPath) -> dict[str, Any]:
     raise InputError(f"{dotted(path)} has no keys", where=OPTION, hint=f"set all of it: {dotted(path)}=VALUE")
 
 
-def _with_absolute_paths(value: Any) -> Any:
+def with_absolute_paths(value: Any) -> Any:
     """Resolve the strings that name a file from the working directory, such as ``model.py:Speed``.
 
     A word without a dot or a slash stays as it is, even if a file has that name.
     """
     if isinstance(value, dict):
-        return {key: _with_absolute_paths(item) for key, item in value.items()}
+        return {key: with_absolute_paths(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_with_absolute_paths(item) for item in value]
+        return [with_absolute_paths(item) for item in value]
     if not isinstance(value, str):
         return value
     file, separator, member = value.partition(".py:")

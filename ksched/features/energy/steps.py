@@ -228,7 +228,7 @@ def _evaluate(model: PowerModel, batch: _Batch) -> FloatArray:
     for table, rows, steps in batch.tables():
         loaded = watts[0, steps] = model.watts(_PastNodes(batch, table, rows, steps, is_idle=False))
         watts[1, steps] = model.watts(_PastNodes(batch, table, rows, steps, is_idle=True))
-        for place in {loaded.argmax(), len(steps) - 1}:
+        for place in {int(loaded.argmax()), len(steps) - 1}:
             alone = model.watts(_PastNodes(batch, table, rows[[place]], steps[[place]], is_idle=False))
             if not np.isclose(alone[0], loaded[place]):
                 name = table.node_names[rows[place]]

@@ -125,6 +125,7 @@ def _located(volume: PersistentVolume, pool: CSIStorageCapacity) -> PersistentVo
     """Restrict a volume to the nodes that reach its pool."""
     topology = pool.node_topology
     assert topology is not None
+    rules: list[tuple[str | None, str | None, tuple[str, ...]]]
     rules = [(key, IN, (value,)) for key, value in topology.match_labels.items()]
     rules += [(one.key, one.operator, one.values) for one in topology.match_expressions]
     if not rules:

@@ -7,10 +7,13 @@ from random import Random
 
 import pandas as pd
 import pytest
+import yaml
+from typer.testing import CliRunner
 
 import ksched
+import ksched.gym
+from ksched.cli.app import app
 from ksched.errors import KschedError
-from ksched.gym import SchedulingEnv
 from tests.unit.features.usage.traces import Replica, replay, trace_of
 
 pytestmark = pytest.mark.slow
@@ -116,22 +119,39 @@ def test_empty_nodes_are_switched_off(model, cluster):
 
 
 def test_a_crashed_node_draws_nothing(model):
-    faults = {"schedule": [{"at": "20s", "for": "30s", "node_crash": {"nodes": ["b"]}}]}
+    faults = {"schedule": [{"at": "20s", "for": "30s", "node_crash": {"node": "b"}}]}
     jobs = [job(0, 100, node_selector="kubernetes.io/hostname=a", labels="app=hot")]
     energy = model('100 + 7 * nodes.pods_matching({"app": "hot"})')
     result = evaluate(jobs, [NODE, NODE | {"name": "b"}], energy, cluster={"faults": faults})
     assert value(result, "energy") == pytest.approx((107 * 100 + 100 * 70) * WATT_SECOND)
 
 
-def test_a_reward_and_an_objective_follow_the_model(model):
-    tables = {"nodes": pd.DataFrame([NODE]), "energy": model(SOCKETS)}
-    jobs = pd.DataFrame([job(0, 100), job(50, 50, 4)])
+def test_rewards_searches_and_flags_follow_the_model(model, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    model(SOCKETS)
+    pd.DataFrame([job(0, 100), job(50, 50, 4)]).to_csv("jobs.csv", index=False)
+    pd.DataFrame([NODE]).to_csv("nodes.csv", index=False)
+    energy = {"model": "mine.py:Mine"}
     expected = pytest.approx((170 + 240) * 50 * WATT_SECOND)
-    with ksched.Objective(jobs, metric="energy", **tables) as objective:
-        assert objective("MostAllocated") == expected
-    environment = SchedulingEnv(jobs, reward="energy", **tables)
+    with ksched.Objective("jobs.csv", nodes="nodes.csv", metric="energy", energy=energy) as objective:
+        assert objective("MostAllocated").value == expected
+
+    experiment = {"name": "e", "trace": {"jobs": "jobs.csv", "nodes": "nodes.csv"}, "defaults": "fixed"}
+    (tmp_path / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"energy": energy}))
+    environment = ksched.gym.make("experiment.yaml", reward="energy")
     environment.reset(seed=0)
     assert -sum(environment.step(0)[1] for _ in range(2)) == expected
+
+    (tmp_path / "plain.yaml").write_text(yaml.safe_dump(experiment | {"energy": True}))
+    commands = {
+        "set": "plain.yaml --set energy.model=mine.py:Mine",
+        "flag": "jobs.csv --nodes nodes.csv --draws 0 --baseline default --policy BestFit --rival none --energy model=mine.py:Mine",
+    }
+    for output, words in commands.items():
+        done = CliRunner().invoke(app, f"compare {words} -j 1 --no-figures -o {output}")
+        assert done.exit_code == 0, done.output
+        rows = pd.read_csv(f"{output}/report/tables/per_run.csv")
+        assert rows.loc[rows["metric"] == "energy", "value"].iloc[0] == expected
 
 
 def test_a_packing_problem_has_a_final_power(model):
