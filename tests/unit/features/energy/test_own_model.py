@@ -145,7 +145,7 @@ def test_rewards_searches_and_flags_follow_the_model(model, tmp_path, monkeypatc
     (tmp_path / "plain.yaml").write_text(yaml.safe_dump(experiment | {"energy": True}))
     commands = {
         "set": "plain.yaml --set energy.model=mine.py:Mine",
-        "flag": "jobs.csv --nodes nodes.csv --draws 0 --baseline default --policy BestFit --rival none --energy model=mine.py:Mine",
+        "flag": "jobs.csv --nodes nodes.csv --draws 0 --policy BestFit --rival none --energy model=mine.py:Mine",
     }
     for output, words in commands.items():
         done = CliRunner().invoke(app, f"compare {words} -j 1 --no-figures -o {output}")
