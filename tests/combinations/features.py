@@ -901,7 +901,8 @@ def scaling(s, rng):
 
 @feature(0.3, needs="services")
 def traffic(s, rng):
-    s.configure(traffic={"calls": [{"called": "web", "rate": 5}, {"caller": "web", "called": "db", "rate": 9}]})
+    calls = [{"called": "web", "rate": 5}, {"caller": "web", "called": "db", "rate": 9, "work": "200us"}]
+    s.configure(traffic={"calls": calls})
 
 
 @feature(0.5, needs="traffic")

@@ -3,7 +3,7 @@
 ``members.py`` matches the calls to a trace, and plugins read them through ``ksched/tables/network.py``.
 ``weights.py`` chooses their unit, and ``topology.py`` locates the ends that are outside the cluster.
 ``matrices.py`` computes the traffic from the pods' ``stays.py``. Under faults or delays, ``flows.py`` follows
-each kube-proxy instead. Both write ``log.py``.
+each kube-proxy instead. Both write ``log.py``, and ``speeds.py`` says how fast the callees are.
 """
 
 from __future__ import annotations

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from ksched.features.traffic.members import Members
     from ksched.features.traffic.topology import Topology
     from ksched.runs.builder import AssembledCluster
+    from ksched.runs.recording.recorder import Recorder
 
 _STICKY = "a caller stays with one pod"
 
@@ -202,6 +203,26 @@ class TrafficFeature(Feature[TrafficOptions]):
         if self.setup.on_request is not None:  # a scenario sends individual requests instead of modelling rates
             self._requests = Requests(cast("AssembledCluster", cluster), self.options, self.setup.on_request)
 
+    def record(self, cluster: Cluster, recorder: Recorder) -> None:
+        from ksched.features.traffic.speeds import PlacedSpeeds, SpeedLog
+
+        work = cluster.processes.work
+        self._placed_speeds = PlacedSpeeds(work, knows_node_speeds=self.setup.is_timed)
+        self._speed_log = None
+        if work is None:
+            return
+        if self._flows is not None:
+            work.on_speed.append(self._flows.set_speed)
+        elif self._is_placement:
+            recorder.pods.on_add.append(self._placed_speeds.add)
+        else:
+            called = {job for call in self._members.calls for _, job in self._members.jobs.get(call.called, ())}
+            self._speed_log = SpeedLog(cluster.kernel, work, called)
+
+    def observed_until(self, horizon: int | None) -> int:
+        """Let the calls go on until the horizon. When the last neighbour of a service ends depends on the policy."""
+        return horizon or 0
+
     def scenario_warnings(self) -> Sequence[WarningRecord]:
         return of_kind("unsent-calls", self._requests.warnings())
 
@@ -230,6 +251,7 @@ class TrafficFeature(Feature[TrafficOptions]):
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
         from ksched.features.traffic.matrices import PlacedTraffic, held_placement
+        from ksched.features.traffic.speeds import Speeds
         from ksched.features.traffic.stays import Stays
 
         end_us = end_ns // 1000
@@ -243,20 +265,27 @@ class TrafficFeature(Feature[TrafficOptions]):
         for node, times in enumerate(self._lives.values()):
             stays += [(node, begin, begin, end) for begin, end in zip(times[::2], [*times, end_us][1::2], strict=False)]
         nodes = Stays(*np.array(stays, np.int64).reshape(-1, 4).T)
-        placed = PlacedTraffic(self._members, options, self._topology, pods, list(self._nodes.values()), nodes, end_us)
+
+        def traffic_of(pods: pa.Table) -> PlacedTraffic:
+            if self._is_placement:
+                speeds = self._placed_speeds.speeds(pods, self._nodes)
+            else:
+                speeds = Speeds.of() if self._speed_log is None else self._speed_log.speeds(pods)
+            objects = list(self._nodes.values())
+            return PlacedTraffic(self._members, options, self._topology, pods, speeds, objects, nodes, end_us)
+
+        placed = traffic_of(pods)
         tables = {"locality": placed.locality()}
         if self._flows is None:
             tables |= placed.requests().tables()
         if recorded is not None:
-            placed = PlacedTraffic(
-                self._members, options, self._topology, recorded, list(self._nodes.values()), nodes, end_us
-            )
+            placed = traffic_of(recorded)
             tables["recorded_locality"] = placed.locality()
             tables["recorded_traffic"] = placed.requests().tables()["traffic"]
         return tables
 
     def _recorded_placement(self, pods: pa.Table) -> pa.Table | None:
-        """Return the callers and callees on the nodes that a snapshot recorded; None for other traces."""
+        """Return the pods on the nodes that a snapshot recorded; None for other traces."""
         from ksched.features.traffic.matrices import held_placement, lasting_pods
         from ksched.traces.kubernetes.recorded import recorded_nodes
         from ksched.traces.times import daemon_rows
@@ -267,10 +296,10 @@ class TrafficFeature(Feature[TrafficOptions]):
         if trace.manifest.replay_mode != "snapshot":  # its pods did not all run at one moment
             return None
         is_daemon = daemon_rows(trace)
-        jobs = {row: job for row, job in self._members.pod_jobs().items() if not is_daemon[row]}
+        jobs = {row: job for row, job in enumerate(self._members.job_names()) if not is_daemon[row]}
         node_names = recorded_nodes(trace)
         nodes = [node_names[row] for row in jobs]
-        if not any(nodes):
+        if not any(node_names[row] for row in self._members.pod_jobs() if row in jobs):
             return None
         recorded = lasting_pods(list(jobs.values()), trace.pods["index"].take(list(jobs)).to_pylist(), nodes)
         # A trace has only the template of a DaemonSet, whose pods are on the same nodes under every policy.

@@ -7,7 +7,7 @@ the cost of a change is independent of the cluster's size.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -23,16 +23,16 @@ from ksched.features.traffic.topology import Topology
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import FINISHED
 from ksched.sim.kernel import SECOND
+from ksched.tables import PodView
 from ksched.tables.network import Site
 
 
 class Spread(NamedTuple):
-    """Counts of the listening backends among ``total``: overall, by node and by zone."""
+    """Counts of the listening backends among ``total``: overall, and for each speed by node and by zone."""
 
     total: int
     listening: int
-    by_node: Counter[str]
-    by_zone: Counter[Site]
+    by_speed: dict[float, tuple[Counter[str], Counter[Site]]]
 
 
 class Group:
@@ -48,8 +48,10 @@ class Group:
         """Number of running pods by zone."""
         self._places: dict[str, tuple[Site, Caller]] = {}
         """Zone of each running pod, by uid."""
-        self._nodes: dict[str, str] = {}
-        """Node by address."""
+        self._uids: dict[str, str] = {}
+        """By address."""
+        self.speeds: dict[str, float] = {}
+        """By uid, for the pods that a run-time model has given one."""
         self._spreads: dict[int, tuple[Backends, Spread]] = {}
 
     def __contains__(self, uid: str) -> bool:
@@ -60,7 +62,7 @@ class Group:
         self.zones.setdefault(zone, {}).setdefault(caller.node, {})[uid] = caller
         self.counts[zone] += 1
         self._places[uid] = zone, caller
-        self._nodes[caller.ip] = caller.node
+        self._uids[caller.ip] = uid
         self._spreads.clear()
 
     def remove(self, uid: str) -> None:
@@ -71,7 +73,12 @@ class Group:
         if not callers:
             del self.zones[zone][caller.node]
         self.counts[zone] -= 1
-        self._nodes.pop(caller.ip, None)
+        self._uids.pop(caller.ip, None)
+        self._spreads.clear()
+
+    def set_speed(self, uid: str, speed: float) -> None:
+        """Note the speed of a pod, which need not be reported as running yet."""
+        self.speeds[uid] = speed
         self._spreads.clear()
 
     def on(self, node: str, zone: Site) -> dict[str, Caller]:
@@ -82,12 +89,14 @@ class Group:
         """Count the backends that are listening pods of this group. ``zones``: that of each node."""
         known = self._spreads.get(id(backends))
         if known is None or known[0] is not backends:
-            found = (self._nodes.get(one.ip) for one in backends.values())
-            by_node = Counter(node for node in found if node is not None)
-            by_zone: Counter[Site] = Counter()
-            for node, count in by_node.items():
-                by_zone[zones.get(node, NOWHERE)] += count
-            known = backends, Spread(len(backends), by_node.total(), by_node, by_zone)
+            uids = [self._uids[one.ip] for one in backends.values() if one.ip in self._uids]
+            by_speed: dict[float, tuple[Counter[str], Counter[Site]]] = defaultdict(lambda: (Counter(), Counter()))
+            for uid in uids:
+                node = self._places[uid][1].node
+                by_node, by_zone = by_speed[self.speeds.get(uid, 1.0)]
+                by_node[node] += 1
+                by_zone[zones.get(node, NOWHERE)] += 1
+            known = backends, Spread(len(backends), len(uids), by_speed)
             if len(backends) > 1:
                 self._spreads[id(backends)] = known
         return known[1]
@@ -170,6 +179,14 @@ class Traffic:
         for service in sorted(services & self._of_service.keys()):
             self._settle(self._of_service[service])
 
+    def set_speed(self, pod: PodView, node: str, speed: float) -> None:
+        """Note the present speed of a pod."""
+        for name in self.members.of(pod.pod):
+            group = self._groups.get(name)
+            if group is not None and group.speeds.get(pod.uid, 1.0) != speed:
+                self._settle(self._of_name[name])
+                group.set_speed(pod.uid, speed)
+
     def _flows_at(self, node: str) -> list[_Flow]:
         """Find the flows that involve a node, through its pods or external calls."""
         zone = self._zones.get(node, NOWHERE)
@@ -225,6 +242,8 @@ class Traffic:
                 continue
             self._settle(self._of_name[name])
             (group.existing.add if exists else group.existing.discard)(uid)
+            if not exists:
+                group.speeds.pop(uid, None)
             if uid in group:
                 group.remove(uid)
             if runs:
@@ -279,7 +298,7 @@ class Traffic:
     def _to_external(self, flow: _Flow, site: Site) -> Shares:
         """Compute the shares of a call to a callee outside the cluster, which never fails."""
         counts = self._groups[flow.call.caller].counts
-        callee = Spread(1, 1, Counter(), Counter([site]))
+        callee = Spread(1, 1, {1.0: (Counter(), Counter([site]))})
         shares: Shares = {}
         for zone, number in counts.items():
             if number:
@@ -308,7 +327,8 @@ class Traffic:
             return [{node: {uid: caller}} for node, callers in nodes.items() for uid, caller in callers.items()]
         # If only a pod of its own node answers in time, each node has another chance of a retry.
         zone = self._zones.get(next(iter(nodes)), NOWHERE)
-        needs_own_node = not self._log.is_in_time(flow.number, CallResult(ZONE, 1, zone, zone))
+        slowest = min([1.0, *self._groups[flow.call.called].speeds.values()])
+        needs_own_node = not self._log.is_in_time(flow.number, CallResult(ZONE, 1, zone, zone, slowest))
         if (
             needs_own_node
             or self._proxies.has_cut_off
@@ -334,12 +354,15 @@ class Traffic:
         self, flow: _Flow, zone: Site, nodes: Nodes, number: int, spread: Spread
     ) -> Iterator[tuple[CallResult, float]]:
         """Compute the outcomes for callers in one zone whose connections have equal probabilities."""
-        both = nodes.keys() & spread.by_node.keys()
-        local = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
-        counts = {CallResult(NODE, 1, zone, zone): local, CallResult(ZONE, 1, zone, zone): spread.by_zone[zone] - local}
-        for other, replicas in spread.by_zone.items():
-            if other != zone:
-                counts[CallResult(ZONE if other.area == zone.area else FAR, 1, zone, other)] = replicas
+        counts: Shares = {}
+        for speed, (by_node, by_zone) in spread.by_speed.items():
+            both = nodes.keys() & by_node.keys()
+            local = sum([len(nodes[node]) * by_node[node] for node in both]) / number
+            counts[CallResult(NODE, 1, zone, zone, speed)] = local
+            counts[CallResult(ZONE, 1, zone, zone, speed)] = by_zone[zone] - local
+            for other, replicas in by_zone.items():
+                if other != zone:
+                    counts[CallResult(ZONE if other.area == zone.area else FAR, 1, zone, other, speed)] = replicas
         failing: float = spread.total - spread.listening
         answering = {}
         for result, count in counts.items():

@@ -18,16 +18,20 @@ NODE, ZONE, FAR, NOBODY = range(4)
 REACHED = ("node", "zone", "far", None)
 """Values of column ``reached``."""
 NOWHERE = Site("", "")
+_LONGEST_NS = 2**61
+"""No caller waits longer, whatever its timeout."""
 _Key = TypeVar("_Key", bound=tuple[Any, ...])
 
 
 class CallResult(NamedTuple):
-    """The outcome of a request: the distance of the answering pod (or NOBODY), the connections, and both sites."""
+    """The outcome of a request: the distance of the answering pod (or NOBODY), the connections, both sites, and
+    the speed of that pod."""
 
     reached: int
     tries: int
     source: Site = NOWHERE
     target: Site = NOWHERE
+    speed: float = 1.0
 
 
 class TrafficLog:
@@ -42,13 +46,16 @@ class TrafficLog:
         """The intervals, and the requests in each."""
 
     def _answer_time(self, call: int, result: CallResult) -> int:
+        work = round(self._calls[call].work / result.speed)
         if result.reached == NODE:
-            return self._distances.on_node(result.source) + self._calls[call].work
-        return self._distances.between(result.source, result.target) + self._calls[call].work
+            return self._distances.on_node(result.source) + work
+        return self._distances.between(result.source, result.target) + work
 
     def is_in_time(self, call: int, result: CallResult) -> bool:
         """Return whether an answer arrives before its caller gives up. A timeout of zero sets no limit."""
-        return not 0 < self._options.timeout < self._answer_time(call, result)
+        if not result.speed:  # a stalled pod never answers
+            return False
+        return self._answer_time(call, result) <= (self._options.timeout or _LONGEST_NS)
 
     def _of(self, call: int, result: CallResult) -> tuple[array[int], array[float]]:
         if (call, result) not in self._series:
@@ -67,11 +74,11 @@ class TrafficLog:
                     requests.append(0.0)
                 requests[-1] += share * per_ns * (min(end, (interval + 1) * length) - max(begin, interval * length))
 
-    def add_all(self, call: int, result: CallResult, by_interval: FloatArray) -> None:
-        """Record the requests with one outcome for the whole run."""
-        intervals, requests = self._of(call, result)
-        intervals.extend(np.flatnonzero(by_interval).tolist())
-        requests.extend(by_interval[by_interval != 0].tolist())
+    def add_all(self, call: int, result: CallResult, intervals: Int64Array, requests: FloatArray) -> None:
+        """Record the requests with one outcome in some intervals."""
+        own_intervals, own_requests = self._of(call, result)
+        own_intervals.extend(intervals.tolist())
+        own_requests.extend(requests.tolist())
 
     def tables(self) -> dict[str, pa.Table]:
         """Build the tables, once all requests have been added."""

@@ -18,6 +18,7 @@ from ksched.features.traffic.log import FAR, NODE, ZONE, CallResult, TrafficLog,
 from ksched.features.traffic.members import Members
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.features.traffic.routing import Routing
+from ksched.features.traffic.speeds import Speeds
 from ksched.features.traffic.stays import Stays, as_synced
 from ksched.features.traffic.topology import Topology
 from ksched.objects import Node
@@ -74,6 +75,50 @@ class _Sides(NamedTuple):
     endpoints: Stays
 
 
+class _Slowed(NamedTuple):
+    """The parts of the callees' ``stays`` in which their ``speed`` changes the outcome of a call."""
+
+    stays: Stays
+    speed: FloatArray
+
+
+class _Replicas(NamedTuple):
+    """Groups of ``size`` answering replicas that share a ``stretch``, a ``node``, and a position among the speeds."""
+
+    stretch: Int64Array
+    node: Int64Array
+    speed: Int64Array
+    size: FloatArray
+
+    def take(self, rows: BoolArray) -> _Replicas:
+        """Select some of them."""
+        return _Replicas(self.stretch[rows], self.node[rows], self.speed[rows], self.size[rows])
+
+
+class _Route(NamedTuple):
+    """The way from the ``callers`` (nodes) of one site to the replicas of a ``target`` site.
+
+    Attributes:
+        to_any: For each of these callers, the chance of each single replica, float64[stretches, callers].
+        to_own: What adds to that for a replica on the caller's own node, float64[stretches, all nodes].
+    """
+
+    result: CallResult
+    callers: BoolArray
+    target: int
+    to_any: FloatArray
+    to_own: FloatArray
+
+
+class _Outcomes(NamedTuple):
+    """The ``share`` of the requests with a ``result`` in some stretches, by the ``speed`` of the replica."""
+
+    result: CallResult
+    stretch: Int64Array
+    speed: FloatArray
+    share: FloatArray
+
+
 class _Stretches:
     """Some successive stretches of one call, between ``edges`` (us).
 
@@ -104,7 +149,6 @@ class _Stretches:
         self.sites = sorted({sites[node] for node in nodes.tolist()})
         self.site = np.array([self.sites.index(sites[node]) for node in nodes.tolist()], np.int64)
         self.of_site = (self.site[:, None] == np.arange(len(self.sites))).astype(np.float64)
-        self.by_site = self.called @ self.of_site
         zones = sorted({site.area for site in self.sites})
         self._zone_of_site = np.array([zones.index(site.area) for site in self.sites], np.int64)
         self._zone = self._zone_of_site[self.site]
@@ -160,45 +204,95 @@ class _Stretches:
         from_afar = self._far_sums(far, self._reach.transpose(0, 2, 1))
         return np.asarray(self.called * (node - zone + self._zone_sums(zone) + from_afar))
 
-    def outcomes(self, log: TrafficLog, number: int, *, outside: bool) -> Iterator[tuple[CallResult, FloatArray]]:
+    def outcomes(self, log: TrafficLog, number: int, slowed: _Slowed, *, outside: bool) -> Iterator[_Outcomes]:
         """Yield the share of each outcome. A request whose answer is late is tried again."""
-        by_caller: list[tuple[CallResult, BoolArray, FloatArray]] = []
+        speeds, replicas = self._replicas(slowed)
+        by_site = [replicas.take(self.site[replicas.node] == site) for site in range(len(self.sites))]
         failing = self._unanswered()
-        for result, callers, chance in self._first_tries():
-            if log.is_in_time(number, result):
-                by_caller.append((result, callers, chance))
-            else:
-                failing[:, callers] += chance
+        answering: list[tuple[_Route, _Replicas]] = []
+        for route in self._routes():
+            own = by_site[route.target]
+            results = [route.result._replace(speed=speed) for speed in speeds.tolist()]
+            is_in_time = np.array([log.is_in_time(number, result) for result in results])[own.speed]
+            if not is_in_time.all():
+                late = own.take(~is_in_time)
+                failing[:, route.callers] += route.to_any * np.bincount(late.stretch, late.size, len(failing))[:, None]
+                np.add.at(failing, (late.stretch, late.node), late.size * route.to_own[late.stretch, late.node])
+                own = own.take(is_in_time)
+            answering.append((route, own))
+
         left = self.sent * (self.wanted_called > 0)[:, None]
         for tries in range(1, log.lost.tries + 1):
-            for result, callers, chance in by_caller:
-                yield result._replace(tries=tries), (left[:, callers] * chance).sum(axis=1)
+            for route, own in answering:
+                shares = (left[:, route.callers] * route.to_any).sum(axis=1)[own.stretch]
+                if route.result.target == route.result.source:
+                    shares += (left * route.to_own)[own.stretch, own.node]
+                result = route.result._replace(tries=tries)
+                yield _summed(result, own, speeds, shares * own.size)
             left = left * failing
         # Clients outside call all the same where no node takes them in.
         is_unheard = ~self.callers.any(axis=1) & (self.wanted_called > 0) & outside
-        yield log.lost, left.sum(axis=1) + is_unheard
+        lost = left.sum(axis=1) + is_unheard
+        yield _Outcomes(log.lost, np.arange(len(lost)), np.ones(len(lost)), lost)
+
+    def _replicas(self, slowed: _Slowed) -> tuple[FloatArray, _Replicas]:
+        """Return the distinct speeds, and the replicas that answer. Each slowed one is a group of its own."""
+        starts = self.edges[:-1]
+        firsts = starts.searchsorted(slowed.stays.begin)
+        stay, stretch = _ranges(firsts, starts.searchsorted(slowed.stays.end))
+        node = self.nodes.searchsorted(slowed.stays.node)[stay]
+        speeds = np.unique(np.append(slowed.speed[stay], 1.0))
+        others = self.called.copy()
+        np.subtract.at(others, (stretch, node), 1)
+        usual = others.nonzero()
+        return speeds, _Replicas(
+            np.append(stretch, usual[0]),
+            np.append(node, usual[1]),
+            np.append(speeds.searchsorted(slowed.speed[stay]), np.full(len(usual[0]), speeds.searchsorted(1.0))),
+            np.append(np.ones(len(stay)), others[usual]),
+        )
 
     def _unanswered(self) -> FloatArray:
         """Return the chance that a request from each node finds no endpoint, or one whose pod is gone."""
         has_endpoint = self._chance_of(self.endpoints) > 0
         return np.where(has_endpoint, self._chance_of(self.endpoints - self.called), 1.0)
 
-    def _first_tries(self) -> Iterator[tuple[CallResult, BoolArray, FloatArray]]:
+    def _routes(self) -> Iterator[_Route]:
+        has_replicas = self.called.any(axis=0) @ self.of_site > 0
+        nothing = np.zeros_like(self.callers)
+        to_other_nodes = -self.chances.zone
         for number, source in enumerate(self.sites):
             own = (self.site == number) & self.callers.any(axis=0)
             if not own.any():
                 continue
-            node, zone, far = (chance[:, own] for chance in self.chances)
-            yield CallResult(NODE, 1, source, source), own, node * self.called[:, own]
-            yield CallResult(ZONE, 1, source, source), own, zone * (self.by_site[:, [number]] - self.called[:, own])
+            zone = self.chances.zone[:, own]
             reach = self._reach[:, self._zone_of_site[number], self._zone_of_site]
-            for target, replicas, factor in zip(self.sites, self.by_site.T, reach.T, strict=True):
-                if target == source or not replicas.any():
-                    continue
-                if target.area == source.area:
-                    yield CallResult(ZONE, 1, source, target), own, zone * replicas[:, None]
+            for site in np.flatnonzero(has_replicas).tolist():
+                target = self.sites[site]
+                if target == source:
+                    yield _Route(CallResult(NODE, 1, source, source), own, site, nothing[:, own], self.chances.node)
+                    yield _Route(CallResult(ZONE, 1, source, source), own, site, zone, to_other_nodes)
+                elif target.area == source.area:
+                    yield _Route(CallResult(ZONE, 1, source, target), own, site, zone, nothing)
                 else:
-                    yield CallResult(FAR, 1, source, target), own, far * (factor * replicas)[:, None]
+                    far = self.chances.far[:, own] * reach[:, [site]]
+                    yield _Route(CallResult(FAR, 1, source, target), own, site, far, nothing)
+
+
+def _ranges(firsts: Int64Array, stops: Int64Array) -> tuple[Int64Array, Int64Array]:
+    """List the numbers of several ranges. Return the range of each, and the numbers."""
+    lengths = np.maximum(stops - firsts, 0)
+    owners = np.arange(len(firsts)).repeat(lengths)
+    return owners, np.arange(len(owners)) + (firsts - lengths.cumsum() + lengths)[owners]
+
+
+def _summed(result: CallResult, replicas: _Replicas, speeds: FloatArray, shares: FloatArray) -> _Outcomes:
+    """Add up the shares of the replicas that have the same stretch and speed."""
+    if len(speeds) == 1:  # that needs no sorting
+        sums = np.bincount(replicas.stretch, shares)
+        return _Outcomes(result, np.arange(len(sums)), speeds.repeat(len(sums)), sums)
+    cells, rows = np.unique(replicas.stretch * len(speeds) + replicas.speed, return_inverse=True)
+    return _Outcomes(result, cells // len(speeds), speeds[cells % len(speeds)], np.bincount(rows, shares))
 
 
 def held_placement(pods: pa.Table) -> pa.Table:
@@ -236,7 +330,8 @@ def _rows_by_name(members: Members, pods: pa.Table) -> dict[str, Int64Array]:
 
 
 class PlacedTraffic:
-    """The calls of a finished run, given its table ``pods``, and the ``objects`` and stays of its ``nodes``."""
+    """The calls of a finished run, given its table ``pods``, their ``speeds``, and the ``objects`` and stays of its
+    ``nodes``."""
 
     def __init__(
         self,
@@ -244,6 +339,7 @@ class PlacedTraffic:
         options: TrafficOptions,
         topology: Topology,
         pods: pa.Table,
+        speeds: Speeds,
         objects: Sequence[Node],
         nodes: Stays,
         end_us: int,
@@ -270,7 +366,8 @@ class PlacedTraffic:
         numbers = {node.name: number for number, node in enumerate(objects)}
         node = np.array([numbers.get(name, -1) for name in pods["node"].to_pylist()], np.int64)
         stays = Stays(np.where(begin < end, node, -1), created, np.minimum(begin, end), end)
-        own_rows = _rows_by_name(members, pods)
+        own_rows = self._rows = _rows_by_name(members, pods)
+        self._speeds = speeds
         self._stays = {name: stays.take(own) for name, own in own_rows.items()}
         called = {call.called: own_rows[call.called] for call in self._calls if call.called_zone is None}
         if called and options.waits_for_syncs:
@@ -281,13 +378,41 @@ class PlacedTraffic:
         """Log the outcomes of all requests."""
         log = TrafficLog(self._calls, self._options)
         for number, call in enumerate(self._calls):
-            requests: defaultdict[CallResult, FloatArray] = defaultdict(lambda: np.zeros(len(self._bins) - 1))
-            for part in self._stretches(call, self._endpoints):
-                for result, shares in part.outcomes(log, number, outside=call.caller is None):
-                    requests[result] += call.rate * self._seconds(part.edges, shares)
-            for result, by_interval in requests.items():
-                log.add_all(number, result, by_interval)
+            slowed = self._slowed(call)
+            for part in self._stretches(call, self._endpoints, slowed.stays):
+                for outcomes in part.outcomes(log, number, slowed, outside=call.caller is None):
+                    for speed, intervals, seconds in self._by_speed(part.edges, outcomes):
+                        log.add_all(number, outcomes.result._replace(speed=speed), intervals, call.rate * seconds)
         return log
+
+    def _slowed(self, call: Call) -> _Slowed:
+        """Find when the callees of a call answer at another speed than 1. Without work, only a stall matters."""
+        speeds = self._speeds
+        answering = self._answering(call, self._endpoints)
+        rows = np.zeros(0, np.int64) if call.called_zone else self._rows[call.called]
+        periods = np.flatnonzero(np.isin(speeds.row, rows) & ((speeds.speed == 0) | (call.work > 0)))
+        order = rows.argsort()
+        stays = answering.take(order[rows.searchsorted(speeds.row[periods], sorter=order)])
+        stays = stays._replace(
+            begin=np.maximum(stays.begin, speeds.begin[periods]), end=np.minimum(stays.end, speeds.end[periods])
+        )
+        lasts = (stays.begin < stays.end) & (stays.node >= 0)
+        return _Slowed(stays.take(lasts), speeds.speed[periods][lasts])
+
+    def _by_speed(self, edges: Int64Array, outcomes: _Outcomes) -> Iterator[tuple[float, Int64Array, FloatArray]]:
+        """Integrate the shares over the intervals. Yield each speed with its intervals, and their seconds."""
+        bins = self._bins
+        occurs = np.flatnonzero(outcomes.share > 0)
+        begins = edges[outcomes.stretch[occurs]]
+        ends = edges[outcomes.stretch[occurs] + 1]
+        piece, intervals = _ranges(bins.searchsorted(begins, "right") - 1, bins.searchsorted(ends))
+        lengths_us = np.minimum(ends[piece], bins[intervals + 1]) - np.maximum(begins[piece], bins[intervals])
+        speeds, codes = np.unique(outcomes.speed[occurs], return_inverse=True)
+        cells, rows = np.unique(codes[piece] * len(bins) + intervals, return_inverse=True)
+        seconds = np.bincount(rows, outcomes.share[occurs][piece] * (lengths_us / 1e6))
+        bounds = cells.searchsorted(np.arange(len(speeds) + 1) * len(bins)).tolist()
+        for speed, first, stop in zip(speeds.tolist(), bounds, bounds[1:], strict=False):
+            yield speed, cells[first:stop] % len(bins), seconds[first:stop]
 
     def locality(self) -> pa.Table:
         """Build the table ``locality``, which depends only on the placement."""
@@ -361,15 +486,17 @@ class PlacedTraffic:
             return self._external[site]
         return by_name[call.called]
 
-    def _stretches(self, call: Call, endpoints_by_name: Mapping[str, Stays]) -> Iterator[_Stretches]:
-        callers = self._callers(call)
+    def _answering(self, call: Call, endpoints_by_name: Mapping[str, Stays]) -> Stays:
         called = self._callees(call, self._stays)
+        return called._replace(begin=np.minimum(self._callees(call, endpoints_by_name).begin, called.end))
+
+    def _stretches(self, call: Call, endpoints_by_name: Mapping[str, Stays], *more: Stays) -> Iterator[_Stretches]:
+        """Divide the time of a call at each change of its pods, and of some ``more`` stays."""
         endpoints = self._callees(call, endpoints_by_name)
-        answering = called._replace(begin=np.minimum(endpoints.begin, called.end))
-        sides = _Sides(callers, answering, endpoints)
+        sides = _Sides(self._callers(call), self._answering(call, endpoints_by_name), endpoints)
         first_us = call.begin // 1000
         last_us = self._end_us if call.end is None else min(call.end // 1000, self._end_us)
-        times = np.concatenate([[first_us, last_us], *(values for side in sides for values in side[1:])])
+        times = np.concatenate([[first_us, last_us], *(values for side in (*sides, *more) for values in side[1:])])
         routing = self._routing(call)
         if routing is Routing.HINTED:
             times = np.concatenate([times, self._node_changes])

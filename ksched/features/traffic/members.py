@@ -98,6 +98,10 @@ class Members(CallGraph):
         keys = (self._keys[workload] for workload in workload_rows(self._trace).tolist())
         return {row: key[1] for row, key in enumerate(keys) if key in jobs}
 
+    def job_names(self) -> list[str]:
+        """Return the job of each row of the trace's ``pods``."""
+        return [self._keys[workload][1] for workload in workload_rows(self._trace).tolist()]
+
     def of(self, pod: Pod) -> list[str]:
         """Return the names that select this pod."""
         names = self._names.get((pod.namespace, job_name(pod)), [])

@@ -52,7 +52,7 @@ class Call(Options):
     rate: PositiveFloat = Field(description="requests per second, summed over the caller's pods")
     request: Bytes = Field(0, description="request size in bytes (`2Ki`)")
     answer: Bytes = Field(0, description="response size in bytes")
-    work: Duration = Field(0, description="service time per request")
+    work: Duration = Field(0, description="service time per request, which is divided by the speed of the replica")
     protocol: Literal["TCP", "UDP"] = Field("TCP", description="UDP: all requests of a pod come from one socket")
     begin: Duration = Field(0, description="virtual time of the first request")
     end: Duration | None = Field(None, description="virtual time of the last request; default: the end of the run")

@@ -241,6 +241,8 @@ class Work:
         self._job_models = job_models
         self._job_speeds: dict[tuple[str, str], float] = {}
         self.on_stop: list[Callable[[Ran], object]] = []
+        self.on_speed: list[Callable[[PodView, str, float], object]] = []
+        """Called with a pod, its node and its speed, whenever that has been computed."""
         self.input_ready_ns: Callable[[PodView, str], int] | None = None
         """Returns when the data from a pod's predecessors is on a node."""
         self._kernel = kernel
@@ -330,6 +332,11 @@ class Work:
         # Rounding down keeps a checkpoint that is due at the instant of a stop.
         return max(int(duration_ns * speed), 1)
 
+    def speeds_together(self, node: Node, pods: list[RunningPod]) -> list[float]:
+        """Return the speeds that some pods would have if they shared a node."""
+        machine = Machine(node, pods)
+        return [self._asked(pod, machine, pods[:place] + pods[place + 1 :]) for place, pod in enumerate(pods)]
+
     def _speed_alone(self, pod: Any) -> float:
         return self._asked(pod, self._machine(pod.node_name, []), [])
 
@@ -417,6 +424,8 @@ class Work:
         if is_new:
             run.settle(now)
             run.pace = pace
+        for listener in self.on_speed:
+            listener(run.view, run.node, pace / UNIT)
         for container, process in run.processes.items():
             if container.consumer is not None:
                 container.consumer.set_pace(pace / UNIT)
