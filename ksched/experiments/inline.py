@@ -28,6 +28,7 @@ from ksched.traces.edit.own_cluster import is_node_count
 from ksched.traces.known_files import dump_paths, expand_wildcards, is_job_table
 from ksched.traces.sources import load_to_edit
 from ksched.traces.table_source import ImportKeys, import_options, refuse_job_options
+from ksched.traces.trace import compacted
 
 
 class Inputs(PolicyInputs):
@@ -145,7 +146,7 @@ class Inputs(PolicyInputs):
         digest = sha256(trace.content_hash + trace.manifest.model_dump_json())[:DIGEST_LENGTH]
         folder = self._path(digest) / (Path(trace.name).name.strip(".") or "trace")
         if not folder.exists():
-            traces.write_trace(trace, folder)
+            traces.write_trace(compacted(trace), folder)
         return str(folder)
 
 

@@ -371,28 +371,27 @@ def update_dataset(store: ResultStore) -> None:
     finished = {run_id for run_id, state in states.items() if state == "done"}
     temporary = store.partial_path(_INDEX)
     with writing(store.root, temporary):
+        files = {run_id: os.listdir(store.run_folder(run_id)) for run_id in finished}
         for name in TABLES:
-            _update_parts(store, name, finished)
+            _update_parts(store, name, [run_id for run_id in finished if f"{name}.parquet" in files[run_id]])
         store.tables.mkdir(exist_ok=True)  # it does not exist before the first run has finished
         taken = result_columns(store.run_folder(min(finished))) if finished else set()
         write_table(temporary, _runs_table(axis_columns(plan.get("axes", ()), taken), runs, states))
         os.replace(temporary, store.tables / _INDEX)
 
 
-def _update_parts(store: ResultStore, table: str, finished: set[str]) -> None:
+def _update_parts(store: ResultStore, table: str, run_ids: Sequence[str]) -> None:
     folder = store.tables / table
     # A run may lack some tables, and readers reject a data set folder without parts.
-    files = {f"{RUN}={_name(run_id)}": store.run_folder(run_id) / f"{table}.parquet" for run_id in finished}
-    wanted = {name: file for name, file in files.items() if file.exists()}
+    wanted = {f"{RUN}={_name(run_id)}": run_id for run_id in run_ids}
     if not wanted and not folder.exists():
         return
     folder.mkdir(parents=True, exist_ok=True)
     present = set(filter(_PARTITION.fullmatch, os.listdir(folder)))
     remove_files(folder, [f"{name}/{_PART}" for name in present.difference(wanted)])
-    for name, file in sorted(wanted.items()):
-        part = folder / name / _PART
-        if not part.exists():
-            _link(part, file)
+    for name, run_id in sorted(wanted.items()):
+        if name not in present or not os.path.exists(os.path.join(folder, name, _PART)):
+            _link(folder / name / _PART, store.run_folder(run_id) / f"{table}.parquet")
 
 
 def _name(run_id: str) -> str:

@@ -230,7 +230,9 @@ class Workloads:
         return self._window(summary.source, summary.edits, summary.window)
 
     def _cut_window(self, source: str, edits: str, window: TraceWindow) -> Trace:
-        return replicates.cut_window(self._build(source, edits), window.begin_us, window.end_us, window.keeps_times)
+        cut = replicates.cut_window(self._build(source, edits), window.begin_us, window.end_us, window.keeps_times)
+        pass_to_runs(source, edits, cut, window)
+        return cut
 
     def unedited(self, model: TraceFragment, where: str) -> Trace:
         """Load the trace that a fragment names, or the one that stands for its tables."""

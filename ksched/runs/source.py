@@ -73,17 +73,17 @@ _MAX_KEPT_PODS = 4096
 _kept: dict[tuple[str, str, TraceWindow | None], Trace] = {}
 _MAX_PLANNED_ROWS = 400_000
 _ROWS_OF_OVERHEAD = 2000
-_planned: dict[tuple[str, str, str], tuple[Trace, int]] = {}
+_planned: dict[tuple[str, str, str | TraceWindow], tuple[Trace, int]] = {}
 """The traces that were loaded for a plan and not yet for a run, with their sizes in rows."""
 
 
-def pass_to_runs(source: str, edits: str, trace: Trace) -> None:
-    """Keep a trace that a plan has loaded, so that runs in this process need not load it again. Space is limited."""
-    rows = sum(trace.manifest.rows.values()) + _ROWS_OF_OVERHEAD
+def pass_to_runs(source: str, edits: str, trace: Trace, window: TraceWindow | None = None) -> None:
+    """Keep a trace or window of a plan, so that runs in this process need not build it again. Space is limited."""
+    rows = sum((trace.whole or trace).manifest.rows.values()) + _ROWS_OF_OVERHEAD
     if rows > _MAX_PLANNED_ROWS:
         return
     trace.tables()  # the hash must cover all that a run will read
-    _planned[source, edits, trace.content_hash] = (trace, rows)
+    _planned[source, edits, window or trace.content_hash] = (trace, rows)
     while sum(size for _, size in _planned.values()) > _MAX_PLANNED_ROWS:
         del _planned[next(iter(_planned))]
 
@@ -101,7 +101,7 @@ def trace_of(spec: RunSpec) -> Trace:
         return kept
     content_hash = spec.trace["content_hash"] if window is None else window.whole_hash
     whole = _load(spec.trace_source, spec.trace_edits, spec.data, content_hash)
-    return whole if window is None else _cut(whole, window.begin_us, window.end_us, window.keeps_times)
+    return whole if window is None else _cut(spec.trace_source, spec.trace_edits, whole, window)
 
 
 @lru_cache(maxsize=1)
@@ -114,7 +114,10 @@ def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trac
     return build_trace(source, edits, data) if planned is None else planned[0]
 
 
-_cut = lru_cache(maxsize=1)(cut_window)
+@lru_cache(maxsize=1)
+def _cut(source: str, edits: str, whole: Trace, window: TraceWindow) -> Trace:
+    planned = _planned.pop((source, edits, window), None)
+    return cut_window(whole, window.begin_us, window.end_us, window.keeps_times) if planned is None else planned[0]
 
 
 def release_trace(trace: Trace) -> None:

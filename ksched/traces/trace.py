@@ -184,6 +184,17 @@ def without_empty_columns(table: pa.Table) -> pa.Table:
     return table.select([name for name in table.column_names if table[name].null_count < table.num_rows])
 
 
+def compacted(trace: Trace) -> Trace:
+    """Leave out the standard columns that have no value. The result is only for writing, and is faster to read."""
+    tables = {}
+    for name, table in trace.tables().items():
+        optional = [column.name for column in TABLES[name].columns if column.nullable]
+        tables[name] = table.drop_columns([column for column in optional if table[column].null_count == len(table)])
+    result = Trace(trace.manifest, trace.where, tables.get)
+    result._hash = trace.content_hash
+    return result
+
+
 def with_empty_columns(table: pa.Table, schema: pa.Schema) -> pa.Table:
     """Add the columns of ``schema`` that a table lacks. As children of a null struct, they share one buffer."""
     lacking = [field.with_nullable(True) for field in schema if field.name not in table.column_names]

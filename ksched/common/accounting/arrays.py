@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -17,6 +17,7 @@ Bools = npt.NDArray[np.bool_]
 NEVER: Final = int(np.iinfo(np.int64).max)
 """Replaces a null time; later than every other time."""
 US_PER_S: Final = 1e6
+_MANY_ROWS = 2000
 
 
 def ints(column: Any, null: int = NEVER) -> Ints:
@@ -37,14 +38,27 @@ def _filled(column: Any, kind: pa.DataType, null: float) -> Any:
     return column
 
 
+def by_text(column: Any, convert: Callable[[Any], npt.NDArray[Any]]) -> npt.NDArray[Any]:
+    """Apply a function of strings to a column. A long dictionary-encoded one needs it only for its distinct values."""
+    if not pa.types.is_dictionary(column.type) or len(column) < _MANY_ROWS:
+        return convert(column.cast(pa.string()))
+    parts = []
+    for chunk in column.chunks if isinstance(column, pa.ChunkedArray) else [column]:
+        texts = pa.concat_arrays([chunk.dictionary.cast(pa.string()), pa.nulls(1, pa.string())])
+        parts.append(convert(texts)[ints(chunk.indices, -1)])
+    return np.concatenate(parts)
+
+
 def is_in(column: Any, values: Sequence[str]) -> Bools:
     """Test each text of a column for being one of ``values``."""
-    return np.asarray(pc.is_in(column.cast(pa.string()), pa.array(values, pa.string())), dtype=np.bool_)
+    wanted = pa.array(values, pa.string())
+    return by_text(column, lambda texts: np.asarray(pc.is_in(texts, wanted), dtype=np.bool_))
 
 
 def positions(column: Any, values: Any) -> Ints:
     """Find each text of a column in the array ``values``; -1 where it is absent."""
-    return ints(pc.index_in(column.cast(pa.string()), values.cast(pa.string())), -1)
+    known = values.cast(pa.string())
+    return by_text(column, lambda texts: ints(pc.index_in(texts, known), -1))
 
 
 def encoded(texts: Any) -> tuple[Ints, pa.Array]:

@@ -13,6 +13,7 @@ from ksched.common.accounting.arrays import (
     Bools,
     Groups,
     Ints,
+    by_text,
     floats,
     ints,
     is_in,
@@ -28,8 +29,14 @@ _CODE = {state: code for code, state in enumerate(states.ALL)}
 
 def held_node(pods: pa.Table) -> Bools:
     """Find the pods that held resources: bound to a node, and not rejected by its kubelet."""
-    rejected = pc.fill_null(pc.match_substring_regex(pods["reason"].cast(pa.string()), states.REJECTIONS), False)
-    return np.asarray(pc.and_not(pc.is_valid(pods["t_scheduled_us"]), rejected), dtype=np.bool_)
+    is_bound = np.asarray(pc.is_valid(pods["t_scheduled_us"]), dtype=np.bool_)
+    if pods["reason"].null_count == len(pods):
+        return is_bound
+    return is_bound & ~by_text(pods["reason"], _is_rejection)
+
+
+def _is_rejection(reasons: pa.Array) -> Bools:
+    return np.asarray(pc.fill_null(pc.match_substring_regex(reasons, states.REJECTIONS), False), dtype=np.bool_)
 
 
 def replica_rows(pods: pa.Table, replicas: pa.Table) -> tuple[pa.Table, Ints]:

@@ -164,7 +164,7 @@ def rejected_pods(run: RunTables) -> float:
 @metric("conflict_rate", title="Conflict rate", unit="%", better="lower", needs=(TIMED,))
 def conflict_rate(run: RunTables) -> float:
     """The share of all bindings that a kubelet rejected, as when two schedulers chose the same node."""
-    bindings = int(run.pods["t_scheduled_us"].count())
+    bindings = int(columns_of(run, "pods").is_known("t_scheduled_us").sum())
     if not bindings or not run.run.pending_time_meaningful:
         return math.nan
     return 100 * (bindings - int(run.held_node.sum())) / bindings

@@ -71,6 +71,7 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
     return {path: read(root / path) or b"" for path in listed.splitlines()}
 
 
+@cache
 def _file_states(package: Path) -> str:
     """List the name, size and change times of every file in a package."""
     states = []

@@ -42,10 +42,11 @@ _OFTEN = 0.01
 """A small share matters: one pod on an empty node keeps it in use, and draws others to it."""
 
 
-def shares_of(counts: pd.DataFrame) -> pd.DataFrame:
-    """Sum rows of the table by plugin and point, and divide each count by that of the decisions."""
-    counts = counts.reindex(columns=["plugin", "point", "decisions", *_EFFECTS])  # earlier releases had fewer
-    summed = counts.groupby(["plugin", "point"], sort=False, observed=True)[["decisions", *_EFFECTS]].sum(min_count=1)
+def shares_of(counts: pd.DataFrame, by: Sequence[str] = ()) -> pd.DataFrame:
+    """Sum rows of the table by plugin, point and further columns, and divide each count by that of the decisions."""
+    keys = [*by, "plugin", "point"]
+    counts = counts.reindex(columns=[*keys, "decisions", *_EFFECTS])  # earlier releases had fewer
+    summed = counts.groupby(keys, sort=False, observed=True)[["decisions", *_EFFECTS]].sum(min_count=1)
     decisions = summed["decisions"].astype(int)
     shares = summed[_EFFECTS].astype(float).div(decisions, axis=0)
     shares.insert(0, "decisions", decisions)
@@ -54,15 +55,14 @@ def shares_of(counts: pd.DataFrame) -> pd.DataFrame:
 
 def effect_shares(runs_by_policy: Mapping[str, Iterable[Run]]) -> pd.DataFrame:
     """Pool each policy's runs. Earlier releases stored no counts, and give no rows."""
-    frames = []
+    tables = []
     for policy, runs in runs_by_policy.items():
-        counted = {run.run_id: run for run in runs if run.counts.get(TABLE)}
-        if counted:
-            tables = [run.arrow(TABLE) for run in counted.values()]
-            counts = to_pandas(pa.concat_tables(tables, promote_options="permissive"))
-            frames.append(shares_of(counts).assign(policy=policy))
-    columns = ["policy", "plugin", "point", "decisions", *_EFFECTS]
-    return pd.concat(frames, ignore_index=True)[columns] if frames else pd.DataFrame(columns=columns)
+        for run in {run.run_id: run for run in runs if run.counts.get(TABLE)}.values():
+            table = run.arrow(TABLE)
+            tables.append(table.append_column("policy", pa.repeat(policy, len(table))))
+    if not tables:
+        return pd.DataFrame(columns=["policy", "plugin", "point", "decisions", *_EFFECTS])
+    return shares_of(to_pandas(pa.concat_tables(tables, promote_options="permissive")), by=["policy"])
 
 
 def telling(shares: pd.DataFrame, own: Collection[str]) -> pd.DataFrame:

@@ -48,12 +48,13 @@ def largest_cluster(run: RunTables) -> tuple[int, dict[str, float]]:
 
 def node_sizes(run: RunTables) -> frozenset[tuple[int, int, int]]:
     """Return the CPU, memory and GPUs of the nodes that :func:`largest_cluster` counts, or else of all."""
-    nodes = run.nodes
+    nodes = columns_of(run, "nodes")
+    sizes = np.column_stack([nodes.ints(name) for name in ("cpu_milli", "memory_b", "gpu_count")])
     if (costs := run.optional("node_costs")) is not None:
         is_given = ~is_among(nodes["node"], costs["node"][_is_from_price_table(run, costs["group"])])
         if is_given.any():
-            nodes = nodes[is_given]
-    return frozenset(nodes[["cpu_milli", "memory_b", "gpu_count"]].itertuples(index=False, name=None))
+            sizes = sizes[is_given]
+    return frozenset(map(tuple, sizes.tolist()))
 
 
 def _is_from_price_table(run: RunTables, groups: pd.Series[str]) -> pd.Series[bool]:

@@ -55,18 +55,17 @@ class SampleLog:
     def to_arrow(self, demand: Ints) -> pa.Table:
         """Return the table ``samples``. ``demand``: see PodLog.demand."""
         states = self._sampler.states()
-        columns = {"seq": pa.array(np.arange(len(states)))}
+        columns = {"seq": pa.array(np.arange(len(states.capacity)))}
         columns |= {name: integers(column) for name, column in self._counts.items()}
-        capacities = np.array([state.capacity for state in states], dtype=np.int64).reshape(-1, len(RESOURCES))
+        capacities = states.capacity
         arrived = np.zeros(capacities.shape)
         np.divide(demand[self._counts["arrived_pods"]], capacities, out=arrived, where=capacities != 0)
         for i, resource in enumerate(RESOURCES):
             columns[f"arrived_{resource}"] = pa.array(arrived[:, i])
         for measure in ("allocated", "imbalance", "stranded"):
             for i, resource in enumerate(RESOURCES):
-                values = [getattr(state, measure)[i] for state in states]
-                columns[f"{measure}_{resource}"] = pa.array(values, pa.float64())
-        columns["stranded_disk"] = pa.array([state.stranded_disk for state in states], pa.float64())
+                columns[f"{measure}_{resource}"] = pa.array(getattr(states, measure)[:, i])
+        columns["stranded_disk"] = pa.array(states.stranded_disk, mask=np.isnan(states.stranded_disk))
         return pa.table(columns)
 
 

@@ -7,8 +7,7 @@ recomputed only for nodes whose pods changed since the last sample.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from operator import itemgetter
+from collections.abc import Mapping
 from typing import NamedTuple
 
 import numpy as np
@@ -29,7 +28,7 @@ MAX_SHAPES = 1000
 _SHARE, _WASTE = range(2)
 _DISK, _DEVICES = 2, -1
 """The sampler's rows are cpu, memory, disk if any pod requests it, and devices."""
-_without_disk = itemgetter(0, 1, _DEVICES)
+_WITHOUT_DISK = [0, 1, _DEVICES]
 _BATCH = 40_000
 """Samples times nodes for which the measures are computed at once."""
 
@@ -45,19 +44,19 @@ class Shape(NamedTuple):
     disk_b: int = 0
 
 
-class ClusterState(NamedTuple):
-    """The state of the cluster at one moment, per resource of RESOURCES.
+class ClusterStates(NamedTuple):
+    """The state of the cluster at some moments, as arrays [moments, RESOURCES].
 
     ``capacity`` of all nodes in millicores, bytes and milli-GPU; the other fields are fractions of it, each 0..1
     (imbalance: standard deviation over nodes). An empty cluster, or one without a resource, has zeros.
-    ``stranded_disk`` is None unless pods request disk.
+    ``stranded_disk`` has one value for each moment, which is NaN unless pods request disk.
     """
 
-    capacity: tuple[int, ...]
-    allocated: tuple[float, ...]
-    imbalance: tuple[float, ...]
-    stranded: tuple[float, ...]
-    stranded_disk: float | None = None
+    capacity: Ints
+    allocated: Floats
+    imbalance: Floats
+    stranded: Floats
+    stranded_disk: Floats
 
 
 class _Delta(NamedTuple):
@@ -90,7 +89,8 @@ class StateSampler:
         self._pods = max(sum([count for _, count in common]), 1)
         self._changes = Watermark(table, NODE | USAGE)
         self._deltas: list[_Delta] = []
-        self._states: list[ClusterState] = []
+        self._states: list[ClusterStates] = []
+        """The distinct states, in batches."""
         self._repeats: list[int] = []
         """The number of consecutive samples that found each state."""
         self._nodes = _Nodes(table, self._resources)
@@ -112,10 +112,11 @@ class StateSampler:
         if len(self._deltas) * table.n >= _BATCH:
             self._compute_states()
 
-    def states(self) -> list[ClusterState]:
-        """Return the state at each sample."""
+    def states(self) -> ClusterStates:
+        """Return the state at each sample. There must be one."""
         self._compute_states()
-        return [state for state, count in zip(self._states, self._repeats, strict=True) for _ in range(count)]
+        fields = zip(*self._states, strict=True)
+        return ClusterStates(*(np.repeat(np.concatenate(batches), self._repeats, axis=0) for batches in fields))
 
     def _compute_states(self) -> None:
         """Compute the states of the buffered samples."""
@@ -131,15 +132,15 @@ class StateSampler:
             start, end = end, end + len(rows)
             nodes.used[:, rows], nodes.measures[..., rows] = used[:, start:end], measures[..., start:end]
             used_then[sample], measures_then[sample] = nodes.used, nodes.measures
-        totals = tuple(capacity.total for capacity in nodes.capacities)
-        imbalances = nodes.imbalance(measures_then[:, _SHARE])
+        totals = np.array([capacity.total for capacity in nodes.capacities], dtype=np.int64)
+        allocated = _shares(used_then.sum(axis=2), totals)
+        imbalance = nodes.imbalance(measures_then[:, _SHARE])
         # A sum, not a dot product: BLAS may add in any order.
-        wastes = measures_then[:, _WASTE].sum(axis=2).tolist()
-        sums = zip(used_then.sum(axis=2).tolist(), imbalances, wastes, strict=True)
-        for taken, imbalance, wasted in sums:
-            stranded = _shares(wasted, totals)
-            measured = map(_without_disk, (totals, _shares(taken, totals), imbalance, stranded))
-            self._states.append(ClusterState._make((*measured, stranded[_DISK] if self._has_disk else None)))
+        stranded = _shares(measures_then[:, _WASTE].sum(axis=2), totals)
+        disk = stranded[:, _DISK] if self._has_disk else np.full(len(deltas), np.nan)
+        capacity = np.tile(totals[_WITHOUT_DISK], (len(deltas), 1))
+        shares = (measure[:, _WITHOUT_DISK] for measure in (allocated, imbalance, stranded))
+        self._states.append(ClusterStates._make((capacity, *shares, disk)))
 
     def _measure_rows(self, deltas: list[_Delta]) -> tuple[Ints, Floats]:
         """Measure the changed rows of consecutive samples.
@@ -189,10 +190,10 @@ class _Nodes:
         self.used: Ints = np.zeros(self.amounts.shape, dtype=np.int64)
         self.measures: Floats = np.zeros((2, *self.amounts.shape))
 
-    def imbalance(self, shares: Floats) -> list[tuple[float, ...]]:
+    def imbalance(self, shares: Floats) -> Floats:
         """Compute the imbalance per sample from ``shares`` float64[samples, resources, nodes]."""
         deviations = [capacity.deviations(shares[:, i]) for i, capacity in enumerate(self.capacities)]
-        return list(zip(*deviations, strict=True))
+        return np.column_stack(deviations)
 
 
 class _Capacity(NamedTuple):
@@ -205,23 +206,24 @@ class _Capacity(NamedTuple):
     def of(cls, amounts: Ints) -> _Capacity:
         return cls(int(amounts.sum()), np.flatnonzero(amounts > 0))
 
-    def deviations(self, shares: Floats) -> list[float]:
+    def deviations(self, shares: Floats) -> Floats:
         """Compute the standard deviation per sample from ``shares`` float64[samples, nodes]."""
         if not self.total:
-            return [0.0] * len(shares)
+            return np.zeros(len(shares))
         return _deviations(shares if len(self.nodes) == shares.shape[1] else shares.take(self.nodes, axis=1))
 
 
-def _shares(amounts: Sequence[float], totals: Sequence[int]) -> tuple[float, ...]:
-    return tuple([amount / total if total else 0.0 for amount, total in zip(amounts, totals, strict=True)])
+def _shares(amounts: Ints | Floats, totals: Ints) -> Floats:
+    shares: Floats = np.divide(amounts, totals, out=np.zeros(amounts.shape), where=totals != 0)
+    return shares
 
 
-def _deviations(shares: Floats) -> list[float]:
+def _deviations(shares: Floats) -> Floats:
     """Compute ``np.std`` of every row, equal to the last bit, without its checks of the argument."""
     count = shares.shape[1]
     residuals = shares - (shares.sum(axis=1) / count)[:, np.newaxis]
     residuals *= residuals
-    deviations: list[float] = np.sqrt(residuals.sum(axis=1) / count).tolist()
+    deviations: Floats = np.sqrt(residuals.sum(axis=1) / count)
     return deviations
 
 

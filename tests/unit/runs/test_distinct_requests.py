@@ -143,4 +143,4 @@ def test_stranded_capacity_of_many_shapes_is_near_the_exact_value():
     sampler = StateSampler(table, shapes)
     sampler.sample()
     unfit = ((jobs["cpu_milli"] > 2000) | (jobs["memory_mib"] > 12 * 1024)).mean()
-    assert sampler.states()[0].stranded[0] == pytest.approx(unfit * 2 / 8, rel=0.05)
+    assert sampler.states().stranded[0, 0] == pytest.approx(unfit * 2 / 8, rel=0.05)

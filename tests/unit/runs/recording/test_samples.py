@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from ksched.objects import Node
-from ksched.runs.recording.samples import ClusterState, Shape, StateSampler
+from ksched.runs.recording.samples import ClusterStates, Shape, StateSampler
 from ksched.tables import NodeTable, PodView
 from ksched.testing import make_node, make_pod, make_table
 
@@ -29,11 +29,18 @@ def table(*nodes: Node) -> NodeTable:
 ONE_CORE = {Shape(1000, GIB): 1}
 
 
-def measured(cluster: NodeTable, shapes: dict[Shape, int]) -> ClusterState:
+def measured(cluster: NodeTable, shapes: dict[Shape, int]) -> ClusterStates:
     sampler = StateSampler(cluster, shapes)
     sampler.sample()
-    (state,) = sampler.states()
+    (state,) = each_state(sampler)
     return state
+
+
+def each_state(sampler: StateSampler) -> list[ClusterStates]:
+    """Split the states by sample, with tuples for arrays."""
+    *by_resource, disk = (values.tolist() for values in sampler.states())
+    disk = [None if np.isnan(share) else share for share in disk]
+    return list(map(ClusterStates, *(map(tuple, values) for values in by_resource), disk))
 
 
 def test_an_empty_cluster_measures_zero():
@@ -107,7 +114,7 @@ def test_measuring_as_we_go_equals_measuring_afresh(seed):
         if step % 7 == 0:
             sampler.sample()
             afresh.append(measured(cluster, shapes))
-    assert sampler.states() == afresh
+    assert each_state(sampler) == afresh
 
 
 def test_a_sample_of_very_many_shapes_keeps_the_share_of_a_large_one():
