@@ -125,6 +125,22 @@ def test_watts(cli):
     assert values["energy", "fewest_watts"] == pytest.approx(joules / 3.6e6)
 
 
+def test_heats(cli):
+    values = run_study(cli, "heats")
+    results = ksched.open_results("out")
+    pods = results.table("pods")
+    pods = pods[pods["policy"] == "Heats"]
+    end_us = results.table("pods")["t_end_us"].max()
+    edges_us = np.unique([0, end_us, *pods["t_scheduled_us"], *pods["t_end_us"]])
+    joules = 0
+    for begin_us, length_us in zip(edges_us, np.diff(edges_us), strict=False):
+        running = pods[(pods["t_scheduled_us"] <= begin_us) & (begin_us < pods["t_end_us"])]
+        for node in rows("nodes.csv"):
+            busy = node.sockets * running.loc[running["node"] == node.name, "cpu_milli"].sum() / 1000 / node.cpu
+            joules += (node.base_watts + node.socket_watts * (np.ceil(busy) + busy) / 2) * length_us / 1e6
+    assert values["energy", "Heats"] == pytest.approx(joules / 3.6e6)
+
+
 def test_carbon_zones(cli):
     values = run_study(cli, "carbon-zones")
     grid = pd.read_csv("grid.csv", parse_dates=["time"])

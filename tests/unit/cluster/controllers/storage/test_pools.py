@@ -4,7 +4,10 @@ import pytest
 
 from ksched.objects import Pod
 from ksched.objects.core.storage import CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim
+from ksched.sim import SECOND
+from ksched.testing import Cluster
 from tests.storage_factories import make_capacity, make_claim, make_csi_driver, make_storage_class
+from tests.unit.cluster import harness
 from tests.unit.cluster.controllers.storage.test_volumes import IMMEDIATE, WAITS, World
 
 GIB = 2**30
@@ -44,6 +47,20 @@ def test_pods_of_one_instant_get_no_more_than_the_pools_have(provisioning, more)
     assert free_gib(world) == [20, 20]
     for name in {f"p{number}" for number in range(7)} - nodes.keys():
         assert "did not have enough free storage" in world.pending_reason(name)
+
+
+def test_claims_that_are_provisioned_together_do_not_get_the_same_space():
+    pool = make_capacity("n0", "i", "100Gi", {})
+    cluster = Cluster(1, options={"apiserver": {"request": "5ms", "response": "5ms", "watch": "20ms"}})
+    claims = [make_claim(f"c{number}", size="30Gi", storage_class="i") for number in range(6)]
+    cluster.apply([make_csi_driver(), IMMEDIATE, pool, *claims])
+    cluster.run(60 * SECOND)
+    answers = harness.Answers()
+    for kind in (PersistentVolume, CSIStorageCapacity):
+        cluster.client.list(kind, answers)
+    cluster.run(61 * SECOND)
+    (volumes, _), (pools, _) = answers.all
+    assert (len(volumes.items), pools.items[0].capacity.value()) == (3, 10 * GIB)
 
 
 @pytest.mark.parametrize(("policy", "free"), [("Delete", 10), ("Retain", 40)])
