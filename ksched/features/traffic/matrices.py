@@ -289,10 +289,11 @@ def _ranges(firsts: Int64Array, stops: Int64Array) -> tuple[Int64Array, Int64Arr
 def _summed(result: CallResult, replicas: _Replicas, speeds: FloatArray, shares: FloatArray) -> _Outcomes:
     """Add up the shares of the replicas that have the same stretch and speed."""
     if len(speeds) == 1:  # that needs no sorting
-        sums = np.bincount(replicas.stretch, shares)
+        sums = np.bincount(replicas.stretch, shares).astype(np.float64)
         return _Outcomes(result, np.arange(len(sums)), speeds.repeat(len(sums)), sums)
     cells, rows = np.unique(replicas.stretch * len(speeds) + replicas.speed, return_inverse=True)
-    return _Outcomes(result, cells // len(speeds), speeds[cells % len(speeds)], np.bincount(rows, shares))
+    sums = np.bincount(rows, shares).astype(np.float64)
+    return _Outcomes(result, cells // len(speeds), speeds[cells % len(speeds)], sums)
 
 
 def held_placement(pods: pa.Table) -> pa.Table:
@@ -409,7 +410,7 @@ class PlacedTraffic:
         lengths_us = np.minimum(ends[piece], bins[intervals + 1]) - np.maximum(begins[piece], bins[intervals])
         speeds, codes = np.unique(outcomes.speed[occurs], return_inverse=True)
         cells, rows = np.unique(codes[piece] * len(bins) + intervals, return_inverse=True)
-        seconds = np.bincount(rows, outcomes.share[occurs][piece] * (lengths_us / 1e6))
+        seconds = np.bincount(rows, outcomes.share[occurs][piece] * (lengths_us / 1e6)).astype(np.float64)
         bounds = cells.searchsorted(np.arange(len(speeds) + 1) * len(bins)).tolist()
         for speed, first, stop in zip(speeds.tolist(), bounds, bounds[1:], strict=False):
             yield speed, cells[first:stop] % len(bins), seconds[first:stop]
