@@ -96,6 +96,12 @@ def test_shares_count_on_the_devices_that_they_got(model, cluster, selection, bu
     assert value(result, "energy") == pytest.approx(50 * (50 + 50 * busy) * WATT_SECOND)
 
 
+def test_gpus_of_claims_count_too(model):
+    jobs = [job(0, 100, gpu=1), job(10, 20, gpu=2), job(30, 30, gpu=1)]
+    result = evaluate(jobs, [NODE | {"gpu": 4}], model(BUSY_GPUS), replay={"gpus": "claims"}, kubernetes="1.35")
+    assert value(result, "energy") == pytest.approx(50 * (100 + 2 * 20 + 30) * WATT_SECOND)
+
+
 def test_the_model_reads_served_usage_without_delay(model):
     trace = trace_of(Replica("web", {0: (1, 1), 100: (3, 1), 107: (9, 1), 110: (0, 1)}, end=200))
     result = replay(trace, energy=model('(nodes.usage("cpu") / 1000) ** 2'))

@@ -6,6 +6,7 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.cluster.kubelet.execution.work import Work
 from ksched.features.traffic.log import NODE, CallResult, TrafficLog
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.traces import from_jobs
@@ -80,6 +81,16 @@ def test_random_neighbours_give_what_the_proxies_give(rule):
     assert len(direct) > 10
     assert sum(direct.values()) == pytest.approx(2900)
     assert direct == pytest.approx(proxies)
+
+
+@pytest.mark.parametrize(("timeout", "latency_us"), [("1s", 10**6), (0, 0)])
+def test_a_stalled_replica_loses_its_requests_even_without_work(route, monkeypatch, timeout, latency_us):
+    monkeypatch.setattr(Work, "_asked", lambda self, pod, node, neighbours: float(node.name != "n0"))
+    pods = [("client", 2, 1, 0, None), ("web", 0, 1, 0, None), ("web", 1, 1, 0, None)]
+    call = CALL | {"begin": "10s", "work": 0}
+    result = replay(trace_of(pods), route | {"run_time": NEIGHBOURS}, call, {"horizon": "100s"}, timeout=timeout)
+    assert requests_by_latency(result) == pytest.approx({0: 450, None: 450})
+    assert result.table("traffic")["latency_us"].max() == latency_us
 
 
 @pytest.mark.parametrize("speed", [0, 1e-15])
