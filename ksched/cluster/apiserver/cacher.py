@@ -108,6 +108,8 @@ class Cacher:
         self._index_of: FieldGetter = kind.fields[kind.index_field] if kind.index_field else lambda obj: None
         self.revision = 1
         self.objects: dict[bytes, Any] = {}
+        self.spec_changes = 0
+        """Grows whenever an object is added or removed, or gets a new generation."""
         self.on_change: tuple[Callable[[], object], ...] = ()
         self.on_trim: Callable[[], object] | None = None
         """Called at most once in a hundred changes."""
@@ -206,6 +208,8 @@ class Cacher:
             else:
                 old = objects.pop(key)
                 change = _Change(DELETED, old.at_revision(revision), old, None, revision, now)
+            if old is None or not version or old.metadata.generation != value.metadata.generation:
+                self.spec_changes += 1
             window.append(change)
             for watcher in self._everyone.values():
                 watcher.notice(change)
@@ -222,6 +226,7 @@ class Cacher:
     def replace(self, kvs: Iterable[KeyValue], revision: int) -> None:
         """Replace all objects by those of ``revision``. Watches end, since what they have missed is unknown."""
         before, self.objects = self.objects, {kv.key: kv.value for kv in kvs}
+        self.spec_changes += 1
         self._objects_by_index = None
         self._window.clear()
         missed, self.revision, self._forgotten = self.revision, revision, revision

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -13,10 +14,12 @@ from ksched.cluster.apiserver.errors import bad_request
 from ksched.cluster.etcd.ops import Range
 from ksched.cluster.etcd.server import Etcd
 from ksched.framework.kubernetes.version import Features
+from ksched.objects import Pod
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, without_tolerance
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import Kind, without_status
 from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.selectors import matcher_of
 from ksched.objects.validation.autoscalers import check_autoscaler
 from ksched.sim.streams import Streams
 
@@ -68,6 +71,8 @@ class Lookup:
     def __init__(self, etcd: Etcd) -> None:
         self._etcd = etcd
         self._served: dict[str, tuple[Resource, Cacher]] = {}
+        self._by_anchor: dict[str, tuple[int, dict[Hashable, list[bytes]]]] = {}
+        """For a resource with selectors: its ``spec_changes``, and the keys by namespace and a selected label."""
 
     def add(self, resource: Resource, cacher: Cacher) -> None:
         """Register a served resource."""
@@ -92,6 +97,21 @@ class Lookup:
         objects = self._served[resource_name][1].objects
         found = [objects[key] for key in sorted(objects)]
         return found if namespace is None else [obj for obj in found if obj.metadata.namespace == namespace]
+
+    def selecting(self, resource_name: str, pod: Pod) -> list[Any]:
+        """List the objects whose ``spec.selector`` matches a pod of their namespace, in no particular order."""
+        if resource_name not in self._served:
+            return []
+        cacher = self._served[resource_name][1]
+        changes, index = self._by_anchor.get(resource_name, (-1, {}))
+        if changes != cacher.spec_changes:
+            index = {}
+            for key, obj in cacher.objects.items():
+                index.setdefault((obj.namespace, matcher_of(obj.spec.selector).anchor), []).append(key)
+            self._by_anchor[resource_name] = cacher.spec_changes, index
+        labels = pod.metadata.labels
+        keys = [key for label in (None, *labels.items()) for key in index.get((pod.namespace, label), ())]
+        return [cacher.objects[key] for key in keys if matcher_of(cacher.objects[key].spec.selector).matches(labels)]
 
 
 # Upstream's alphabet for generated names (apimachinery pkg/util/rand): no vowels, nothing easily confused.

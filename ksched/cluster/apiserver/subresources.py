@@ -16,7 +16,6 @@ from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.pod import POD, Pod, PodSpec, PodStatus
 from ksched.objects.machinery.base import IdentityCache, sparse
 from ksched.objects.machinery.meta import Condition, condition_of, set_condition, with_condition
-from ksched.objects.machinery.selectors import matcher_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, PENDING
 
 if TYPE_CHECKING:
@@ -143,9 +142,7 @@ class Eviction:
             self._ask_budgets(pod)
 
     def _ask_budgets(self, pod: Pod) -> None:
-        every = self._api.lookup.every("poddisruptionbudgets.policy", self._namespace)
-        labels = pod.metadata.labels
-        budgets = [budget for budget in every if matcher_of(budget.spec.selector).matches(labels)]
+        budgets = self._api.lookup.selecting("poddisruptionbudgets.policy", pod)
         ready = condition_of(pod.status.conditions, "Ready")
         if len(budgets) > 1:
             why = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."

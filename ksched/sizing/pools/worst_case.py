@@ -76,8 +76,8 @@ def _least_weight(slack: Int64Array, requests: Int64Array, weights: Int64Array, 
         return np.full(len(slack), np.inf)
     users = users[np.argsort(weights[users] / requests[users], kind="stable")]
     unit = np.gcd.reduce(requests[users])
-    amounts = np.cumsum([0, *(requests[users] // unit * counts[users])])
-    totals = np.cumsum([0, *(weights[users] * counts[users])])
+    amounts = np.cumsum(np.append(0, requests[users] // unit * counts[users]))
+    totals = np.cumsum(np.append(0, weights[users] * counts[users]))
     least = np.ceil(np.interp(slack // unit + 1, amounts, totals, right=np.inf) - _ROUNDING)
     return np.where(slack < 0, np.inf, least)
 

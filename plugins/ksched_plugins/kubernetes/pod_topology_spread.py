@@ -142,7 +142,7 @@ class PodTopologySpread:
         self._default_actions = {constraint.when_unsatisfiable for constraint in self._defaults}
         self._compiled: Memo[Hashable, Constraints | None] = Memo()
         self._keys: Memo[Hashable, tuple[str, ...]] = Memo()
-        self._layouts: Memo[Constraints, Layout] = Memo()
+        self._layouts: Memo[Hashable, Layout] = Memo()
 
     def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
         """Sign by the labels and the owner, from which hard constraints take their selectors."""
@@ -302,11 +302,11 @@ class PodTopologySpread:
         if key in self._compiled:
             return self._compiled[key]
         if own:
-            compiled = Constraints(compile_constraints(own, action, pod))
+            compiled = Constraints.of(compile_constraints(own, action, pod), pod)
         else:
             selector = owner_selector(pod, cycle.objects)
             each = compile_constraints(self._defaults, action, pod, selector) if selector else ()
-            compiled = Constraints(each, all_keys=not self._system)
+            compiled = Constraints.of(each, pod, all_keys=not self._system)
         kept = compiled if compiled.each else None
         self._compiled[key] = kept
         return kept
@@ -324,10 +324,10 @@ class PodTopologySpread:
         """Return the layout, cached until a Node changes."""
         cluster = cycle.cluster
         token = cluster.domains(constraints.each[0].key)
-        found = self._layouts.get(constraints)
+        found = self._layouts.get(constraints.layout_key)
         if found is None or found.token is not token:
             found = _lay_out(constraints, pod, cluster, token)
-            self._layouts[constraints] = found
+            self._layouts[constraints.layout_key] = found
         return found
 
 

@@ -5,7 +5,7 @@ The default selector follows DefaultSelector in pkg/scheduler/framework/plugins/
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from dataclasses import dataclass
 
 from ksched.framework.listers import Listers
@@ -59,7 +59,18 @@ class Constraints:
     """A pod's constraints of one kind, in their order. ``all_keys``: nodes that lack one of the keys take no part."""
 
     each: tuple[Constraint, ...]
-    all_keys: bool = True
+    all_keys: bool
+    layout_key: Hashable
+    """Equal for all constraints that divide the same nodes into the same domains, whichever pods they count."""
+
+    @classmethod
+    def of(cls, each: tuple[Constraint, ...], pod: PodView, *, all_keys: bool = True) -> Constraints:
+        """Combine the compiled constraints of a pod."""
+        nodes: Hashable = frozenset(pod.spec.node_selector.items())
+        if pod.spec.required_nodes is not None or any(constraint.honor_taints for constraint in each):
+            nodes = pod.info
+        rules = tuple((constraint.key, constraint.honor_affinity, constraint.honor_taints) for constraint in each)
+        return cls(each, all_keys, (rules, all_keys, nodes))
 
 
 def compile_constraints(

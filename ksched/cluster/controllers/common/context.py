@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
-from typing import Any, cast
+from itertools import count
+from typing import Any, NamedTuple, cast
 
 from ksched.cluster.apiserver.client import Client, RateLimitedClient, TokenBucket
 from ksched.cluster.apiserver.informer import Informer
@@ -18,6 +19,7 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import Kind
 from ksched.objects.machinery.meta import KubeObject, ObjectReference
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.sim.kernel import Kernel
 
 
@@ -102,9 +104,17 @@ class Controller:
         self._context.events.record(self.COMPONENT, about, reason, message, kind)
 
 
-Selects = Callable[[Mapping[str, str]], bool]
+Label = tuple[str, str]
 OnChange = Callable[[Pod | None, Pod | None, Sequence[str], Sequence[str]], object]
 """Called with the pod before and after (None: absent), and the names of the objects selecting it before and after."""
+
+
+class _Selector(NamedTuple):
+    """An object's selector with its ``pods`` by UID. ``number`` orders the objects by when they became known."""
+
+    matcher: LabelSelectorMatcher
+    pods: dict[str, Pod]
+    number: int
 
 
 class SelectedPods:
@@ -113,50 +123,82 @@ class SelectedPods:
     def __init__(self, context: Context, on_change: OnChange) -> None:
         self._context = context
         self._on_change = on_change
-        self._selectors: dict[str, dict[str, tuple[Selects, dict[str, Pod]]]] = {}
+        self._selectors: dict[str, dict[str, _Selector]] = {}
+        self._numbers = count()
+        self._by_anchor: dict[tuple[str, Label | None], set[str]] = {}
+        """The objects by their namespace, and a label that all their pods have."""
+        self._by_label: dict[tuple[str, str], dict[str | None, list[Pod]]] = {}
+        """For a namespace and a label's key, the pods by its value, until a pod changes."""
         self._matched: dict[str, tuple[Mapping[str, str], list[str]]] = {}
         """By UID, a pod's labels and the objects that select it, until a selector changes."""
         self._watches = False
 
-    def select(self, namespace: str, name: str, selects: Selects) -> None:
+    def select(self, namespace: str, name: str, matcher: LabelSelectorMatcher) -> None:
         """Add or replace an object's selector."""
         if not self._watches:
             self._watches = True
             self._context.informer(Pod).add_handler(
                 lambda pod: self._changed(None, pod), self._changed, lambda pod: self._changed(pod, None)
             )
-        pods = [pod for pod in self._context.informer(Pod).store.values() if pod.namespace == namespace]
-        found = {pod.metadata.uid or "": pod for pod in pods if selects(pod.metadata.labels)}
-        self._selectors.setdefault(namespace, {})[name] = (selects, found)
+        pods = self._pods_with(namespace, matcher.anchor)
+        found = {pod.metadata.uid or "": pod for pod in pods if matcher.matches(pod.metadata.labels)}
+        selectors = self._selectors.setdefault(namespace, {})
+        earlier = selectors.get(name)
+        if earlier is not None:
+            self._by_anchor[namespace, earlier.matcher.anchor].remove(name)
+        selectors[name] = _Selector(matcher, found, next(self._numbers) if earlier is None else earlier.number)
         self._matched.clear()
+        self._by_anchor.setdefault((namespace, matcher.anchor), set()).add(name)
+
+    def _pods_with(self, namespace: str, label: Label | None) -> list[Pod]:
+        """List the pods of a namespace that have a label, or all of them."""
+        key, value = label or ("", None)
+        if (namespace, key) not in self._by_label:
+            by_value = self._by_label[namespace, key] = {}
+            for pod in self._context.informer(Pod).store.values():
+                if pod.namespace == namespace:
+                    by_value.setdefault(pod.metadata.labels.get(key), []).append(pod)
+        return self._by_label[namespace, key].get(value, [])
+
+    def _selecting(self, pod: Pod) -> list[str]:
+        """Name the objects that select a pod."""
+        selectors = self._selectors.get(pod.namespace, {})
+        labels = pod.metadata.labels
+        names = [name for label in (None, *labels.items()) for name in self._by_anchor.get((pod.namespace, label), ())]
+        names.sort(key=lambda name: selectors[name].number)
+        return [name for name in names if selectors[name].matcher.matches(labels)]
 
     def forget(self, namespace: str, name: str) -> None:
         """Remove an object's selector."""
-        self._selectors.get(namespace, {}).pop(name, None)
+        if selector := self._selectors.get(namespace, {}).pop(name, None):
+            self._by_anchor[namespace, selector.matcher.anchor].remove(name)
         self._matched.clear()
 
     def of(self, namespace: str, name: str) -> list[Pod]:
         """Return the pods an object selects, in the order they became known."""
-        _, pods = self._selectors.get(namespace, {}).get(name, (None, {}))
-        return list(pods.values())
+        selector = self._selectors.get(namespace, {}).get(name)
+        return [] if selector is None else list(selector.pods.values())
 
     def _changed(self, old: Pod | None, new: Pod | None) -> None:
         pod = new or old
         assert pod is not None
+        self._by_label.clear()
         uid = pod.metadata.uid or ""
         selectors = self._selectors.get(pod.namespace, {})
         labels, before = self._matched.pop(uid, (None, None))
         if before is None:
-            before = [name for name, (_, pods) in selectors.items() if uid in pods]
+            # The labels of a deleted pod may have changed with its last write.
+            names = list(selectors) if new is None else self._selecting(old or new)
+            before = [name for name in names if uid in selectors[name].pods]
         after = []
         if new is not None:
             after = before
             if labels != new.metadata.labels:
-                after = [name for name, (selects, _) in selectors.items() if selects(new.metadata.labels)]
+                after = self._selecting(new)
             self._matched[uid] = new.metadata.labels, after
         for name in before:
             if name not in after:
-                del selectors[name][1][uid]
+                del selectors[name].pods[uid]
         for name in after:
-            selectors[name][1][uid] = pod
+            selectors[name].pods[uid] = pod
         self._on_change(old, new, before, after)

@@ -68,7 +68,7 @@ class DisruptionController(Controller):
 
     def _budget_added(self, budget: PodDisruptionBudget) -> None:
         if budget.spec.selector is not None:
-            self._pods.select(budget.namespace, budget.name, LabelSelectorMatcher(budget.spec.selector).matches)
+            self._pods.select(budget.namespace, budget.name, LabelSelectorMatcher(budget.spec.selector))
         self.queue.add((budget.namespace, budget.name))
 
     def _budget_updated(self, old: PodDisruptionBudget, new: PodDisruptionBudget) -> None:

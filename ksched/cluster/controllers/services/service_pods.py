@@ -11,6 +11,7 @@ from ksched.cluster.controllers.common.workqueue import call, if_found
 from ksched.objects.core.networking import EndpointSlice, Service, ServicePort
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import ObjectReference, condition_of
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.resources import is_sidecar
 from ksched.objects.wellknown import SERVICE_NAME
 
@@ -34,8 +35,7 @@ class ServicePods:
     def _service_changed(self, service: Service) -> None:
         selector = service.spec.selector
         if selector:
-            wanted = selector.items()
-            self._pods.select(service.namespace, service.name, lambda labels: wanted <= labels.items())
+            self._pods.select(service.namespace, service.name, LabelSelectorMatcher(selector))
         else:
             self._pods.forget(service.namespace, service.name)
         self._changed((service.namespace, service.name))

@@ -194,3 +194,33 @@ def test_an_autoscaler_sees_the_usage_that_kubelets_measure(annotations: str, op
     (found,) = objects(cluster, HorizontalPodAutoscaler)
     assert found.status.current_metrics[0]["resource"]["current"]["averageUtilization"] == percent
     assert len(cluster.pods()) == found.spec.max_replicas
+
+
+def test_selectors_follow_their_own_changes_and_those_of_pods() -> None:
+    def budget(name: str, selector: str) -> str:
+        kind = "apiVersion: policy/v1, kind: PodDisruptionBudget"
+        return (
+            f"{{{kind}, metadata: {{name: {name}, namespace: shop}}, spec: {{minAvailable: 0, selector: {selector}}}}}"
+        )
+
+    def selected() -> tuple[dict[str, int], list[list[str]]]:
+        """Count the pods of each budget, and name the budgets that an eviction of each pod would ask."""
+        pass_seconds(cluster, 1)
+        counts = {one.name: one.status.current_healthy or 0 for one in objects(cluster, PodDisruptionBudget)}
+        asked = (cluster.api.lookup.selecting("poddisruptionbudgets.policy", pod) for pod in cluster.pods().values())
+        return counts, sorted(sorted(one.name for one in budgets) for budgets in asked)
+
+    without_anchor = "{matchExpressions: [{key: tier, operator: Exists}]}"
+    # Of several budgets, a change of a pod updates only the first.
+    cluster = whole_cluster(WEB, budget("tiers", without_anchor), budget("web", "{matchLabels: {app: web}}"))
+    pod, *others = cluster.pods().values()
+    assert selected() == ({"tiers": 0, "web": 1 + len(others)}, [["web"]] * (1 + len(others)))
+
+    labels = {**pod.metadata.labels, "tier": "a"}
+    cluster.client.update(pod.replaced(metadata=pod.metadata.replaced(labels=labels)))
+    assert selected() == ({"tiers": 1, "web": 1 + len(others)}, [["tiers", "web"]] + [["web"]] * len(others))
+
+    (web,) = (one for one in objects(cluster, PodDisruptionBudget) if one.name == "web")
+    selector = web.spec.selector.replaced(match_labels={"tier": "a"})
+    cluster.client.update(web.replaced(spec=web.spec.replaced(selector=selector)))
+    assert selected() == ({"tiers": 1, "web": 1}, [[]] * len(others) + [["tiers", "web"]])
