@@ -55,7 +55,7 @@ from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
-from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, Shortfall, WorkBySeed
+from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, Shortfall, WorkBySeed, WorkSummary
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import since_release
@@ -241,7 +241,15 @@ class Comparison:
     def shortfalls(self, policy: str, workload: str, *, metric: str = "") -> dict[str, Gap]:
         """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any entry disqualifies
         it, except in a metric that counts refused jobs. With ``metric``, only the gaps that bar a win in it count."""
-        return gaps_to_others(policy, {name: self.work.get((name, workload), {}) for name in self.policies}, metric)
+        return gaps_to_others(policy, self._work_summaries[workload], metric)
+
+    @cached_property
+    def _work_summaries(self) -> dict[str, dict[str, WorkSummary]]:
+        """By workload and policy."""
+        return {
+            workload: {policy: WorkSummary(self.work.get((policy, workload), {})) for policy in self.policies}
+            for workload in self.workloads
+        }
 
     def idling(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Gap]:
         """Map each policy that this one may beat in a metric only by leaving the cluster idle to the missing work."""

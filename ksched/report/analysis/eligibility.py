@@ -11,7 +11,7 @@ from typing import NamedTuple
 from ksched.report.analysis import unmeasured
 from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.rules import broken_rule, difference_in_rules
-from ksched.report.analysis.work import Gap, WorkBySeed, exceeded_limit, less_work, rules_by_seed
+from ksched.report.analysis.work import Gap, WorkBySeed, WorkSummary
 from ksched.report.metrics.registry import Metric
 
 
@@ -73,16 +73,19 @@ def check_win(own: WorkBySeed, other: WorkBySeed, metric: str = "") -> Eligibili
 
     A ``metric`` that counts refused jobs itself allows a smaller volume of work.
     """
-    own_rules = rules_by_seed(own)
-    other_rules = rules_by_seed(other)
-    conflict = difference_in_rules(own_rules, other_rules)
-    if not own.keys() & other.keys():
-        return Eligibility(None, conflict)
-    gap: Gap | None = broken_rule(own_rules, other_rules) or less_work(own, other, metric)
+    own_summary = WorkSummary(own)
+    other_summary = WorkSummary(other)
+    conflict = difference_in_rules(own_summary.rules, other_summary.rules)
+    return Eligibility(_gap(own_summary, other_summary, metric), conflict)
+
+
+def _gap(own: WorkSummary, other: WorkSummary, metric: str) -> Gap | None:
+    if own.by_seed.keys().isdisjoint(other.by_seed):
+        return None
+    if gap := broken_rule(own.rules, other.rules) or own.less_work(other, metric):
+        return gap
     # Two policies that both risk too much are comparable.
-    if gap is None and not exceeded_limit(other):
-        gap = exceeded_limit(own)
-    return Eligibility(gap, conflict)
+    return None if other.exceeded_limit else own.exceeded_limit
 
 
 def first_bar(checks: Iterable[Eligibility]) -> Gap | None:
@@ -91,16 +94,17 @@ def first_bar(checks: Iterable[Eligibility]) -> Gap | None:
     return next((check.bar for check in ordered if check.bar), None)
 
 
-def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed], metric: str = "") -> dict[str, Gap]:
+def gaps_to_others(policy: str, work: Mapping[str, WorkSummary], metric: str = "") -> dict[str, Gap]:
     """Return a policy's gap to each of the policies, of which the first is the baseline.
 
     Nobody has to match the work of a policy that broke one of the baseline's rules, or a limit.
     """
-    baseline_rules = rules_by_seed(next(iter(work.values())))
+    baseline = next(iter(work.values()))
+    own = work.get(policy) or WorkSummary({})
     gaps = {}
     for rival, done in work.items():
-        if broken_rule(rules_by_seed(done), baseline_rules) or exceeded_limit(done):
+        if broken_rule(done.rules, baseline.rules) or done.exceeded_limit:
             continue
-        if gap := check_win(work.get(policy, {}), done, metric).gap:
+        if gap := _gap(own, done, metric):
             gaps[rival] = gap
     return gaps

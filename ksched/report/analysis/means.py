@@ -13,7 +13,7 @@ from ksched.report.analysis.eligibility import Claim, Eligibility, check_win, ga
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.unmeasured import BySeed, Overall, over_all_jobs
-from ksched.report.analysis.work import Gap, Work, WorkBySeed, WorkMeter
+from ksched.report.analysis.work import Gap, Work, WorkBySeed, WorkMeter, summarized
 from ksched.report.data.counting import common_periods, longest_run, with_common_periods
 from ksched.report.data.power import has_energy
 from ksched.report.data.results import Run, RunTables
@@ -167,8 +167,9 @@ class Values:
     def shortfalls(self) -> Iterator[tuple[str, str, str, Gap]]:
         """Yield (workload, policy, other policy, shortfall) for each policy that cannot win against some other."""
         for workload, policies in self.work().items():
+            summaries = summarized(policies)
             for policy in policies:
-                if gaps := gaps_to_others(policy, policies):
+                if gaps := gaps_to_others(policy, summaries):
                     yield workload, policy, *next(iter(gaps.items()))
 
 

@@ -14,6 +14,7 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.rules import lacked_inputs
 from ksched.report.analysis.ties import is_tie
+from ksched.report.analysis.work import summarized
 from ksched.report.data.results import POLICY_AXIS, Results
 from ksched.report.metrics.registry import Metric
 
@@ -109,7 +110,8 @@ def rank(results: Results, members: Sequence[str], metric: Metric, part: str) ->
         return Standing(policy, part, value, faults[0] if 2 * len(faults) > len(grid.workloads) else "")
 
     def fault(policy: str, workload: str, checks: Mapping[str, Mapping[str, Eligibility]]) -> str:
-        gaps = gaps_to_others(policy, {name: work[name].get(workload, {}) for name in grid.policies}, metric.name)
+        summaries = summarized({name: work[name].get(workload, {}) for name in grid.policies})
+        gaps = gaps_to_others(policy, summaries, metric.name)
         own = {name: by_workload[workload] for name, by_workload in checks.items()}
         if gap := next(filter(None, [*gaps.values(), *(check.idling for check in own.values())]), None):
             return gap.fault

@@ -123,15 +123,36 @@ Gap = Shortfall | Violation | Risk
 """A reason why a policy cannot win against another."""
 
 
-def less_work(own: WorkBySeed, other: WorkBySeed, metric: str = "") -> Shortfall | None:
-    """Return how a policy did less work than another on their common seeds, of which there must be one.
+class WorkSummary:
+    """A policy's work over its seeds. It is reduced once, since every policy is checked against every other."""
 
-    With a ``metric``, only a shortfall that bars a win in it counts.
-    """
-    seeds = [seed for seed in own if seed in other]
-    own_mean = _mean([own[seed] for seed in seeds])
-    other_mean = _mean([other[seed] for seed in seeds])
-    return _less_work(own_mean, other_mean, metric)
+    def __init__(self, by_seed: WorkBySeed) -> None:
+        self.by_seed = by_seed
+        self.rules = rules_by_seed(by_seed)
+        self._means: dict[tuple[str, ...], Work] = {}
+
+    @cached_property
+    def exceeded_limit(self) -> Risk | None:
+        """See :func:`exceeded_limit`."""
+        return exceeded_limit(self.by_seed)
+
+    def less_work(self, other: WorkSummary, metric: str = "") -> Shortfall | None:
+        """Return how it did less work than another policy on their common seeds, of which there must be one.
+
+        With a ``metric``, only a shortfall that bars a win in it counts.
+        """
+        seeds = tuple(seed for seed in self.by_seed if seed in other.by_seed)
+        return _less_work(self._mean(seeds), other._mean(seeds), metric)
+
+    def _mean(self, seeds: tuple[str, ...]) -> Work:
+        if seeds not in self._means:
+            self._means[seeds] = _mean([self.by_seed[seed] for seed in seeds])
+        return self._means[seeds]
+
+
+def summarized(work: Mapping[str, WorkBySeed]) -> dict[str, WorkSummary]:
+    """Reduce the work of each policy."""
+    return {policy: WorkSummary(by_seed) for policy, by_seed in work.items()}
 
 
 def exceeded_limit(work: WorkBySeed) -> Risk | None:

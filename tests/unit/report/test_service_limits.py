@@ -7,7 +7,7 @@ import pytest
 
 from ksched.report.analysis.eligibility import Eligibility, check_win, first_bar, gaps_to_others
 from ksched.report.analysis.risks import Harm, Risk
-from ksched.report.analysis.work import Shortfall, Work, harmed_services
+from ksched.report.analysis.work import Shortfall, Work, harmed_services, summarized
 
 OUTAGE = "service_outage_worst"
 SAFE = {str(seed): Work(1, 1) for seed in range(8)}
@@ -58,7 +58,7 @@ def test_a_lifted_limit_still_names_the_victim():
 
 
 def test_nobody_has_to_match_the_work_of_a_risky_policy():
-    policies = {"base": {"0": Work(1, 0.5)}, "risky": work([[down("a", 100)]])}
+    policies = summarized({"base": {"0": Work(1, 0.5)}, "risky": work([[down("a", 100)]])})
     assert gaps_to_others("base", policies) == {}
     assert gaps_to_others("risky", policies) == {"base": Risk(OUTAGE, 100, 60, "a")}
 

@@ -13,7 +13,7 @@ from ksched.errors import InputError
 from ksched.experiments.study.flags import TraceStudy
 from ksched.report.analysis.eligibility import check_win, gaps_to_others
 from ksched.report.analysis.rules import Rules, Violation
-from ksched.report.analysis.work import Work
+from ksched.report.analysis.work import Work, summarized
 from ksched.traces import write_trace
 from ksched_plugins.kubernetes.taint_toleration import TaintToleration
 from tests.clusters.test_recorded_queues import FLAVOR, LOCAL, history, queue, quota
@@ -203,6 +203,6 @@ def test_a_scorecard_gives_no_speedup():
 
 def test_the_work_of_a_violator_must_be_matched_only_if_it_is_the_baseline():
     less = {"1": Work(0.5, 0.5)}
-    assert gaps_to_others("less", {"less": less, "splitting": SPLITTING}) == {}
-    assert gaps_to_others("less", {"splitting": SPLITTING, "less": less}) == {"splitting": ("work", 0.5, 1)}
+    assert gaps_to_others("less", summarized({"less": less, "splitting": SPLITTING})) == {}
+    assert gaps_to_others("less", summarized({"splitting": SPLITTING, "less": less})) == {"splitting": ("work", 0.5, 1)}
     assert check_win(SPLITTING, SPLITTING).bar is None

@@ -16,6 +16,7 @@ from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.record import Difference
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
+from ksched.report.data import column_arrays
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import Run, RunTables
@@ -95,11 +96,11 @@ SHORTEST_S = 0.001
 
 
 def _waits(run: RunTables) -> tuple[Floats, int]:
-    return np.sort(pending_seconds(run)), len(run.replicas)
+    return np.sort(pending_seconds(run)), len(column_arrays.columns_of(run, "replicas"))
 
 
 def _jcts(run: RunTables) -> tuple[Floats, int]:
-    return np.sort(job_seconds(run)), len(run.job_records)
+    return np.sort(job_seconds(run)), len(column_arrays.columns_of(run, "job_records"))
 
 
 def _job_waits(run: RunTables) -> tuple[Floats, int]:
