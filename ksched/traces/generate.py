@@ -27,7 +27,7 @@ from ksched.common import limits
 from ksched.common.randomness import trace_generator
 from ksched.errors import InputError
 from ksched.objects.wellknown import ZONE_LABEL
-from ksched.traces.analysis.load import concurrency
+from ksched.traces.analysis.load import Intervals
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.generator_config import GeneratorConfig, Pool, Shape, WorkClass
 from ksched.traces.schema import (
@@ -425,7 +425,8 @@ def _arrivals(
 
     def excess(span_s: int) -> float:
         start = submissions(span_s)
-        peaks = (concurrency(start, start + work.run_us, a).peak / targets[r] for r, a in amounts.items())
+        intervals = Intervals(start, start + work.run_us, whole_amounts=True)
+        peaks = (intervals.held(amount).peak / targets[resource] for resource, amount in amounts.items())
         return max(peaks, default=0.0)
 
     span = _shortest(excess)

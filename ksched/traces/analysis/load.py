@@ -40,9 +40,10 @@ class Curve:
 class Intervals:
     """Half-open time intervals [start, end)."""
 
-    def __init__(self, starts: Array, ends: Array) -> None:
+    def __init__(self, starts: Array, ends: Array, *, whole_amounts: bool = False) -> None:
         times = np.concatenate([starts, ends])
-        self._order = np.argsort(times, kind="stable")
+        # The order of equal times changes only how fractions are rounded, and a stable sort is far slower.
+        self._order = np.argsort(times, kind=None if whole_amounts else "stable")
         times = times[self._order]
         last = np.ones(len(times), dtype=bool)
         last[:-1] = times[1:] != times[:-1]
