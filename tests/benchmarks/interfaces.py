@@ -196,7 +196,7 @@ def main() -> None:
         large = measure(row, options.growth * row.size)
         times = f"{small['cpu_s']:.1f} s | {large['cpu_s']:.1f} s"
         print(f"| {name} | {row.size:,} {row.unit} | {times} | {large['memory_mib']} MiB |", flush=True)
-        if large["cpu_s"] > MAX_EXCESS * options.growth * small["cpu_s"]:
+        if options.growth > 1 and large["cpu_s"] > MAX_EXCESS * options.growth * small["cpu_s"]:
             too_steep.append(name)
     if too_steep:
         sys.exit(f"the time grows faster than the input: {', '.join(too_steep)}")

@@ -141,6 +141,13 @@ def test_hot_spots():
     assert "%" in run_script("hot_spots", "SchedulingBasic", overrides=["SIZES = (500,)"])
 
 
+@pytest.mark.parametrize(
+    "name", ["import-columns", "run-backlog", "traffic", pytest.param("prometheus", marks=needs_prometheus), "dask"]
+)
+def test_interfaces(name):
+    assert re.search(rf"\| {name} \|.* MiB", run_script("interfaces", name, "--growth", 1))
+
+
 def test_live_history():
     assert "after 28 days" in run_script("live_history", 50)
 

@@ -32,7 +32,8 @@ def held_node(pods: pa.Table) -> Bools:
     is_bound = np.asarray(pc.is_valid(pods["t_scheduled_us"]), dtype=np.bool_)
     if pods["reason"].null_count == len(pods):
         return is_bound
-    return is_bound & ~by_text(pods["reason"], _is_rejection)
+    was_rejected: Bools = by_text(pods["reason"], _is_rejection)
+    return is_bound & ~was_rejected
 
 
 def _is_rejection(reasons: pa.Array) -> Bools:

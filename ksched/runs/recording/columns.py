@@ -186,7 +186,7 @@ def write_table(path: Path, table: pa.Table) -> None:
 
 def _options(table: pa.Table) -> dict[str, Any]:
     """Return Parquet options. Only dictionary columns are dictionary-encoded: other strings rarely repeat."""
-    options = {
+    options: dict[str, Any] = {
         "version": "2.6",
         "compression": "snappy",
         "use_dictionary": [field.name for field in table.schema if pa.types.is_dictionary(field.type)],
